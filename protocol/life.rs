@@ -13,9 +13,9 @@
 //! 2 h       the latest life that a node can state when it is asked at its own address
 //! ```
 //!
-//! A node whose clock is years behind guesses the time from the lives of its peers. The guess can be 1 h 30 too late, because
-//! peers take such lives too. When claims are repeated, this node therefore takes a life only 15 minutes after its guess. A liar can
-//! then force it through one life after the other, until its clock is set.
+//! These limits fit together if the clocks of the nodes differ by less than a quarter of an hour. Answers therefore state the clock
+//! of their node, and each node uses the median of its own clock and those of the last peers that answered it. A minority of wrong
+//! or lying peers cannot move a median. Nodes state their clocks without this correction, so that errors do not add up.
 //!
 //! A node can always contradict what others say of it, also after a restart: whatever other nodes believe, the node's own
 //! answer can exceed it. And a liar that repeats its claims does not force the node through one life after the other.
@@ -36,7 +36,6 @@ pub const LIFE_AHEAD: Duration = Duration::from_secs(3_600);
 const CLAIMED: u64 = 60 * MINUTE;
 const ANSWERED: u64 = 75 * MINUTE;
 const TAKEN: u64 = 90 * MINUTE;
-const TAKEN_BY_GUESS: u64 = 15 * MINUTE;
 const ANSWERED_AT_FIRST: u64 = 100 * MINUTE;
 const STATED: u64 = 120 * MINUTE;
 
@@ -44,13 +43,18 @@ const STATED: u64 = 120 * MINUTE;
 /// true: they are about an earlier start of the node whose clock was ahead.
 const MODEST_RAISES: u8 = 2;
 
+/// The number of peers whose clocks are remembered. A guess: with its own clock, a node outvotes four wrong ones.
+const WITNESSES: usize = 8;
+
 /// The clock of a node as far as lives are concerned, and how often the node had to take a later life.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lives {
     /// The life with which this node was started, by its clock.
     born: u64,
-    /// How far this node's clock is behind those of its peers, in milliseconds.
-    behind: u64,
+    /// The hashes of the last peers that answered, the latest last, and how many milliseconds their clocks are ahead.
+    witnesses: Vec<(u64, i64)>,
+    /// How far this node's clock is behind the median, in milliseconds.
+    behind: i64,
     raises: u8,
 }
 
@@ -85,23 +89,23 @@ impl LifeLimits {
 impl Lives {
     /// Creates the limits of a node that starts in this life.
     pub const fn new(born: u64) -> Lives {
-        Lives { born, behind: 0, raises: 0 }
+        Lives { born, witnesses: Vec::new(), behind: 0, raises: 0 }
     }
 
-    fn own_clock(&self, now: Duration) -> u64 {
+    /// Returns what this node's own clock shows at `now`, the time since its start.
+    pub fn own_clock(&self, now: Duration) -> u64 {
         self.born.saturating_add(u64::try_from(now.as_millis()).unwrap_or(u64::MAX))
     }
 
     /// Returns the limits at `now`, the time since this node's start.
     pub fn limits(&self, now: Duration) -> LifeLimits {
-        let clock = self.own_clock(now).saturating_add(self.behind);
+        let clock = self.own_clock(now).saturating_add_signed(self.behind);
         let after = |ahead| clock.saturating_add(ahead);
-        let taken = if self.behind > 0 { TAKEN_BY_GUESS } else { TAKEN };
         LifeLimits {
             claimed: after(CLAIMED),
             stated: after(STATED),
             answered: after(if self.raises == 0 { ANSWERED_AT_FIRST } else { ANSWERED }),
-            next: if self.raises < MODEST_RAISES { 0 } else { after(taken) },
+            next: if self.raises < MODEST_RAISES { 0 } else { after(TAKEN) },
         }
     }
 
@@ -110,23 +114,24 @@ impl Lives {
         self.raises = self.raises.saturating_add(1);
     }
 
-    /// Returns whether a life is so late that either the node that states it or this node's clock is wrong.
-    pub fn is_suspicious(&self, now: Duration, life: u64) -> bool {
-        self.behind > 0 || life > self.own_clock(now).saturating_add(STATED)
-    }
-
-    /// Decides whether this node's clock is behind, from the lives that its peers have stated in their answers. One peer
-    /// can lie, so there have to be two, unless only one has answered.
-    pub fn compare_clocks(&mut self, now: Duration, lives: impl Iterator<Item = u64>) {
-        let (mut latest, mut second, mut count) = (0, 0, 0);
-        for life in lives {
-            count += 1;
-            (latest, second) = if life > latest { (life, latest) } else { (latest, second.max(life)) };
+    /// Notes the life and the clock that a peer has stated in an answer. `peer` is a hash of its id.
+    ///
+    /// Nodes of protocol version 1 state no clock. Their life stands in for it if it is too late for this node's clock to be right.
+    pub fn compare_clocks(&mut self, now: Duration, peer: u64, life: u64, clock: Option<u64>) {
+        let own = self.own_clock(now);
+        let theirs = clock.unwrap_or(if life > own.saturating_add(STATED) { life } else { own });
+        // Small differences do not matter. Nor does a clock that is far behind, because a node whose clock is far ahead is not admitted.
+        let agrees = theirs.abs_diff(own) < MINUTE || theirs.saturating_add(STATED) < own;
+        let ahead = if agrees { 0 } else { theirs.min(MOST).cast_signed() - own.min(MOST).cast_signed() };
+        self.witnesses.retain(|(other, _)| *other != peer);
+        if self.witnesses.len() == WITNESSES {
+            self.witnesses.remove(0);
         }
-        let known = if count > 1 { second } else { latest };
-        let clock = self.own_clock(now);
-        let is_behind = known > clock.saturating_add(STATED);
-        self.behind = if is_behind { known - clock } else { 0 };
+        self.witnesses.push((peer, ahead));
+        let mut clocks: Vec<i64> = self.witnesses.iter().map(|(_, ahead)| *ahead).chain([0]).collect();
+        clocks.sort_unstable();
+        // Of two medians the later one counts, so that a newcomer whose clock is behind believes its seed.
+        self.behind = clocks[clocks.len() / 2];
     }
 }
 
@@ -164,20 +169,15 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_guesses_the_time_takes_lives_that_its_peers_believe() {
-        let year = 365 * 24 * 60 * MINUTE;
-        let peer = Lives::new(BORN).limits(Duration::ZERO);
-        // a member that lies can force other members into lives that are ahead of their clocks
-        for ahead in [0, 45 * MINUTE, TAKEN] {
-            let mut own = Lives::new(BORN - year);
-            let mut life = BORN - year;
-            for claimed in [BORN, BORN + 30 * MINUTE, BORN + 45 * MINUTE, peer.claimed] {
-                own.compare_clocks(Duration::ZERO, [BORN, BORN + ahead, BORN, BORN + ahead].into_iter());
-                if claimed > life {
-                    life = own.limits(Duration::ZERO).above(claimed).expect("the node answers what others believe");
-                    own.raised();
-                }
-                assert!(life >= claimed && life <= peer.stated, "{} minutes ahead", (life - BORN) / MINUTE);
+    fn a_node_with_a_wrong_clock_has_the_limits_of_its_peers() {
+        let (day, now) = (24 * 60 * MINUTE, Duration::from_secs(5));
+        let right = Lives::new(BORN);
+        for born in [1, BORN - 41 * day, BORN - 119 * MINUTE, BORN - 59 * MINUTE, BORN + 59 * MINUTE] {
+            // the peers may have run for long, or a liar may have forced them into lives that are ahead of their clocks
+            for life in [BORN - 100 * day, BORN + TAKEN] {
+                let mut own = Lives::new(born);
+                (1..=2).for_each(|peer| own.compare_clocks(now, peer, life, Some(right.own_clock(now))));
+                assert_eq!(own.limits(10_000 * now), right.limits(10_000 * now), "{born} {life}");
             }
         }
     }
@@ -192,17 +192,20 @@ mod tests {
     }
 
     #[test]
-    fn one_peer_alone_does_not_move_the_clock_of_a_node_that_knows_others() {
+    fn a_minority_of_peers_does_not_move_the_clock() {
         let (day, now) = (24 * 60 * MINUTE, Duration::ZERO);
-        let claimed = |lives: &[u64]| {
+        let moved = |answers: &[(u64, u64)]| {
             let mut own = Lives::new(BORN);
-            own.compare_clocks(now, lives.iter().copied());
-            own.limits(now).claimed - BORN
+            answers.iter().for_each(|(peer, clock)| own.compare_clocks(now, *peer, BORN, Some(*clock)));
+            assert!(own.witnesses.len() <= WITNESSES);
+            own.limits(now).claimed - BORN - CLAIMED
         };
-        assert_eq!(claimed(&[1 << 50, BORN]), CLAIMED);
-        assert_eq!(claimed(&[BORN, 1 << 50, BORN - 5]), CLAIMED);
-        assert_eq!(claimed(&[BORN + day]), day + CLAIMED);
-        assert_eq!(claimed(&[BORN + day, BORN + 2 * day, BORN - day]), day + CLAIMED);
-        assert_eq!(claimed(&[]), CLAIMED);
+        assert_eq!(moved(&[(1, BORN), (2, u64::MAX), (2, MOST), (2, MOST)]), 0);
+        assert_eq!(moved(&[(1, BORN), (2, BORN - 5), (3, MOST), (4, MOST)]), 0);
+        assert_eq!(moved(&[(1, 0), (2, 0), (3, 0)]), 0, "clocks may be behind by any amount");
+        assert_eq!(moved(&[(1, BORN + day)]), day);
+        assert_eq!(moved(&[(1, BORN + day), (2, BORN + 2 * day), (3, BORN - day)]), day);
+        let replaced: Vec<_> = (0..100).map(|peer| (peer, if peer < 95 { MOST } else { BORN })).collect();
+        assert_eq!(moved(&replaced), 0);
     }
 }

@@ -42,6 +42,8 @@ struct StatedForm {
     facts: Option<Hex>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
     calls: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
+    clock: Option<Whole>,
 }
 
 /// Ignores malformed ids and those past [`FORMER_IDS`].
@@ -55,7 +57,7 @@ fn former_ids<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<H
 
 impl From<Stated> for StatedForm {
     fn from(Stated { statement, name, facts, calls }: Stated) -> StatedForm {
-        let Statement { incarnation, cluster, formerly, view } = statement;
+        let Statement { incarnation, cluster, formerly, view, clock } = statement;
         StatedForm {
             life: Some(Whole(incarnation.life)),
             turn: Some(incarnation.turn),
@@ -65,6 +67,7 @@ impl From<Stated> for StatedForm {
             view: (view != 0).then_some(Hex(view)),
             facts: facts.map(Hex),
             calls,
+            clock: clock.map(Whole),
         }
     }
 }
@@ -79,6 +82,7 @@ impl From<StatedForm> for Stated {
         let mut statement = Statement {
             cluster: form.cluster.and_then(id),
             view: form.view.map_or(0, |view| view.0),
+            clock: form.clock.map(|clock| clock.0),
             ..Statement::of(Incarnation { life: life.0, turn })
         };
         for (place, former) in statement.formerly.iter_mut().zip(form.formerly.into_iter().filter_map(id)) {

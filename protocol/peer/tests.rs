@@ -43,6 +43,7 @@ fn full() -> Stated {
         cluster: id(1 << 63),
         formerly: [id(5), id(u64::MAX), None, None],
         view: u64::MAX - 1,
+        clock: None,
     };
     Stated { statement, name: "west".into(), ..Stated::default() }
 }
@@ -471,6 +472,15 @@ fn a_malformed_ping_is_still_a_ping() {
     let Statement { cluster, formerly, view, .. } = read(value(more)).stated.statement;
     let id = |number| ClusterId::new(number);
     assert_eq!((cluster, formerly, view), (None, [id(5), id(6), None, None], 0));
+}
+
+#[test]
+fn a_clock_crosses_the_wire_unless_it_is_out_of_range() {
+    for (clock, read) in [(1_763_841_270_999, Some(1_763_841_270_999)), (1 << 53, None)] {
+        let stated = Stated { statement: Statement { clock: Some(clock), ..full().statement }, ..full() };
+        let sent = Value::Object(parts::object(&stated));
+        assert_eq!(stated::stated(&sent).statement, Statement { clock: read, ..full().statement });
+    }
 }
 
 #[test]

@@ -75,14 +75,20 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Returns the statement that this node makes in all requests and answers.
+    /// Returns the statement that this node makes in all requests.
     pub fn statement(&self) -> Statement {
         Statement {
             incarnation: self.incarnation,
             cluster: self.cluster.id(),
             formerly: self.cluster.formerly(),
             view: self.view_hash(),
+            clock: None,
         }
+    }
+
+    /// Returns the statement that this node makes in an answer at `now`.
+    pub fn statement_at(&self, now: Duration) -> Statement {
+        Statement { clock: Some(self.lives.own_clock(now)), ..self.statement() }
     }
 
     /// Returns what contact with the node that made a statement changes, or `None` if it is a stranger.

@@ -303,7 +303,7 @@ impl<P: PeerId> Swim<P> {
             return;
         };
         if answers {
-            self.trust(now, &peer, stated);
+            self.compare_clocks(now, &peer, stated);
         }
         let (before, life) = (self.members[at].status(), self.members[at].incarnation.life);
         if before == Status::Expelled {

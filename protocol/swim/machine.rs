@@ -36,8 +36,6 @@ pub struct Swim<P> {
     pub(super) left: bool,
     /// Which lives of others this node believes, and which it takes itself.
     pub(super) lives: Lives,
-    /// A peer that stated a life far ahead of this node's clock, and that life.
-    doubted: Option<(P, u64)>,
     pub(super) cluster: Cluster,
     /// All known peers, in the order of their ids.
     pub(super) members: Vec<Member<P>>,
@@ -104,7 +102,6 @@ impl<P: PeerId> Swim<P> {
             running: false,
             left: false,
             lives: Lives::new(life.max(1)),
-            doubted: None,
             cluster: Cluster::default(),
             members: Vec::new(),
             known: 0,
@@ -295,24 +292,11 @@ impl<P: PeerId> Swim<P> {
         self.lives.limits(now)
     }
 
-    /// Handles the life of a peer that this node asked. If it is far ahead of this node's clock, and another member agrees,
-    /// this node's clock is behind, because peers do not admit a node whose clock is ahead.
-    pub fn trust(&mut self, now: Duration, peer: &P, stated: &Statement) {
-        let life = stated.incarnation.life;
-        if stated.is_passive() || !self.lives.is_suspicious(now, life) {
-            return;
+    /// Compares this node's clock with that of a peer that has answered it.
+    pub fn compare_clocks(&mut self, now: Duration, peer: &P, stated: &Statement) {
+        if !stated.is_passive() {
+            self.lives.compare_clocks(now, peer.bits(), stated.incarnation.life, stated.clock);
         }
-        // What a peer states is not noted while it is not believed, so that two peers would never agree: one of them is noted here.
-        if self.doubted.is_none_or(|(doubted, _)| doubted == *peer) {
-            self.doubted = Some((*peer, life));
-        }
-        let doubted = self.doubted.filter(|(doubted, _)| doubted != peer);
-        let is_other = |member: &&Member<P>| {
-            let is_counted = member.peer == *peer || doubted.is_some_and(|(doubted, _)| doubted == member.peer);
-            member.answered && !member.incarnation.is_passive() && !is_counted
-        };
-        let others = self.members.iter().filter(is_other).map(|member| member.incarnation.life);
-        self.lives.compare_clocks(now, others.chain(doubted.map(|(_, life)| life)).chain([life]));
     }
 
     /// Takes a later life than `seen`, which peers know for this address, if they can believe it.

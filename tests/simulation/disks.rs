@@ -56,6 +56,15 @@ fn a_node_whose_clock_is_behind_lets_a_member_return_that_left() {
 }
 
 #[test]
+fn a_node_whose_clock_is_an_hour_behind_hears_a_member_that_had_to_contradict_lies() {
+    holds(
+        r#"{"seed": 9138, "nodes": 22, "latency": "constant:1", "watch": 230,
+        "events": [{"at": 627, "do": "clock", "node": 14, "rate": 1.0, "offset": -3533216}, {"at": 627, "do": "restart", "node": 14},
+        {"at": 739, "do": "lie", "node": 7, "seed": 15914215078490603068}, {"at": 1291, "do": "tell", "node": 5}]}"#,
+    );
+}
+
+#[test]
 fn a_node_that_forgot_its_state_and_the_time_is_told_of_its_cluster() {
     // the only member that it knows has crashed
     holds(

@@ -228,18 +228,21 @@ impl Membership {
         });
     }
 
-    /// What this node states about itself in a message.
+    /// What this node states about itself in an answer.
     pub(super) fn stated(&self, membership: &MembershipState) -> Stated {
         let name = self.state.settings.membership.cluster.as_str().into();
         let (outside, relayed) = self.state.admission.under_way();
         let (facts, calls) = (&self.handle.caller.doors().facts, u32::try_from(outside + relayed).ok());
         facts.note_load(self.state.nid, calls);
-        Stated { statement: membership.swim.statement(), name, facts: Some(facts.hash()), calls }
+        Stated { statement: membership.swim.statement_at(self.state.now()), name, facts: Some(facts.hash()), calls }
     }
 
     /// Creates a request of this node.
     pub(super) fn request(&self, membership: &MembershipState, body: Body) -> Outgoing {
-        peer::Request { from: Some(self.state.sender()), stated: self.stated(membership), body }.into()
+        let mut stated = self.stated(membership);
+        // nobody would believe it, because anybody can send a request in the name of this node
+        stated.statement.clock = None;
+        peer::Request { from: Some(self.state.sender()), stated, body }.into()
     }
 
     fn carry_out(&self, membership: &mut MembershipState, output: Output<Nid>) {

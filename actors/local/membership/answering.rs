@@ -367,10 +367,11 @@ impl Membership {
             let _ = sender.send(outcome);
             heard
         });
-        let name = self.state.settings.membership.cluster.as_str().into();
+        let (state, name) = (self.state.clone(), self.cluster_name().into());
         Box::pin(async move {
             let outcome = receiver.await.unwrap_or(Outcome::Lost);
-            let stated = Stated { statement: membership.borrow().swim.statement(), name, ..Stated::default() };
+            let statement = membership.borrow().swim.statement_at(state.now());
+            let stated = Stated { statement, name, ..Stated::default() };
             let (reached, peer) = match outcome {
                 Outcome::Answered(peer) if peer.is_passive() => (true, None),
                 Outcome::Answered(peer) => {

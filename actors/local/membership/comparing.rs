@@ -150,7 +150,7 @@ impl Handler<TakePage> for Membership {
             MergeMode::IfPut => membership.swim.merges(&from, &stated),
         };
         membership.check_sender(&self.state, &stated, &name, merges)?;
-        membership.swim.trust(self.state.now(), &from, &stated);
+        membership.swim.compare_clocks(self.state.now(), &from, &stated);
         let new_groups = membership.list.note(&self.state.nid, addresses);
         self.apply_inputs(&mut membership, [Input::Heard { peer: from, stated }]);
         let (state, now) = (self.state.clone(), self.state.now());
