@@ -81,6 +81,11 @@ pub(crate) fn classify(call: &Call) -> Kind {
 /// # Errors
 /// [`ErrorKind::Forbidden`], which says what would allow it.
 pub(crate) fn check_rights(call: &Call) -> Result<(), CallError> {
+    // the server compares a certificate with the sender that a request states, and does not see the calls that the request leads to
+    if call.context.identity.is_some() && call.context.depth > 0 && peer::sender(call) != Ok(None) {
+        let why = "a request in the name of a node has to come from that node, and this one was relayed";
+        return Err(CallError::new(ErrorKind::Forbidden, format!("{call} is refused: {why}")));
+    }
     if call.context.rights == Rights::ALL {
         return Ok(());
     }

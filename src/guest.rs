@@ -121,7 +121,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let names = [me.ip().to_owned(), address.ip().to_string()].map(|name| host::canonical(&name).into_owned());
     let hosts = Hosts::new(names.into(), false, me.authority());
     let keys = entry.keys.clone();
-    let gate = Gate::new(entry, [me.port(); 2]);
+    let gate = Gate::new(entry, &me, me.port());
     #[cfg(feature = "dashboard")]
     let gate = gate.with_dashboard(Dashboard::new(config.dashboard, &me, tls.is_some()));
     let state = Arc::new(ServerState::new(hosts, gate, config.limits.clone(), me.sid(), &config.settings));

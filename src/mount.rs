@@ -137,7 +137,7 @@ impl Mount {
         let tls = self.0.guest.tls.clone();
         move |connection: &dyn Any, data: &mut Extensions| {
             let identity = tls.as_ref().and_then(|tls| tls.identity_of_any(connection));
-            data.insert(Connection::new(&report, None, identity));
+            data.insert(Connection::new(&report, None, identity, None));
         }
     }
 

@@ -166,7 +166,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
 
     let hosts = hosts(&me, asked.ip(), &config);
     let keys = entry.keys.clone();
-    let gate = Gate::new(entry, [me.port(), address.port()]);
+    let gate = Gate::new(entry, &me, address.port());
     #[cfg(feature = "dashboard")]
     let gate = gate.with_dashboard(Dashboard::new(config.dashboard, &me, tls.is_some()));
     let state = Arc::new(ServerState::new(hosts, gate, config.limits.clone(), me.sid(), &config.settings));

@@ -61,7 +61,7 @@ impl Call {
         let why = if lacks == Rights::READ {
             return Ok(());
         } else if lacks.has(Rights::CALL) {
-            "the caller has the secret of readers, and only reads"
+            "the caller has the rights of a reader, and only reads"
         } else if lacks.has(Rights::PROTOCOL) {
             "only nodes of the cluster make this call, and the caller has the rights of a tool"
         } else if lacks.has(Rights::SPAWN) {

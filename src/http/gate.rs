@@ -9,6 +9,8 @@
 //! | a browser that has signed in to the dashboard | see `dashboard/` |
 //! | any other request | none: 401 |
 //!
+//! The certificate of a tool or a reader limits a caller as the key of one does.
+//!
 //! A caller on another machine does not start nodes, stop them or ship code, unless the node's owner allows it. A request can state
 //! fewer rights than its sender has, and does so if it serves somebody who has fewer.
 
@@ -34,6 +36,8 @@ use chinwag_protocol::auth::BodyHasher;
 use chinwag_protocol::{
     auth::{Challenge, Digest, Key, KeyId, KeyRole, MAX_AGE, Refused, SCHEME, Sessions, Signer, Stamp, Subject},
     call::{CallError, ErrorKind, Rights},
+    host,
+    identity::NodeAddr,
     wire::Form,
 };
 use futures_util::StreamExt as _;
@@ -41,7 +45,7 @@ use tokio::time::{Instant, timeout};
 
 #[cfg(feature = "dashboard")]
 use super::dashboard::access::Dashboard;
-use super::{request::Head, response::refuse, stated::Stated};
+use super::{identity::Identity, kept::Connection, request::Head, response::refuse, stated::Stated};
 use crate::{clock::milliseconds, keys::Keys};
 
 /// The most sessions of a node. A guess: several for each thread of a thousand nodes. Each takes 200 bytes.
@@ -67,8 +71,10 @@ pub(crate) struct Entry {
 #[derive(Debug)]
 pub(crate) struct Gate {
     entry: Entry,
-    /// The ports under which the node is known.
-    ports: [u16; 2],
+    /// The address that the node tells others.
+    me: NodeAddr,
+    /// The port that it has bound.
+    bound: u16,
     sessions: Mutex<Sessions>,
     began: Instant,
     /// The number of requests that had no valid signature.
@@ -106,12 +112,13 @@ pub(super) struct Unauthorized {
 }
 
 impl Gate {
-    /// The gate of a node that is known under these ports.
-    pub(crate) fn new(entry: Entry, ports: [u16; 2]) -> Gate {
+    /// The gate of a node that tells others the address `me`, and has bound this port.
+    pub(crate) fn new(entry: Entry, me: &NodeAddr, bound: u16) -> Gate {
         let sessions = Mutex::new(Sessions::new(rand::random(), MOST_SESSIONS));
         Gate {
             entry,
-            ports,
+            me: me.bare(),
+            bound,
             sessions,
             began: Instant::now(),
             refused: AtomicU64::new(0),
@@ -171,7 +178,7 @@ impl Gate {
         prefix: &str,
     ) -> Result<Admitted, Unauthorized> {
         let from = request.peer_addr().map(|peer| peer.ip().to_canonical());
-        let most = self.most(from);
+        let most = self.most(from, request.identity());
         let claimed = stated.rights.first.map_or(Rights::ALL, |rights| {
             // rights that cannot be read count as none
             rights.to_str().ok().and_then(|rights| rights.parse().ok()).unwrap_or(Rights::READ)
@@ -208,8 +215,8 @@ impl Gate {
                 "the signature is not valid: the secret is another one, or the request was changed on its way",
             ));
         }
-        if !self.is_own_port(host) {
-            return Err(self.refuse("the request was signed for another node"));
+        if !self.is_own_port(host) || !self.is_own_machine(host, request.connection().and_then(Connection::dialled)) {
+            return Err(self.refuse(format!("the request was signed for another node; call this one at {}", self.me)));
         }
         Ok(admitted(rights_of(key.role()), Some(Box::new(stamp))))
     }
@@ -241,9 +248,14 @@ impl Gate {
     ///
     /// # Errors
     /// [`ErrorKind::Unauthorized`] if no key that the node knows has signed the message, and the node requires one.
-    pub(super) fn check_message(&self, signer: Signer, from: Option<SocketAddr>) -> Result<Rights, CallError> {
+    pub(super) fn check_message(
+        &self,
+        signer: Signer,
+        from: Option<SocketAddr>,
+        identity: Option<&Identity>,
+    ) -> Result<Rights, CallError> {
         let from = from.map(|peer| peer.ip().to_canonical());
-        let most = self.most(from);
+        let most = self.most(from, identity);
         match signer {
             _ if self.entry.keys.is_none() => Ok(most),
             Signer::Key(role) => Ok(rights_of(role).and(most)),
@@ -260,9 +272,10 @@ impl Gate {
         self.entry.keys.as_ref()?.find(id)
     }
 
-    /// The most rights that a caller at this address can have.
-    fn most(&self, from: Option<IpAddr>) -> Rights {
-        if from.is_none_or(|from| from.is_loopback()) { Rights::ALL } else { self.entry.remote }
+    /// The most rights that a caller at this address can have, with this certificate.
+    fn most(&self, from: Option<IpAddr>, identity: Option<&Identity>) -> Rights {
+        let most = if from.is_none_or(|from| from.is_loopback()) { Rights::ALL } else { self.entry.remote };
+        identity.map_or(most, |identity| most.and(identity.rights()))
     }
 
     fn admits_unsigned(&self, from: Option<IpAddr>) -> bool {
@@ -285,7 +298,17 @@ impl Gate {
     fn is_own_port(&self, host: &[u8]) -> bool {
         let digits = host.rsplit(|byte| *byte == b':').next().filter(|digits| digits.len() < host.len());
         let port = digits.and_then(|digits| std::str::from_utf8(digits).ok()?.parse().ok());
-        self.ports.contains(&port.unwrap_or(80))
+        [self.me.port(), self.bound].contains(&port.unwrap_or(80))
+    }
+
+    /// Whether the header `Host` names this machine, on a node that has bound every address and was reached at `dialled`. Otherwise
+    /// somebody on the network could lead a client and its signed requests to this node in place of another one. `hosts.rs` checks
+    /// names, and the addresses of all other nodes.
+    fn is_own_machine(&self, header: &[u8], dialled: Option<IpAddr>) -> bool {
+        let Some(dialled) = dialled else { return true };
+        let address = |name: &str| host::canonical(name).parse::<IpAddr>().ok();
+        let named = str::from_utf8(header).ok().and_then(host::of_authority).and_then(address);
+        named.is_none_or(|named| named == dialled || named.is_loopback() || Some(named) == address(self.me.ip()))
     }
 
     fn refuse(&self, why: impl Into<String>) -> Unauthorized {
@@ -366,7 +389,7 @@ mod tests {
         if let Some(stated) = stated {
             request = request.insert_header(("chinwag-rights", stated));
         }
-        let gate = Gate::new(entry.clone(), [80; 2]);
+        let gate = Gate::new(entry.clone(), &NodeAddr::new("127.0.0.1", 80), 80);
         let request = request.to_srv_request();
         gate.check((&request).into(), &Stated::of(request.headers()), "").ok().map(|admitted| admitted.rights)
     }
@@ -415,5 +438,17 @@ mod tests {
         assert_eq!(rights(&entry, "192.0.2.1:9", None), None);
         assert_eq!(rights(&entry, "127.0.0.2:9", None), Some(Rights::ALL));
         assert_eq!(rights(&entry, "[::ffff:127.0.0.2]:9", None), Some(Rights::ALL));
+    }
+
+    #[test]
+    fn a_node_that_binds_every_address_refuses_what_was_signed_for_another_machine() {
+        let entry = Entry { keys: None, admitted: Vec::new(), remote: Rights::ALL };
+        let (gate, dialled) = (Gate::new(entry, &NodeAddr::new("192.0.2.1", 80), 80), "198.51.100.1".parse().ok());
+        for own in ["192.0.2.1:80", "198.51.100.1", "[::ffff:198.51.100.1]:80", "localhost:80"] {
+            assert!(gate.is_own_machine(own.as_bytes(), dialled), "{own}");
+        }
+        for other in ["192.0.2.2:80", "[fd00::1]:80"] {
+            assert!(!gate.is_own_machine(other.as_bytes(), dialled), "{other}");
+        }
     }
 }

@@ -70,7 +70,7 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
         // the application has no such page
         return Ok(request.into_response(HttpResponse::NotFound().finish()));
     }
-    let is_known = || Head::from(&request).connection().is_some_and(|connection| connection.identity().is_some());
+    let is_known = || Head::from(&request).identity().is_some();
     let response = match request.peer_addr() {
         _ if guest.tls.is_some() && !is_known() => {
             let message = "this node answers only clients with a certificate of its cluster (if there was one, the application's \

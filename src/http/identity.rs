@@ -3,7 +3,7 @@
 use std::{fmt, rc::Rc};
 
 use chinwag_protocol::{
-    call::{Call, Client},
+    call::{Call, Client, Rights},
     identity::{AddrError, NodeAddr},
     peer,
     value::Value,
@@ -22,6 +22,9 @@ pub(crate) trait SpeaksAs: fmt::Debug {
 
     /// The client that it is at all addresses, whose calls have one share of the node.
     fn client(&self) -> Client;
+
+    /// What it may do at the most.
+    fn rights(&self) -> Rights;
 }
 
 /// Checks that the sender of a call is the node that the call says it is from.

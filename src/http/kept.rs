@@ -10,7 +10,7 @@
 //! peer may have closed a connection that it no longer used. A node that is stopping closes its connections itself, and
 //! therefore reports none.
 
-use std::{cell::RefCell, fmt, rc::Rc, sync::Arc};
+use std::{cell::RefCell, fmt, net::IpAddr, rc::Rc, sync::Arc};
 
 use chinwag_actors::handle::NodeHandle;
 use chinwag_protocol::{call::Call, identity::NodeAddr, value::Value};
@@ -43,14 +43,21 @@ pub(crate) struct Connection {
     link: Option<Rc<Link>>,
     /// Who is at the other end, if a certificate says it.
     identity: Option<Identity>,
+    /// The address at which a plain connection arrived, on a node that has bound every address.
+    dialled: Option<IpAddr>,
     report: Arc<Report>,
     keeper: RefCell<Option<(NodeHandle, NodeAddr)>>,
 }
 
 impl Connection {
     /// A new connection, whose end is reported if a peer keeps it open.
-    pub(crate) fn new(report: &Arc<Report>, link: Option<Rc<Link>>, identity: Option<Identity>) -> Connection {
-        Connection { link, identity, report: report.clone(), keeper: RefCell::default() }
+    pub(crate) fn new(
+        report: &Arc<Report>,
+        link: Option<Rc<Link>>,
+        identity: Option<Identity>,
+        dialled: Option<IpAddr>,
+    ) -> Connection {
+        Connection { link, identity, dialled, report: report.clone(), keeper: RefCell::default() }
     }
 
     /// Begins with a request whose body has yet to arrive.
@@ -61,6 +68,10 @@ impl Connection {
     /// The node or program at the other end.
     pub(super) fn identity(&self) -> Option<&Identity> {
         self.identity.as_ref()
+    }
+
+    pub(super) fn dialled(&self) -> Option<IpAddr> {
+        self.dialled
     }
 
     /// Records that a peer keeps the connection open. A connection has one keeper, the last peer that said so.

@@ -3,7 +3,7 @@
 
 use std::{
     io,
-    net::{SocketAddr, TcpListener},
+    net::{IpAddr, SocketAddr, TcpListener},
     sync::Arc,
 };
 
@@ -37,7 +37,10 @@ pub(crate) fn listen(
     match tls {
         None => {
             let open = || |socket: TcpStream| std::future::ready(Ok(socket));
-            listen_over(listener, state, report, serve, open, |_| None)
+            let is_anywhere = listener.local_addr()?.ip().to_canonical().is_unspecified();
+            let dialled =
+                move |socket: &TcpStream| Some(is_anywhere.then(|| socket.local_addr())?.ok()?.ip().to_canonical());
+            listen_over(listener, state, report, serve, open, move |socket| (None, dialled(socket)))
         }
         #[cfg(feature = "tls")]
         Some(tls) => {
@@ -49,21 +52,22 @@ pub(crate) fn listen(
                     async move { handshakes.accept(socket).await }
                 }
             };
-            listen_over(listener, state, report, serve, open, move |stream| tls.identity(stream))
+            listen_over(listener, state, report, serve, open, move |stream| (tls.identity(stream), None))
         }
         #[cfg(not(feature = "tls"))]
         Some(tls) => match tls {},
     }
 }
 
-/// Serves a node over the streams that a worker opens over sockets.
+/// Serves a node over the streams that a worker opens over sockets. `ends` returns who is at the other end of a stream, and at
+/// which address it arrived.
 fn listen_over<O, T, N>(
     listener: TcpListener,
     state: Arc<ServerState>,
     report: Arc<Report>,
     serve: impl Fn() -> Option<Served> + Clone + Send + 'static,
     opens: impl Fn() -> O + Clone + Send + 'static,
-    identity: impl Fn(&T) -> Option<Identity> + Clone + Send + 'static,
+    ends: impl Fn(&T) -> (Option<Identity>, Option<IpAddr>) + Clone + Send + 'static,
 ) -> io::Result<Server>
 where
     O: Fn(TcpStream) -> N + Clone + 'static,
@@ -75,7 +79,7 @@ where
     let builder = Server::build().workers(1).shutdown_timeout(1).disable_signals();
     let worker = move || {
         let links = Links::new(most, state.connections.0.clone(), state.slow.clone());
-        let (report, identity, open) = (report.clone(), identity.clone(), opens());
+        let (report, ends, open) = (report.clone(), ends.clone(), opens());
         let http = HttpService::build()
             .keep_alive(KEEP_ALIVE)
             .client_request_timeout(HEAD_TIMEOUT)
@@ -83,7 +87,8 @@ where
             .h1_allow_half_closed(false)
             .local_addr(address)
             .on_connect_ext(move |accepted: &Accepted<T>, data: &mut Extensions| {
-                data.insert(Connection::new(&report, Some(accepted.link().clone()), identity(accepted.stream())));
+                let (identity, dialled) = ends(accepted.stream());
+                data.insert(Connection::new(&report, Some(accepted.link().clone()), identity, dialled));
             });
         let http = http.finish(server::service(serve()));
         fn_service(move |socket: TcpStream| {

@@ -9,7 +9,7 @@ use actix_web::{
 };
 use chinwag_protocol::call::Client;
 
-use super::kept::Connection;
+use super::{identity::Identity, kept::Connection};
 
 /// The head of a request, and the connection over which it arrived. A request to the node's own server has another type than one to an
 /// application's server; both are read as this.
@@ -43,9 +43,14 @@ impl<'a> Head<'a> {
         self.connection
     }
 
+    /// What the certificate of the client says, if it has one.
+    pub(super) fn identity(self) -> Option<&'a Identity> {
+        self.connection?.identity()
+    }
+
     /// The client at the other end of the connection, if it has proved who it is.
     pub(super) fn proven(self) -> Option<Client> {
-        self.connection?.identity().map(|identity| identity.client())
+        self.identity().map(|identity| identity.client())
     }
 
     /// The client at the other end of the connection.

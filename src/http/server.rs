@@ -212,7 +212,7 @@ fn enter(request: Head<'_>, prefix: &str, node: &NodeHandle, state: &ServerState
 fn check_arrived(request: Head<'_>, call: &Call, node: &NodeHandle, form: Form) -> Result<(), Box<HttpResponse>> {
     // the node may have been told to stop while the body arrived
     node.check_admits(call).map_err(|error| refuse(StatusCode::SERVICE_UNAVAILABLE, error, form))?;
-    if let Some(identity) = request.connection().and_then(Connection::identity) {
+    if let Some(identity) = request.identity() {
         let refused = |why| refuse(StatusCode::FORBIDDEN, CallError::new(ErrorKind::BadCall, why), form);
         check_sender(identity, call).map_err(refused)?;
     }

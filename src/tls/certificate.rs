@@ -1,4 +1,4 @@
-//! Which nodes a certificate is for.
+//! Which nodes a certificate is for, and which rights it gives.
 
 use std::{
     cell::RefCell,
@@ -6,7 +6,11 @@ use std::{
     sync::Arc,
 };
 
-use chinwag_protocol::{call::Client, host, identity::NodeAddr};
+use chinwag_protocol::{
+    call::{Client, Rights},
+    host,
+    identity::NodeAddr,
+};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use webpki::EndEntityCert;
 
@@ -22,6 +26,9 @@ const SHOWN: usize = 8;
 /// A sentence that names the hosts or nodes for which the certificate is valid.
 pub(super) fn check(certificate: &CertificateDer<'_>, host: &str, port: u16, uri: Option<&str>) -> Result<(), String> {
     let read = EndEntityCert::try_from(certificate).map_err(|why| format!("its certificate cannot be read: {why}"))?;
+    if rights(&read) != Rights::ALL {
+        return Err(format!("its certificate is for a tool or a reader ({}), and not for a node", names(&read)));
+    }
     let mut spellings = spellings(host);
     let expected = match uri {
         None => {
@@ -42,6 +49,17 @@ pub(super) fn check(certificate: &CertificateDer<'_>, host: &str, port: u16, uri
         }
     };
     Err(format!("its certificate is for {}, and not for {expected}", names(&read)))
+}
+
+/// Returns the rights that a certificate gives: those of a node, unless the path of one of its URIs names another role.
+fn rights(certificate: &EndEntityCert<'_>) -> Rights {
+    // the path follows `scheme:`, an empty part, and the authority
+    let segments = certificate.valid_uri_names().flat_map(|uri| uri.split('/').skip(3));
+    segments.fold(Rights::ALL, |rights, segment| match segment {
+        "chinwag-tool" => rights.and(Rights::TOOL),
+        "chinwag-reader" => Rights::READ,
+        _ => rights,
+    })
 }
 
 /// Returns the spellings of a host that a certificate can have: the given one, the canonical one, and `localhost`.
@@ -78,6 +96,7 @@ fn names(certificate: &EndEntityCert<'_>) -> String {
 pub(super) struct Peer {
     certificate: CertificateDer<'static>,
     client: Client,
+    rights: Rights,
     uri: Option<Arc<str>>,
     /// The node as which the peer spoke last. Most peers are one node, which need not be compared with the certificate again.
     spoke_as: RefCell<Option<(String, u16)>>,
@@ -87,7 +106,8 @@ impl Peer {
     pub(super) fn new(certificate: CertificateDer<'static>, uri: Option<Arc<str>>) -> Peer {
         let mut hasher = DefaultHasher::new();
         certificate.hash(&mut hasher);
-        Peer { client: Client::identified(hasher.finish()), certificate, uri, spoke_as: RefCell::default() }
+        let rights = EndEntityCert::try_from(&certificate).map_or(Rights::READ, |read| rights(&read));
+        Peer { client: Client::identified(hasher.finish()), rights, certificate, uri, spoke_as: RefCell::default() }
     }
 }
 
@@ -104,5 +124,9 @@ impl SpeaksAs for Peer {
 
     fn client(&self) -> Client {
         self.client
+    }
+
+    fn rights(&self) -> Rights {
+        self.rights
     }
 }

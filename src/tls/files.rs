@@ -18,6 +18,9 @@ const MAX_FILE: u64 = 1 << 20;
 
 /// The files for mutual TLS, in PEM form. They are read again when they change.
 ///
+/// A certificate gives the rights of a node, unless it has a URI with the segment `chinwag-tool` or `chinwag-reader` in its path, such
+/// as `spiffe://kitchen/chinwag-reader/grafana`. It then gives those of a tool or a reader.
+///
 /// ```no_run
 /// use chinwag::{Node, TlsFiles};
 /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {

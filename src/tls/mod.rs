@@ -11,6 +11,9 @@
 //! node on such a host, at any port. With `--tls-uri spiffe://kitchen/{host}/{port}`, it is for the node whose URI it has. A pattern
 //! without `{host}` and `{port}` is the same URI for all nodes.
 //!
+//! **Tools and readers** have a URI with the segment `chinwag-tool` or `chinwag-reader` in its path. The role is in the certificate and not
+//! in the settings of nodes, so that no node gives more rights because it lacks an option.
+//!
 //! **One certificate for several nodes** (a wildcard such as `*.kitchen.example`, or one URI) admits its holders as members and does not
 //! tell them apart, so each of them can speak as any of these nodes.
 

@@ -12,7 +12,9 @@ use std::{
 use actix_web::{App, HttpServer, web};
 use chinwag::{
     Builder, Call, CallError, ErrorKind, Gid, HttpTransport, Limits, Node, NodeAddr, Remote, StartError, TlsError,
-    TlsFiles, Value, actors::transport::Transport,
+    TlsFiles, Value,
+    actors::transport::Transport,
+    protocol::auth::{KeyRole, Keyring},
 };
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
 use tokio_rustls::rustls::{
@@ -180,6 +182,10 @@ fn a_peer_speaks_only_as_a_node_that_its_certificate_is_for() {
         transport(&liar).call(node.addr(), ping("127.0.0.2")).await.unwrap();
         let error = refused(&liar, node.addr(), ping("127.0.0.3")).await;
         assert!(error.message.contains("127.0.0.3:1") && error.message.contains("for 127.0.0.2"), "{error}");
+        // the node does not make the request for the liar either
+        let remote = Remote::new("gossip", "ping").on(node.addr().clone()).to_value();
+        let relayed = Call::new(Gid::local(), "comm", "send", vec![ping("127.0.0.3").arguments.into(), remote]);
+        assert_eq!(refused(&liar, node.addr(), relayed).await.kind, ErrorKind::Forbidden);
         // whole messages state their sender in another place
         let message = object([
             ("message", Value::from(Vec::new())),
@@ -190,6 +196,53 @@ fn a_peer_speaks_only_as_a_node_that_its_certificate_is_for() {
         ]);
         let error = refused(&liar, node.addr(), Call::new(Gid::local(), "gossip", "recv", vec![message])).await;
         assert!(error.message.contains("127.0.0.3:1"), "{error}");
+        node.stop().await;
+    });
+}
+
+#[test]
+fn certificates_of_tools_and_readers_give_fewer_rights() {
+    in_actix(async {
+        let authority = Authority::new();
+        let node = at("127.0.0.1", authority.signs("node", &["127.0.0.1"])).start().await.unwrap();
+        let call = |service, method| Call::new(Gid::local(), service, method, Vec::new());
+        for (uri, allowed) in [
+            ("spiffe://kitchen/chinwag-readers", [true, true, true]),
+            ("spiffe://kitchen/chinwag-tool/alice", [true, true, false]),
+            ("spiffe://kitchen/sa/chinwag-reader", [true, false, false]),
+        ] {
+            let files = authority.signs("client", &[uri]);
+            let streaming = transport(&files).streams_after(0);
+            let is_open =
+                async || streaming.call(node.addr(), sid()).await.is_ok() && streaming.has_stream_to(node.addr());
+            until("a stream is open", is_open).await;
+            for client in [transport(&files), streaming] {
+                for (call, allowed) in
+                    [sid(), call("counter", "count"), call("gossip", "ping")].into_iter().zip(allowed)
+                {
+                    let refused = client.call(node.addr(), call).await.err().map(|error| error.kind);
+                    assert_eq!(refused, (!allowed).then_some(ErrorKind::Forbidden), "{uri}");
+                }
+            }
+        }
+        let reader = authority.signs("reader", &["127.0.0.1", "spiffe://kitchen/chinwag-reader"]);
+        let impostor = at("127.0.0.1", reader).start().await.unwrap();
+        let error = refused(&authority.files("node"), impostor.addr(), sid()).await;
+        assert!(error.message.contains("for a tool or a reader"), "{error}");
+        stop(vec![node, impostor]).await;
+    });
+}
+
+#[test]
+fn a_node_with_a_secret_and_tls_requires_both() {
+    in_actix(async {
+        let (authority, secret) = (Authority::new(), "c0ffee00c0ffee00c0ffee00");
+        let files = authority.signs("node", &["127.0.0.1"]);
+        let node = at("127.0.0.1", files.clone()).secret(secret).start().await.unwrap();
+        let ring = || Keyring::parse(secret, KeyRole::Cluster).unwrap();
+        assert_eq!(refused(&files, node.addr(), sid()).await.kind, ErrorKind::Unauthorized);
+        assert!(HttpTransport::new(Limits::default()).signed(ring()).call(node.addr(), sid()).await.is_err());
+        transport(&files).signed(ring()).call(node.addr(), sid()).await.unwrap();
         node.stop().await;
     });
 }

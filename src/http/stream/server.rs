@@ -27,7 +27,7 @@ use actix_web::{
 use chinwag_actors::{crossing::Crossing, handle::NodeHandle, request::Response};
 use chinwag_protocol::{
     auth::Messages,
-    call::{Call, CallError, Client, ErrorKind, Reply},
+    call::{Call, CallError, ErrorKind, Reply},
     stream::{self, FromCaller, Malformed, PART, Part},
     wire::{self, Form, Limits},
 };
@@ -40,7 +40,6 @@ use crate::http::{
     THIS_VERSION, VERSION,
     accepted::Asking,
     identity::{Identity, check_sender},
-    kept::Connection,
     request::Head,
     response::{LARGE, encode, perform, refuse},
     slow::Charge,
@@ -89,11 +88,12 @@ pub(in crate::http) fn open(
         memory: Rc::new(Memory {
             bytes: Cell::new(0),
             is_refused: Cell::new(false),
-            charge: state.slow.charge(Client::at(peer)),
+            charge: state.slow.charge(request.client()),
         }),
         count: 0,
+        is_outsider: None,
         idle: Idle::new(KEEP_ALIVE),
-        identity: request.connection().and_then(Connection::identity).cloned(),
+        identity: request.identity().cloned(),
         node: node.clone(),
         crossing: crossing.clone(),
         state: state.clone(),
@@ -135,6 +135,9 @@ struct Calls {
     memory: Rc<Memory>,
     /// The number of calls so far.
     count: u32,
+    /// Whether the first message lacked a valid signature. The request that opens a stream needs no session, so anybody can repeat a
+    /// recorded one. Such a stream ends once its first call has been refused.
+    is_outsider: Option<bool>,
     idle: Idle,
     identity: Option<Identity>,
     node: NodeHandle,
@@ -235,7 +238,8 @@ impl Calls {
         let gate = &self.state.gate;
         let now = self.opened.elapsed();
         let (signer, message) = self.messages.read(message, now, |id| gate.find_key(id)).ok_or(Closed)?;
-        let rights = gate.check_message(signer, self.peer);
+        let rights = gate.check_message(signer, self.peer, self.identity.as_ref());
+        self.is_outsider.get_or_insert(rights.is_err());
         match stream::read(message, self.state.longest)? {
             FromCaller::Cancel(id) => {
                 if rights.is_ok()
@@ -364,7 +368,8 @@ impl Calls {
             if !self.out.is_empty() {
                 return Poll::Ready(Ok(self.out.split().freeze()));
             }
-            if self.memory.is_refused.get() || self.memory.charge.poll_gone(task).is_ready() {
+            let is_refused = self.is_outsider == Some(true) || self.memory.is_refused.get();
+            if is_refused || self.memory.charge.poll_gone(task).is_ready() {
                 return Poll::Ready(Err(Closed));
             }
             if self.running.len() >= MOST_UNDER_WAY {
