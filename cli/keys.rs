@@ -179,6 +179,10 @@ fn id_of(key: &str) -> Result<KeyId, String> {
     if let Ok(id) = key.parse() {
         return Ok(id);
     }
+    if !Path::new(key).exists() {
+        // the text is not repeated, because it may be a secret
+        return Err("the key is neither an id, as `chinwag keys list` shows it, nor a file".to_owned());
+    }
     let ring = key_of(Path::new(key))?;
     ring.signing().map(chinwag::protocol::auth::Key::id).ok_or_else(|| "there is no secret".to_owned())
 }
@@ -205,6 +209,13 @@ async fn change(method: &str, what: &str, key: &str, args: ConnectArgs) -> Resul
     if method == "remove" && uses > 0 {
         let why = format!("{uses} of {all} members sign with the key {id}; `chinwag keys use` another one first");
         return Err(Failure::Refused(why));
+    }
+    // each member that has answered signs with one key
+    let silent = all.saturating_sub(keys.values().map(|(_, uses)| uses).sum());
+    if method == "remove" && silent > 0 {
+        return Err(Failure::Refused(format!(
+            "{silent} of {all} members did not answer, and may still sign with the key {id}; try again when they are back or removed"
+        )));
     }
     let reply = cluster.ask(method, vec![id.to_string().into()]).await?;
     changed(&reply, &format!("{what} the key {id}"), cluster.json)

@@ -439,6 +439,18 @@ fn the_first_line_says_that_every_user_of_the_machine_can_call_the_node() {
     }
 }
 
+#[tokio::test]
+async fn a_key_is_not_removed_while_a_member_does_not_answer() {
+    let folder = Folder::new("removal");
+    let (new, old, node) = (file(&folder, "new", SECRET), file(&folder, "old", OTHER), guarded(0).await);
+    node.groups().put("g", [free()]).await.unwrap();
+    let remove = |key| text(&with_secret(&new, &["keys", "remove", key, "--connect", &node.addr().to_string()]).stderr);
+    let (refused, mistyped) = (remove(&old), remove(OTHER));
+    assert!(refused.contains("1 of 2 members did not answer"), "{refused}");
+    assert!(mistyped.contains("neither an id") && !mistyped.contains(OTHER), "{mistyped}");
+    node.stop().await;
+}
+
 /// Keys change on real nodes while they call each other. The run by hand has `CHINWAG_ROTATING_NODES=99` and `--profile dist`, because so
 /// many nodes of a debug build answer too slowly.
 #[tokio::test]
