@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, future::Future, sync::Arc, sync::atomic::Ordering, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallContext, CallError, DEFAULT_DEADLINE, IntoArguments, MAX_DEADLINE, Reply, TraceParent},
+    call::{Call, CallContext, CallError, DEFAULT_DEADLINE, IntoArguments, MAX_DEADLINE, Reply, Rights, TraceParent},
     group::Group,
     identity::{Gid, Nid, NodeAddr},
     value::{Function, Value},
@@ -52,6 +52,12 @@ impl Caller {
     pub(crate) fn on_its_own(&self) -> Caller {
         let sender = self.origin.as_ref().map_or(self.sender, Origin::sender);
         Caller { origin: None, sender, ..self.clone() }
+    }
+
+    /// Returns a caller on the same node whose calls have these rights at the most.
+    pub(crate) fn limited_to(&self, rights: Rights) -> Caller {
+        let origin = self.origin.clone().map(|origin| origin.limited_to(rights));
+        Caller { origin, sender: Sender { rights: self.sender.rights.and(rights), ..self.sender }, ..self.clone() }
     }
 
     /// Returns a caller on the same node whose calls have this much time.

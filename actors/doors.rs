@@ -12,7 +12,7 @@ use std::{
 
 use actix::{Message, Recipient};
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, Reply},
+    call::{CallError, ErrorKind, Reply, Rights},
     identity::{Nid, NodeAddr},
     value::Value,
 };
@@ -107,6 +107,8 @@ pub(crate) struct Doors {
     pub me: NodeAddr,
     pub nid: Nid,
     pub clock: Clock,
+    /// What the fan-out functions of groups may do. Any tool may have put them, on any member.
+    pub fanout_rights: Rights,
     pub routes: Arc<dyn RoutesDoor>,
     /// The route table, for callers on the node's own thread. Set once its actor has started.
     pub routes_near: OnceLock<Near<dyn Answers>>,

@@ -95,7 +95,9 @@ impl Lifecycle {
         }
         let scope = Scope::new(self.node.clone(), Gid::local());
         let methods = methods.into_iter().map(Text::from).collect();
-        let close = start(add_route(&self.table, &scope, &name, methods, false));
+        // only nodes may call this service, so a tool must not replace it
+        let is_built_in = name == "keyring";
+        let close = start(add_route(&self.table, &scope, &name, methods, is_built_in));
         self.running.borrow_mut().services.insert(name, close);
         Ok(())
     }

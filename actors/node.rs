@@ -19,6 +19,7 @@ use std::{
 
 use actix::{Actor, Addr, Context, Handler};
 use chinwag_protocol::{
+    call::Rights,
     durable::{self, Recorder},
     group::{Group, GroupConfig, Groups, Sharing},
     identity::{Gid, NodeAddr},
@@ -117,6 +118,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         me: state.me.clone(),
         nid: state.me.nid(),
         clock,
+        fanout_rights: state.settings.rumors.and(Rights::TOOL),
         routes: routes_door,
         routes_near: OnceLock::new(),
         comm: Arc::new(comm.clone()),
@@ -317,10 +319,10 @@ fn keep_saving(
 
 /// Puts the services of groups again that were put permanently.
 async fn put_again(caller: Caller, services: Vec<durable::Service>) {
-    for durable::Service { gid, name, service, .. } in services {
+    for durable::Service { gid, name, service, rights, .. } in services {
         let place = [("service", Value::from(name.as_str())), ("gid", gid.as_str().into()), ("permanent", true.into())];
         let place: Object = place.into_iter().collect();
-        if let Err(why) = caller.call_local("routes", "put", vec![service, place.into()]).await {
+        if let Err(why) = caller.limited_to(rights).call_local("routes", "put", vec![service, place.into()]).await {
             log::error!(
                 target: "chinwag::data", cause:% = why;
                 "the permanent service {name} of {gid} cannot be put again: {why}"

@@ -204,6 +204,12 @@ impl Origin {
         self
     }
 
+    /// The same origin, with these rights at the most.
+    pub(crate) fn limited_to(mut self, rights: Rights) -> Origin {
+        self.context.rights = self.context.rights.and(rights);
+        self
+    }
+
     /// The client that asked for the call.
     pub(crate) fn sender(&self) -> Sender {
         Sender { peer: self.context.peer, identity: self.context.identity, rights: self.context.rights }

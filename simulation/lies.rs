@@ -125,7 +125,7 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
         }
         _ => {
             let (arguments, remote) = (Value::from(vec![Value::from("sid")]), Remote::new("status", "get"));
-            let message = Message { arguments, remote, mid: None };
+            let message = Message::new(arguments, remote);
             let rumor = Rumor {
                 id: id(rng),
                 hop: 1,

@@ -55,7 +55,7 @@ pub(super) fn groups(state: &NodeState) -> Object {
 }
 
 /// Services of the node itself that only some nodes have, by the choice of their owner or of their program.
-const OF_THE_NODE: [&str; 4] = ["chaos", "keyring", "log", "store"];
+const OF_THE_NODE: [&str; 3] = ["chaos", "log", "store"];
 
 /// The services that people have added: `{gid, service, kind, methods}`.
 pub(super) fn services(table: &Table) -> Value {

@@ -2,7 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use chinwag_protocol::value::{Function, Value};
+use chinwag_protocol::{
+    call::Rights,
+    value::{Function, Value},
+};
 
 use super::ended::{Ended, Numbered};
 #[cfg(feature = "scripts")]
@@ -13,6 +16,8 @@ use super::original::Original;
 pub(crate) struct ShippedService {
     object: Value,
     number: FirstNumber,
+    /// The rights of the caller that put it. Its functions have no more, whoever calls them.
+    pub rights: Rights,
 }
 
 /// A number that something gets when its code is first called.
@@ -28,7 +33,12 @@ impl FirstNumber {
 
 impl ShippedService {
     pub(crate) fn new(object: Value) -> ShippedService {
-        ShippedService { object, number: FirstNumber::default() }
+        ShippedService { object, number: FirstNumber::default(), rights: Rights::ALL }
+    }
+
+    /// Returns the same service, as a caller with these rights has put it.
+    pub(crate) fn limited_to(self, rights: Rights) -> ShippedService {
+        ShippedService { rights, ..self }
     }
 
     /// Returns the object as it was put.

@@ -53,8 +53,8 @@ pub struct Settings {
     /// The memory that all such services may take together, in bytes. Default: 64 MiB, a guess: eight of the largest services,
     /// or the 4,096 services that a node keeps with 16 KiB each.
     pub bytes_of_services: usize,
-    /// What the rumors of other nodes may do on this node. A rumor does not say who asked for it, so a node that other machines
-    /// can reach gives them no more rights than a caller on another machine has. Default: all.
+    /// What the rumors of other nodes may do on this node, and the fan-out functions of groups. Both travel between nodes, so a node
+    /// that other machines can reach gives them no more rights than a caller on another machine has. Default: all.
     pub rumors: Rights,
     /// Whether the node runs shipped functions, and within which bounds.
     pub scripts: ScriptSettings,

@@ -11,6 +11,7 @@
 //! | `tag/NAME` | the value, in the wire format |
 //! | `service/GID/NAME` | the service, in the wire format |
 //! | `offered/NAME` | a service of the node itself that it offers, in the wire format |
+//! | `rights/KEY` | the rights of the caller that put the service with this key, unless it had all |
 //! | `gossip/GID` | the horizons of the seen set, if the node has entered the group |
 //! | `seen/GID/NID/LIFE` | watermark, birth of the youngest, horizon, and `FIRST-LAST@BORN` for each stretch |
 //! | `heard/GID/ID` | the birth of a rumor with an opaque id |
@@ -85,6 +86,10 @@ pub(super) fn service_key(gid: &Gid, name: &str) -> String {
 
 pub(super) fn offered_key(name: &str) -> String {
     format!("offered/{name}")
+}
+
+pub(super) fn rights_key(service_key: &str) -> String {
+    format!("rights/{service_key}")
 }
 
 pub(super) fn gossip_key(gid: &Gid) -> String {

@@ -7,6 +7,7 @@ use super::{
     file::FileError,
 };
 use crate::{
+    call::Rights,
     group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
     rumor::{Remembered, SeenChange},
@@ -29,6 +30,8 @@ pub struct Service {
     pub service: Value,
     /// Whether the node offers it to the members. It is then a service of the node itself.
     pub offered: bool,
+    /// The rights of the caller that put it.
+    pub rights: Rights,
 }
 
 impl Service {
@@ -72,10 +75,15 @@ impl Memory {
     /// [`FileError::Invalid`], which names the entry.
     pub fn read(entries: &Entries) -> Result<Memory, FileError> {
         let mut memory = Memory::default();
+        let invalid = |key: &str| FileError::Invalid { key: key.chars().take(128).collect() };
         for (key, value) in entries {
-            let invalid = || FileError::Invalid { key: key.chars().take(128).collect() };
-            if let Some(entry) = Entry::read(key, value).ok_or_else(invalid)? {
+            if let Some(entry) = Entry::read(key, value).ok_or_else(|| invalid(key))? {
                 memory.take(entry);
+            }
+        }
+        for service in &mut memory.services {
+            if let Some((key, rights)) = entries.get_key_value(&entry::rights_key(&service.key())) {
+                service.rights = rights.parse().map_err(|_| invalid(key))?;
             }
         }
         memory.groups.sort_by_key(|(config, _)| !config.gid.is_all());
@@ -100,10 +108,10 @@ impl Memory {
             }
             Entry::Tag(name, value) => drop(self.tags.insert(name, value)),
             Entry::Service(gid, name, service) => {
-                self.services.push(Service { gid, name, service, offered: false });
+                self.services.push(Service { gid, name, service, offered: false, rights: Rights::ALL });
             }
             Entry::Offered(name, service) => {
-                self.services.push(Service { gid: Gid::local(), name, service, offered: true });
+                self.services.push(Service { gid: Gid::local(), name, service, offered: true, rights: Rights::ALL });
             }
             Entry::Entered { gid, numbered, opaque } => {
                 let gossip = self.gossip_in(gid);

@@ -10,6 +10,7 @@ use super::{
     memory::{Memory, RESERVED_LIVES, Service},
 };
 use crate::{
+    call::Rights,
     facts::NodeFacts,
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr, Sid},
@@ -141,6 +142,7 @@ impl Recorder {
             let before = self.services.len();
             self.services.retain(|key| !key.starts_with(&beginning));
             if self.services.len() < before {
+                self.clear(entry::rights_key(&beginning));
                 self.clear(beginning);
             }
         }
@@ -194,7 +196,7 @@ impl Recorder {
     /// # Errors
     /// [`EncodeError`] if its text is too long. Nothing has changed then.
     pub fn put_service(&mut self, service: &Service) -> Result<(), EncodeError> {
-        let Service { gid, name, service: functions, offered } = service;
+        let Service { gid, name, service: functions, offered, rights } = service;
         let entry = match offered {
             true => Entry::Offered(name.clone(), functions.clone()),
             false => Entry::Service(gid.clone(), name.clone(), functions.clone()),
@@ -203,6 +205,9 @@ impl Recorder {
         self.remove_service(gid, name);
         self.services.insert(service.key());
         self.take_in(change);
+        if *rights != Rights::ALL {
+            self.take_in(Change::Set(entry::rights_key(&service.key()), rights.to_string()));
+        }
         Ok(())
     }
 
@@ -211,6 +216,7 @@ impl Recorder {
         let offered = gid.is_local().then(|| entry::offered_key(name));
         for key in [entry::service_key(gid, name)].into_iter().chain(offered) {
             if self.services.remove(&key) {
+                self.remove(entry::rights_key(&key));
                 self.remove(key);
             }
         }

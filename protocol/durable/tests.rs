@@ -182,6 +182,7 @@ fn a_state_is_the_same_in_the_next_process() {
     apply(&first, &mut entries);
     assert_eq!(record(&mut recorder, &groups), [], "nothing has changed");
     let service = |gid: &Gid, name: &str, functions: &str, offered| Service {
+        rights: if offered { crate::call::Rights::TOOL } else { crate::call::Rights::ALL },
         gid: gid.clone(),
         name: name.to_owned(),
         service: functions.into(),
@@ -235,7 +236,13 @@ fn a_batch_that_could_not_be_written_is_written_with_the_next_one() {
     let mut recorder = Recorder::new(&Memory::default(), EPOCH);
     let put = |recorder: &mut Recorder, name: &str, value: Option<&str>| {
         let Some(value) = value else { return recorder.remove_service(&gid, name) };
-        let service = Service { gid: gid.clone(), name: name.to_owned(), service: value.into(), offered: false };
+        let service = Service {
+            gid: gid.clone(),
+            name: name.to_owned(),
+            service: value.into(),
+            offered: false,
+            rights: crate::call::Rights::ALL,
+        };
         recorder.put_service(&service).unwrap();
     };
     put(&mut recorder, "a", Some("1"));

@@ -1,7 +1,7 @@
 //! The requests and answers of gossip: those of [`rumor`](crate::rumor) as objects.
 //!
 //! ```text
-//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former]}})
+//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights]}})
 //!                                         what the method answered; quiet: null at once
 //!                                         error: AlreadyReceived, Busy, Stale, or the method's own
 //! offer({ids, gid, from, life, turn})     null, error: Stale
@@ -26,7 +26,7 @@ use super::method::Method;
 use super::parts::{object, part, part_of_object, written};
 use super::stated::{self, Stated};
 use crate::{
-    call::{CallError, ErrorKind, Remote},
+    call::{CallError, ErrorKind, Remote, Rights},
     identity::{Gid, Nid, NodeAddr},
     life::MOST,
     rumor::{Answer, GossipConfig, History, Id, MAX_OPAQUE_ID, Request, Rumor, Size, Urgency},
@@ -43,12 +43,19 @@ pub struct Message {
     pub remote: Remote,
     /// The id with which the message came, if it is more than the text of the opaque id.
     pub mid: Option<Value>,
+    /// The rights of the caller that sent the message. No member performs it with more.
+    pub rights: Rights,
 }
 
 /// A message that is cheap to clone, because every request that carries it clones it.
 pub type Shared = Arc<Message>;
 
 impl Message {
+    /// Creates a message of a caller with all rights.
+    pub const fn new(arguments: Value, remote: Remote) -> Message {
+        Message { arguments, remote, mid: None, rights: Rights::ALL }
+    }
+
     /// The size of the longest message, in bytes on the wire. A request and an answer that carry one message are no longer
     /// than what nodes write and read by default.
     pub fn most_bytes() -> usize {
@@ -144,6 +151,8 @@ struct Ours {
     replay: bool,
     #[serde(skip_serializing_if = "is_false", deserialize_with = "fields::flag")]
     numbered: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rights: Option<u8>,
 }
 
 /// The life and sequence under which a rumor was first started.
@@ -255,6 +264,7 @@ fn push(gid: &Gid, from: Option<&NodeAddr>, rumor: &Rumor<Nid, Shared>, quiet: b
         calm: rumor.urgency.is_calm(),
         replay: rumor.replay,
         numbered: matches!(rumor.id, Id::Numbered { .. }),
+        rights: (rumor.message.rights != Rights::ALL).then_some(rumor.message.rights.bits()),
     };
     let mut ours = object(&ours);
     ours.extend(stated);
@@ -317,7 +327,7 @@ fn rumor(value: &Value, ours: Ours) -> Result<Rumor<Nid, Shared>, CallError> {
     if arguments.as_array().is_none() {
         return Err(bad("its message is not an array of arguments"));
     }
-    let message = Message { arguments, remote, mid };
+    let message = Message { arguments, remote, mid, rights: ours.rights.map_or(Rights::ALL, Rights::from_bits) };
     let size = message.size()?;
     Ok(Rumor {
         id,

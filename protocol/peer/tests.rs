@@ -224,7 +224,7 @@ fn ids() -> [Id<Nid>; 2] {
 
 fn some_rumor(id: Id<Nid>, full: bool, mid: Option<Value>) -> Rumor<Nid, Shared> {
     let arguments = Value::from(vec![Value::from("x"), Value::Undefined]);
-    let message = Message { arguments, remote: Remote::new("s", "m").of(Gid::all()), mid };
+    let message = Message { mid, ..Message::new(arguments, Remote::new("s", "m").of(Gid::all())) };
     Rumor {
         id,
         hop: 2,
@@ -264,6 +264,7 @@ fn requests_of_gossip_match_the_vectors() {
 #[test]
 fn a_message_that_no_answer_could_carry_is_refused() {
     let message = |argument: Value, mid: Option<Value>| Message {
+        rights: call::Rights::ALL,
         arguments: vec![argument].into(),
         remote: Remote::new("s", "m"),
         mid,
@@ -304,7 +305,7 @@ fn a_message_that_no_answer_could_carry_is_refused() {
 
 #[test]
 fn what_a_message_calls_counts_as_a_part_of_it() {
-    let message = |remote: Remote| Message { arguments: Vec::<Value>::new().into(), remote, mid: None };
+    let message = |remote: Remote| Message::new(Vec::<Value>::new().into(), remote);
     let at = |bytes: usize| {
         let keys = Object::from_iter([("key", "x".repeat(bytes))]);
         Remote::new("s", "m").on(NodeAddr::new("127.0.0.1", 1).with_extra(keys))

@@ -9,6 +9,7 @@ mod membership;
 mod metrics;
 mod mount;
 mod offers;
+mod rights;
 mod scripts;
 mod services;
 mod shipping;

@@ -39,12 +39,11 @@ impl Gossip {
         context: &mut Context<Gossip>,
     ) -> Result<impl Future<Output = Result<GroupReply, CallError>> + use<>, CallError> {
         let Broadcast { gid, arguments, remote, origin, urgency, replay } = message;
-        let message = Shared::new(peer::Message { arguments, remote, mid: None });
         let rights = origin.sender().rights;
+        let message = Shared::new(peer::Message { rights, ..peer::Message::new(arguments, remote) });
         let call = to_call(&message, rights)?;
-        // Otherwise every member would reject an invalid name.
+        // Otherwise every member would reject an invalid name, or a call that the sender may not make.
         call.check_names()?;
-        // other members do not know who asked for the rumor
         admission::check_rights(&call)?;
         let own_sid = self.state.groups.borrow().get(&gid)?.sid_of(&self.state.nid).cloned();
         let (sent, manner) = (message.clone(), Manner { urgency, replay });

@@ -133,7 +133,7 @@ mod tests {
     }
 
     fn message() -> Shared {
-        Arc::new(Message { arguments: Value::from(Vec::<Value>::new()), remote: Remote::new("s", "m"), mid: None })
+        Arc::new(Message::new(Value::from(Vec::<Value>::new()), Remote::new("s", "m")))
     }
 
     /// Returns a machine's answer to a rumor of node 2 that started at `born`.

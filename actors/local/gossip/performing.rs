@@ -7,7 +7,7 @@ use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Reply, Rights},
     group::Group,
     identity::{Gid, Nid},
-    peer::{Message, Shared},
+    peer::{Message, Method, Shared},
     rumor,
 };
 use tokio::{sync::oneshot, time::Instant};
@@ -132,10 +132,12 @@ async fn perform(doors: &Doors, call: Call) -> Reply {
     }
 }
 
-/// Returns the call that performs a message on this node, with these rights.
+/// Returns the call that performs a message on this node, with these rights at the most.
 pub(super) fn to_call(message: &Message, rights: Rights) -> Result<Call, CallError> {
     let arguments = arguments::elements("gossip.send", &message.arguments)?;
     let mut call = Call::new(message.remote.gid.clone(), &*message.remote.service, &*message.remote.method, arguments);
-    call.context.rights = rights;
+    // Rumors carry the news of membership. They make no other requests of the protocols, because nobody could check their sender.
+    let is_news = call.is_protocol() && Method::of_name(&call.method).is_none();
+    call.context.rights = rights.and(message.rights).and(if is_news { Rights::ALL } else { Rights::TOOL });
     Ok(call)
 }

@@ -84,7 +84,7 @@ mod tests {
     fn equal_requests_to_several_peers_share_one_message() {
         let stated = Stated { statement: Statement::default(), name: "west".into(), ..Stated::default() };
         let mut writer = Writer::new(Member::from(NodeAddr::new("127.0.0.1", 2)), stated);
-        let message = Arc::new(Message { arguments: Value::Null, remote: Remote::new("s", "m"), mid: None });
+        let message = Arc::new(Message::new(Value::Null, Remote::new("s", "m")));
         let mut send = |request, quiet| writer.message(&Gid::all(), request, quiet);
         let same = |one: &Outgoing, other: &Outgoing| std::ptr::eq(one.request(), other.request());
         let first = send(push(&message, 1), true);

@@ -86,8 +86,8 @@ impl Actor for Routes {
     /// Restarts the timer, which does not survive a panic. The callbacks do.
     fn started(&mut self, context: &mut Context<Routes>) {
         // nobody can call the node before its permanent services are there
-        for Service { gid, name, service, offered } in self.router.state.permanent.take() {
-            if let Err(why) = self.router.put(&service, &gid, &name, PutOptions { permanent: true, offered }) {
+        for Service { gid, name, service, offered, rights } in self.router.state.permanent.take() {
+            if let Err(why) = self.router.put(&service, &gid, &name, PutOptions { permanent: true, offered, rights }) {
                 log::error!(
                     target: "chinwag::data", cause:% = why;
                     "the permanent service {name} cannot be put again: {why}"

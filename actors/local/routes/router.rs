@@ -12,7 +12,7 @@ use std::{cell::RefCell, panic::AssertUnwindSafe, rc::Rc};
 
 use actix::prelude::RecipientRequest;
 use chinwag_protocol::{
-    call::{Answer, Call, CallError, ErrorKind, Reply},
+    call::{Answer, Call, CallError, ErrorKind, Reply, Rights},
     durable::Service,
     identity::{Gid, is_path_segment},
     value::{Function, Object, Text, Value},
@@ -213,7 +213,7 @@ impl Router {
         let call = &request.call;
         if call.gid.is_local() && call.service == "routes" {
             let reply = self.answer_itself(&request.call);
-            let is_put = call.method == "put" && PutOptions::of(call.arguments.get(1)).permanent;
+            let is_put = call.method == "put" && PutOptions::of(call).permanent;
             let saving = self.state.saving.as_ref().filter(|_| is_put && reply.is_ok());
             let Some(saved) = saving.map(|saving| saving.saved()) else { return Response::Now(reply) };
             return Response::Later(Box::pin(async move {
@@ -244,7 +244,7 @@ impl Router {
             }
             Ok(Target::Offered { offered, .. }) => offered.perform(request),
             Ok(Target::Shipped { service, .. }) => {
-                let (origin, mut request) = (request.origin(), request);
+                let (origin, mut request) = (request.origin().limited_to(service.rights), request);
                 if let Err(refused) = self.read_options(&mut request.call) {
                     return Response::Now(Err(refused));
                 }
@@ -340,7 +340,7 @@ impl Router {
             }
             "put" => {
                 let (gid, name) = service_name("put", 2, argument(1))?;
-                self.put(argument(0), &gid, &name, PutOptions::of(call.arguments.get(1)))?;
+                self.put(argument(0), &gid, &name, PutOptions::of(call))?;
                 value(argument(1).clone())
             }
             "rem" => {
@@ -366,7 +366,7 @@ impl Router {
         service: &Value,
         gid: &Gid,
         name: &str,
-        PutOptions { permanent, offered }: PutOptions,
+        PutOptions { permanent, offered, rights }: PutOptions,
     ) -> Result<(), CallError> {
         if offered && !gid.is_local() {
             let why = "a service of a group cannot be offered, only one that nodes have themselves".to_owned();
@@ -397,14 +397,16 @@ impl Router {
         let before = self.stated_offer(name);
         let stated = offered.then(|| methods.iter().map(|name| Value::from(name.as_str())).collect::<Vec<_>>().into());
         self.state_offer(gid, name, stated)?;
-        let put = self.table.borrow_mut().put(gid, name, Rc::new(ShippedService::new(service.clone())), methods);
+        let shipped = Rc::new(ShippedService::new(service.clone()).limited_to(rights));
+        let put = self.table.borrow_mut().put(gid, name, shipped, methods);
         if let Err(refused) = put {
             self.state_offer(gid, name, before)?;
             return Err(refused);
         }
         match &self.state.saving {
             Some(saving) if permanent => {
-                let service = Service { gid: gid.clone(), name: name.to_owned(), service: service.clone(), offered };
+                let service =
+                    Service { gid: gid.clone(), name: name.to_owned(), service: service.clone(), offered, rights };
                 saving.keep_service(&service).map_err(|why| rejected(why.to_string()))
             }
             Some(saving) => {
@@ -478,19 +480,22 @@ impl Router {
     }
 }
 
-/// What the second argument of `put` asks for.
+/// How a service is put.
 #[derive(Clone, Copy)]
 pub(super) struct PutOptions {
     /// The service outlives the process.
     pub permanent: bool,
     /// The node offers the service to the members.
     pub offered: bool,
+    /// The rights of the caller.
+    pub rights: Rights,
 }
 
 impl PutOptions {
-    fn of(name: Option<&Value>) -> PutOptions {
+    fn of(put: &Call) -> PutOptions {
+        let name = put.arguments.get(1);
         let asks_for = |option| name.and_then(|name| name.get(option)) == Some(&Value::Boolean(true));
-        PutOptions { permanent: asks_for("permanent"), offered: asks_for("offered") }
+        PutOptions { permanent: asks_for("permanent"), offered: asks_for("offered"), rights: put.context.rights }
     }
 }
 

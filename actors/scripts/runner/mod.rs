@@ -12,7 +12,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, Reply, Rights},
+    call::{CallError, Client, ErrorKind, Reply, Rights},
     identity::NodeAddr,
     value::{Function, Value},
 };
@@ -273,18 +273,21 @@ impl Runner {
 
     /// Returns on whose account a job runs.
     fn account(&self, job: &Job, origin: &Origin) -> Account {
+        let Sender { peer, rights, .. } = origin.sender();
         let shipper = match job {
             Job::Source(_) => 0,
+            // what the node runs for others, such as the code of a rumor, must not continue with the rights of the node
+            _ if peer.is_none() && rights != Rights::ALL => Client::origin(!u64::from(rights.bits())).number(),
             _ => origin.context().client().number(),
         };
-        if origin.sender().peer.is_some() {
+        if shipper != Account::NODE.shipper || peer.is_some() {
             let mut senders = self.senders.borrow_mut();
             if senders.len() >= SENDERS && !senders.contains_key(&shipper) {
                 senders.pop_first();
             }
             let sender = senders.entry(shipper).or_insert(origin.sender());
             // senders at one address share the rights that all of them have
-            *sender = Sender { rights: sender.rights.and(origin.sender().rights), ..origin.sender() };
+            *sender = Sender { rights: sender.rights.and(rights), ..origin.sender() };
         }
         match job {
             Job::Method(service, _) => Account { shipper, service: self.services.borrow_mut().number(service) },
