@@ -114,6 +114,7 @@ pub mod node;
 pub mod offer;
 mod offered;
 mod options;
+mod performs;
 mod places;
 mod providers;
 pub mod request;

@@ -208,7 +208,12 @@ async fn drain(state: Rc<NodeState>, node: NodeHandle) {
     }
     node.refuse_calls();
     let end = state.clock.after(WORK);
-    while state.admission.under_way() != (0, 0) && state.clock.until(end) > Duration::ZERO {
+    let has_work = || state.admission.under_way() != (0, 0) || !state.performs.is_empty();
+    while has_work() && state.clock.until(end) > Duration::ZERO {
+        // what the calls under way change is still stored
+        if let Some(saving) = state.saving.as_ref().filter(|_| state.admission.under_way() == (0, 0)) {
+            saving.freeze();
+        }
         state.clock.sleep(WORK_INTERVAL).await;
     }
     // an error means that the node has ended

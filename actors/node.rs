@@ -26,7 +26,7 @@ use chinwag_protocol::{
     peer::MAX_GROUPS,
     value::{Object, Text, Value},
 };
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::{
     caller::Caller,
@@ -97,10 +97,10 @@ pub fn start(environment: Environment) -> NodeHandle {
     let table = Rc::new(RefCell::new(Table::new(state.scripts.directory().clone(), (&state.settings).into())));
     table.borrow_mut().open_group(&Gid::local());
     let (send, incoming) = mpsc::channel(MAX_INCOMING);
-    let (membership_state, gossip_state) = (
-        membership::create_state(&state),
-        GossipState::new(incoming, state.settings.messages_in_flight, former, epoch),
-    );
+    let offering = environment.offering;
+    let (started, starting) = (offering.is_some() || !permanent.is_empty()).then(|| watch::channel(())).unzip();
+    let (membership_state, gossip_state) =
+        (membership::create_state(&state), GossipState::new(incoming, starting, former, epoch));
     let gossip_state = Rc::new(gossip_state);
 
     // the addresses exist before the actors, because the actors have each other's addresses
@@ -216,8 +216,14 @@ pub fn start(environment: Environment) -> NodeHandle {
     }
     lifecycle.start(make, |_| {});
     state.scripts.attach(Rc::new(ScriptHost { caller: caller.clone(), table }));
-    if !permanent.is_empty() {
-        crate::task::spawn(put_again(caller, permanent));
+    if let Some(started) = started {
+        crate::task::spawn(async move {
+            put_again(caller, permanent).await;
+            if let Some(mut offering) = offering {
+                while offering.changed().await.is_ok() {}
+            }
+            drop(started);
+        });
     }
 
     for service in services {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! something changes             wakes the task, which collects all changes of the next 50 ms into one batch
-//! a message of gossip arrives   is marked as seen; the batch with the mark is written at once, and then the message is performed
+//! a message gets its turn       is marked as seen; the batch with the mark is written at once, and then the message is performed
 //! the node is told to stop      the state is collected once more, and stays as it is then: what arrives later is not performed
 //! the node has finished         the last batch says that nothing is being performed any more
 //! ```
@@ -16,11 +16,15 @@ use std::{
 };
 
 use chinwag_protocol::{
+    call::DEFAULT_DEADLINE,
     durable::{Recorder, Service},
     identity::Gid,
     wire::EncodeError,
 };
-use tokio::sync::{Mutex, Notify, watch};
+use tokio::{
+    sync::{Mutex, Notify, watch},
+    time::Instant,
+};
 
 use crate::{clock::Clock, durable::Storage, load::Fill};
 
@@ -33,8 +37,8 @@ const PACE: Duration = Duration::from_millis(5);
 /// How long the node waits before it tries again to write. A guess.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// How long a node that stops waits for the messages of gossip that it is performing.
-const FINISH: Duration = Duration::from_secs(1);
+/// How long a node that stops waits for the messages of gossip that it is performing: until their calls have to be over.
+const FINISH: Duration = DEFAULT_DEADLINE;
 
 /// How often it looks whether they are finished.
 const FINISH_INTERVAL: Duration = Duration::from_millis(5);
@@ -60,7 +64,8 @@ pub(crate) struct Saving {
     writing: Mutex<()>,
     changed: Notify,
     hurry: Notify,
-    is_frozen: Cell<bool>,
+    /// Since when the state stays as it is.
+    frozen: Cell<Option<Instant>>,
     is_failing: Cell<bool>,
 }
 
@@ -90,7 +95,7 @@ impl Saving {
             writing: Mutex::default(),
             changed: Notify::new(),
             hurry: Notify::new(),
-            is_frozen: Cell::new(false),
+            frozen: Cell::new(None),
             is_failing: Cell::new(false),
         }
     }
@@ -127,6 +132,18 @@ impl Saving {
         }
     }
 
+    /// Whether the last write has failed.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.is_failing.get()
+    }
+
+    /// Collects a part of the state now, because it will be gone when the next batch is collected.
+    pub(crate) fn record(&self, collect: impl FnOnce(&mut Recorder)) {
+        if !self.is_frozen() {
+            collect(&mut self.recorder.borrow_mut());
+        }
+    }
+
     /// Stores a service that is put permanently.
     pub(crate) fn keep_service(&self, service: &Service) -> Result<(), EncodeError> {
         self.recorder.borrow_mut().put_service(service)
@@ -147,20 +164,20 @@ impl Saving {
     /// Collects the state for the last time, because the node stops. The groups then stay as they are, although members leave, and
     /// messages that arrive later count as missed.
     pub(crate) fn freeze(&self) {
-        if !self.is_frozen.get() {
+        if !self.is_frozen() {
             self.gather();
-            self.is_frozen.set(true);
+            self.frozen.set(Some(Instant::now()));
             self.touch();
         }
     }
 
     pub(crate) fn is_frozen(&self) -> bool {
-        self.is_frozen.get()
+        self.frozen.get().is_some()
     }
 
     fn gather(&self) {
         let mut recorder = self.recorder.borrow_mut();
-        if let Some(collect) = self.collect.borrow().as_ref().filter(|_| !self.is_frozen.get()) {
+        if let Some(collect) = self.collect.borrow().as_ref().filter(|_| !self.is_frozen()) {
             collect(&mut recorder);
         }
         recorder.performing(self.performing.get());
@@ -225,8 +242,8 @@ impl Saving {
     /// Waits for the messages of gossip that are being performed, writes the last changes, and lets go of the storage.
     pub(crate) async fn finish(&self) {
         self.freeze();
-        let end = self.clock.after(FINISH);
-        while self.performing.get() > 0 && self.clock.until(end) > Duration::ZERO {
+        // the time that the node has spent draining counts
+        while self.performing.get() > 0 && self.frozen.get().is_some_and(|since| self.clock.since(since) < FINISH) {
             self.clock.sleep(FINISH_INTERVAL).await;
         }
         self.write().await;

@@ -30,6 +30,7 @@ use crate::{
     launcher::{EngineStarter, Heap, Launcher},
     load::ReadLoad,
     meters::Meters,
+    performs::Performs,
     request::ReplyFuture,
     saving::Saving,
     scripts::Scripts,
@@ -72,6 +73,8 @@ pub(crate) struct NodeState {
     /// The same calls by method.
     pub meters: Meters,
     pub admission: Admission,
+    /// The messages of gossip that the node performs.
+    pub performs: Performs,
     pub scripts: Scripts,
     /// The map of groups, which outlives the actors that work on it.
     pub groups: GroupMap,
@@ -102,6 +105,7 @@ impl NodeState {
             about,
             load,
             admission: Admission::new(&settings),
+            performs: Performs::new(settings.messages_in_flight),
             group_services,
             counts: Cell::new(0),
             meters: Meters::default(),

@@ -29,7 +29,6 @@ use chinwag_actors::{
     handle::NodeHandle,
     local::membership,
     node,
-    offer::AnyOffer,
     settings::{MembershipSettings, Settings},
     transport::Transport as _,
 };
@@ -56,7 +55,7 @@ use crate::{
     keys::Keys,
     mount::{Mount, REPLACEMENT},
     node::Node,
-    plan::{Plan, enter_groups, incarnation, offer_all, seed_of},
+    plan::{FirstOffers, Plan, enter_groups, incarnation, seed_of},
     serve::{Setup, StartError, checked_address, say_open},
     server_handle::ServerHandle,
     tls::Tls,
@@ -110,7 +109,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let entry = setup.open_keys()?;
     let tls = setup.open_tls()?;
     let faults = setup.allow_faults();
-    let Setup { mut config, services, distributed, children, seed, .. } = setup;
+    let Setup { mut config, services, distributed, children, seed, offering, .. } = setup;
     // the same rules apply as if the node bound the address itself
     (config.ip, config.port) = (Some(me.ip().to_owned()), Some(me.port()));
     config.advertise = Some(me.clone());
@@ -143,6 +142,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
         faults,
         stop: stop.clone(),
         reachable: Some(served.subscribe()),
+        offering,
         lost: None,
         server: state.clone(),
     };
@@ -172,11 +172,7 @@ pub(crate) async fn start(setup: Setup, me: NodeAddr) -> Result<Node, StartError
 }
 
 /// Makes the first worker that serves a node start it.
-pub(crate) async fn start_on_worker(
-    setup: Setup,
-    me: NodeAddr,
-    offers: Vec<AnyOffer>,
-) -> Result<WorkerNode, StartError> {
+pub(crate) async fn start_on_worker(setup: Setup, me: NodeAddr, offers: FirstOffers) -> Result<WorkerNode, StartError> {
     let Ready { mut plan, mount, server, end } = prepare(setup, me)?;
     let (say, lost) = oneshot::channel();
     plan.lost = Some(say);
@@ -245,7 +241,7 @@ impl End {
     async fn wait_on_worker(
         mut self,
         mut lost: oneshot::Receiver<Arc<Group>>,
-        offers: Vec<AnyOffer>,
+        offers: FirstOffers,
         offered: watch::Sender<Option<Offered>>,
     ) {
         let served = tokio::select! {
@@ -260,7 +256,7 @@ impl End {
             return self.over();
         };
         enter_groups(&node, &self.settings.membership).await;
-        let outcome = offer_all(&node, offers).await;
+        let outcome = offers.offer(&node).await;
         if let Err(why) = &outcome {
             log::error!(
                 target: "chinwag::node", cause:% = why;

@@ -48,11 +48,12 @@ impl LoadSources {
                 put(name, fill);
             }
         }
+        put("gossip.totalBytes", self.gossip.load());
         put("gossip.deletedGroupBytes", self.gossip.deleted_groups.borrow().load());
         for (name, fill) in self.gossip.outcomes.borrow().load() {
             put(name, fill);
         }
-        for (name, fill) in self.gossip.performs.load() {
+        for (name, fill) in state.performs.load() {
             put(name, fill);
         }
         if let Some(membership) = &self.membership {

@@ -198,6 +198,12 @@ pub trait View<P> {
     fn limits(&self) -> LifeLimits {
         LifeLimits::default()
     }
+
+    /// Returns whether the origin of this rumor has used up its share of what the node performs. The node then neither accepts nor
+    /// pulls the rumor, and finds it later by a comparison.
+    fn is_over_share(&self, _id: &Id<P>) -> bool {
+        false
+    }
 }
 
 impl<P: Copy + Ord> View<P> for [P] {
@@ -233,6 +239,9 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn limits(&self) -> LifeLimits {
         (**self).limits()
+    }
+    fn is_over_share(&self, id: &Id<P>) -> bool {
+        (**self).is_over_share(id)
     }
 }
 

@@ -60,7 +60,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
             return Answer::Had;
         }
         let too_long = matches!(&id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
-        if too_long || !self.has_room(size) {
+        if too_long || !self.has_room(size) || turn.view.is_over_share(&id) {
             return Answer::Busy;
         }
         match self.seen.mark(&id, born, now, &self.config) {
@@ -128,7 +128,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
             && from != self.me
             && (!self.has_seen(id) || self.lacks_again(id))
             && self.disbelieves(turn.view, id).is_none();
-        if lacking {
+        if lacking && !turn.view.is_over_share(id) {
             let limit = self.config.wanted;
             self.traffic_mut().wants.note(id, from, compared, limit);
         }

@@ -68,6 +68,30 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
         self.seen.take_changes(epoch, |key| earlier.and_then(|earlier| earlier.lives.get(key).copied()).unwrap_or(0))
     }
 
+    /// Notes that the driver cannot perform a rumor yet that it was just told to perform. The rumor is not stored as seen until it is
+    /// [reserved](Self::reserve), so that the next process obtains and performs it if this one ends first.
+    pub fn postpone(&mut self, id: &Id<P>) {
+        let former = match (id, self.store.get(id).and_then(|held| held.former)) {
+            (&Id::Numbered { origin, .. }, Some((incarnation, sequence))) => {
+                Some(Id::Numbered { origin, incarnation, sequence })
+            }
+            _ => None,
+        };
+        self.seen.postpone(id, former);
+    }
+
+    /// Makes a postponed rumor part of the next changes. The driver stores these, and then performs it.
+    pub fn reserve(&mut self, id: &Id<P>) {
+        self.seen.reserve(id);
+    }
+
+    /// Reserves all postponed rumors, because the machine is about to end.
+    pub fn reserve_all(&mut self) {
+        while let Some(id) = self.seen.any_postponed() {
+            self.reserve(&id);
+        }
+    }
+
     /// Returns whether the former process of this node started this rumor.
     pub(super) fn started_formerly(&self, id: &Id<P>) -> bool {
         self.former.as_ref().is_some_and(|former| former.started(self.me, id))

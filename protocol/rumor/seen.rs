@@ -57,11 +57,19 @@ struct Changed<P> {
     horizons: bool,
     /// When the node entered the group.
     entered: Birth,
+    /// The rumors that are seen but wait to be performed, and are therefore not stored. Each has the id that it had before, if any.
+    postponed: BTreeMap<Id<P>, Option<Id<P>>>,
 }
 
 impl<P> Default for Changed<P> {
     fn default() -> Self {
-        Changed { lives: BTreeSet::new(), opaque: BTreeMap::new(), horizons: false, entered: 0 }
+        Changed {
+            lives: BTreeSet::new(),
+            opaque: BTreeMap::new(),
+            horizons: false,
+            entered: 0,
+            postponed: BTreeMap::new(),
+        }
     }
 }
 
@@ -234,11 +242,35 @@ impl<P: Copy + Ord> Seen<P> {
         }
     }
 
+    /// Leaves a rumor that was just marked out of what is stored, also under its former id.
+    pub(super) fn postpone(&mut self, id: &Id<P>, former: Option<Id<P>>) {
+        if let Some(changed) = &mut self.changed {
+            changed.postponed.extend(former.clone().map(|former| (former, None)));
+            changed.postponed.insert(id.clone(), former);
+        }
+    }
+
+    /// Returns one of the rumors that are postponed.
+    pub(super) fn any_postponed(&self) -> Option<Id<P>> {
+        self.changed.as_ref()?.postponed.keys().next().cloned()
+    }
+
+    /// Makes a rumor that was postponed part of what is stored.
+    pub(super) fn reserve(&mut self, id: &Id<P>) {
+        let Some(changed) = &mut self.changed else { return };
+        let Some(former) = changed.postponed.remove(id) else { return };
+        match id {
+            Id::Numbered { origin, incarnation, .. } => self.note_life((*origin, *incarnation)),
+            Id::Opaque(text) => drop(changed.opaque.insert(text.clone(), self.opaque.get(text).copied())),
+        }
+        former.iter().for_each(|former| self.reserve(former));
+    }
+
     /// Returns what has changed since the last call. `earlier` is the highest sequence of a life in the history from
     /// before this node's entry.
     pub(super) fn take_changes(&mut self, epoch: i64, earlier: impl Fn(&(P, u64)) -> u64) -> Vec<SeenChange<P>> {
         let Some(changed) = &mut self.changed else { return Vec::new() };
-        let Changed { lives, opaque, horizons, entered } = &mut **changed;
+        let Changed { lives, opaque, horizons, entered, postponed } = &mut **changed;
         let mut changes = Vec::new();
         for key in std::mem::take(lives) {
             let (origin, incarnation) = key;
@@ -247,11 +279,18 @@ impl<P: Copy + Ord> Seen<P> {
             let life = self.lives.get(&key).map(|life| (**life).clone()).or_else(|| (before > 0).then(entry));
             let seen = life.map(|mut life| {
                 life.raise(before);
+                let id = |sequence| Id::Numbered { origin, incarnation, sequence };
+                for id in postponed.range(id(0)..=id(u64::MAX)).map(|(id, _)| id) {
+                    if let Id::Numbered { sequence, .. } = id {
+                        life.unmark(*sequence);
+                    }
+                }
                 life.stored(epoch)
             });
             changes.push(SeenChange::Life { origin, incarnation, seen });
         }
         for (id, born) in std::mem::take(opaque) {
+            let born = born.filter(|_| !postponed.contains_key(&Id::Opaque(id.clone())));
             changes.push(SeenChange::Opaque { id, born: born.map(|born| shifted(born, epoch)) });
         }
         if std::mem::take(horizons) {
@@ -429,6 +468,20 @@ impl Life {
         while self.stretches.first().is_some_and(|lowest| lowest.first <= self.watermark.saturating_add(1)) {
             self.watermark = self.stretches.remove(0).last.max(self.watermark);
         }
+    }
+
+    /// Counts a sequence as not seen.
+    fn unmark(&mut self, sequence: u64) {
+        let at = self.stretches.partition_point(|stretch| stretch.last < sequence);
+        let split = if (1..=self.watermark).contains(&sequence) {
+            Stretch { first: sequence, last: std::mem::replace(&mut self.watermark, sequence - 1), born: self.youngest }
+        } else if self.stretches.get(at).is_some_and(|stretch| stretch.first <= sequence) {
+            self.stretches.remove(at)
+        } else {
+            return;
+        };
+        let parts = [Stretch { last: sequence - 1, ..split }, Stretch { first: sequence + 1, ..split }];
+        self.stretches.splice(at..at, parts.into_iter().filter(|part| part.first <= part.last));
     }
 
     fn stored(self, epoch: i64) -> SeenLife {

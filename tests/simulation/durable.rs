@@ -17,7 +17,10 @@ use chinwag::{
 use chinwag_actors::durable::{Durable, Storage};
 use chinwag_protocol::durable::{Change, Entries, Memory, apply};
 use futures_util::future::BoxFuture;
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 use crate::support::{network::*, until};
 
@@ -31,6 +34,10 @@ struct State {
     writes: usize,
     is_full: bool,
     performed: Vec<u64>,
+    /// How many messages the next process performs at a time, if not as many as usual.
+    at_a_time: Option<usize>,
+    /// Closes when the program of the next process has added its services.
+    offering: Option<watch::Receiver<()>>,
 }
 
 impl Storage for Machine {
@@ -70,13 +77,25 @@ impl Machine {
         let mut state = self.0.lock().unwrap();
         let mut memory = Memory::read(&state.entries).unwrap();
         let life = memory.begin(&mut state.entries, at, now);
+        let (at_a_time, offering) = (state.at_a_time, state.offering.take());
         drop(state);
         let durable = Durable { memory, epoch: now as i64 * 1_000, storage: Arc::new(self.clone()) };
         let machine = self.0.clone();
         let journal = Service::new("journal", |_| ()).method("write", move |(), (number,): (u64,)| {
             machine.lock().unwrap().performed.push(number);
         });
+        let machine = self.0.clone();
+        let journal = journal.async_method("writeSlowly", move |(), _, (number,): (u64,)| {
+            let machine = machine.clone();
+            async move {
+                sleep(Duration::from_secs(3)).await;
+                machine.lock().unwrap().performed.push(number);
+                Ok::<(), chinwag::CallError>(())
+            }
+        });
         network.start_prepared(at, life, membership, |environment| {
+            environment.settings.messages_in_flight = at_a_time.unwrap_or(environment.settings.messages_in_flight);
+            environment.offering = offering;
             environment.durable = Some(durable);
             environment.services.push(journal.into());
         })
@@ -175,6 +194,64 @@ fn a_node_that_was_stopped_performs_what_it_missed_and_nothing_twice() {
             performed.sort_unstable();
             assert_eq!(performed, (1..=41).collect::<Vec<u64>>());
         }
+    });
+}
+
+#[test]
+fn messages_that_wait_for_their_turn_are_performed_after_a_restart() {
+    for ending in ["stop", "drain", "crash"] {
+        in_virtual_time(async |network| {
+            let mut cluster = Cluster::of(network, 2).await;
+            cluster.machines[1].0.lock().unwrap().at_a_time = Some(4);
+            cluster.stop(1).await;
+            cluster.restart(1);
+            cluster.until_together().await;
+            let hasty = cluster.nodes[0].with_deadline(Duration::from_millis(200)).group("web");
+            for number in 1..=20 {
+                let _ = hasty.gossip().send((number,), &Remote::new("journal", "writeSlowly")).await.unwrap();
+            }
+            assert_eq!(cluster.machines[1].performed().len(), 2, "two more are under way, and the others wait");
+            if ending == "drain" {
+                cluster.nodes[1].call(Gid::local(), "status", "drain", ()).await.unwrap();
+                until("it has drained", async || !cluster.network.stopped.borrow().is_empty()).await;
+                assert_eq!(cluster.machines[1].performed().len(), 4);
+            }
+            if ending == "crash" {
+                // the tasks of a node outlive its crash here, so the next process gets a copy of the machine
+                let entries = cluster.machines[1].0.lock().unwrap().entries.clone();
+                let copy = State { entries, performed: cluster.machines[1].performed(), ..State::default() };
+                cluster.machines[1] = Machine(Arc::new(Mutex::new(copy)));
+                cluster.crash(1).await;
+            } else {
+                cluster.stop(1).await;
+            }
+            cluster.restart(1);
+            sleep(Duration::from_secs(120)).await;
+            let skipped = cluster.nodes[1].status().load().await.unwrap()["data.skipped"].held as usize;
+            assert_eq!(skipped, if ending == "crash" { 2 } else { 0 }, "{ending}");
+            let performed = cluster.machines[1].performed();
+            assert_eq!([performed.len(), BTreeSet::from_iter(&performed).len()], [20 - skipped; 2], "{ending}");
+        });
+    }
+}
+
+#[test]
+fn a_restarted_node_performs_nothing_before_it_offers_its_actors() {
+    in_virtual_time(async |network| {
+        let mut cluster = Cluster::of(network, 2).await;
+        // the node enters the group
+        sleep(Duration::from_secs(2)).await;
+        cluster.stop(1).await;
+        cluster.send(0, 1).await;
+        let (pending, offering) = watch::channel(());
+        cluster.machines[1].0.lock().unwrap().offering = Some(offering);
+        cluster.restart(1);
+        cluster.until_together().await;
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(cluster.nodes[1].status().load().await.unwrap()["gossip.performs"].held, 1);
+        assert!(cluster.machines[1].performed().is_empty());
+        drop(pending);
+        cluster.until_performed(1, [1]).await;
     });
 }
 
@@ -367,6 +444,10 @@ fn a_service_that_is_put_permanently_is_there_after_a_restart_unless_it_was_remo
             let offers = offers.as_object().and_then(|members| members.values().next().cloned()).unwrap();
             assert_eq!(offers.as_object().unwrap().keys().collect::<Vec<_>>(), ["kept"], "the node offers it again");
         }
+        cluster.machines[0].0.lock().unwrap().is_full = true;
+        let unsaved =
+            cluster.nodes[0].call(Gid::local(), "routes", "put", (service.clone(), place("late", true))).await;
+        assert!(unsaved.unwrap_err().message.contains("not permanent"));
         // a node that forgets refuses to promise it
         let forgetful = cluster.network.start_life(&at(9), 1, Settings::default());
         let refused = forgetful.call(Gid::local(), "routes", "put", (service, place("kept", true))).await;

@@ -83,7 +83,7 @@ impl Gossip {
         let Some(group) = groups.get_mut(gid) else { return Err(left_group()) };
         let retained = group.retained_bytes();
         group.configure(&entry)?;
-        group.set_full(self.shared.performs.is_full());
+        group.set_full(self.state.performs.is_full() || shared.is_full.get());
         if std::mem::take(&mut group.stopped) {
             group.input(&entry, &self.state, Input::Start, &mut outputs);
         }
@@ -100,8 +100,8 @@ impl Gossip {
             self.state.touch();
         }
         let performed = self.carry_out(gid, group, &entry, outputs, context);
-        if group.retained_bytes() > retained {
-            bound_retained(&mut groups);
+        if group.retained_bytes() > retained || shared.is_full.get() {
+            shared.is_full.set(bound_retained(&mut groups));
         }
         Ok((result, performed))
     }
@@ -114,10 +114,11 @@ impl Gossip {
         for gid in gids {
             // A group that is put again under this name is another group, which this node did not found.
             self.state.founded.borrow_mut().retain(|founded| founded != gid);
-            for timer in self.shared.delete_group(gid, self.state.now()) {
+            for timer in self.shared.delete_group(gid, &self.state) {
                 context.cancel_future(timer);
             }
         }
+        self.shared.is_full.set(bound_retained(&mut self.shared.groups.borrow_mut()));
         self.wake();
     }
 

@@ -2,7 +2,7 @@
 
 use actix::{Context, Handler, ResponseFuture};
 use chinwag_protocol::{
-    call::{CallError, Client, ErrorKind, GroupReply, Reply},
+    call::{CallError, ErrorKind, GroupReply, Reply},
     identity::{Gid, Sid},
     peer::{self, Shared},
     rumor::Manner,
@@ -52,7 +52,7 @@ impl Gossip {
         if let Some(hearing) = Hearing::started(&gid, &id, &message, urgency, self.state.now()) {
             self.shared.heard.borrow_mut().note(hearing, Way::Started);
         }
-        let own_outcome = own_sid.map(|sid| (sid, self.perform(Client::NODE, &gid, &message, rights)));
+        let own_outcome = own_sid.map(|sid| (sid, self.perform_own(&gid, &message, call)));
         // The reply is sent an eighth early, so that the caller gets it before its own deadline.
         let left = origin.time_left();
         Ok(collect_replies(gid, replies, own_outcome, self.state.clock.after(left - left / 8)))

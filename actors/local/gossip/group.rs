@@ -8,7 +8,8 @@ use std::{
 
 use actix::SpawnHandle;
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    PeerId as _,
+    call::{CallError, Client, ErrorKind},
     durable::Recorder,
     fanout::Fanout,
     group::{Entry, Group, GroupConfig},
@@ -69,7 +70,17 @@ struct GroupView<'a> {
     reference_nodes: &'a BTreeSet<Nid>,
     lives: &'a KnownLives,
     limits: LifeLimits,
-    me: Nid,
+    state: &'a NodeState,
+}
+
+/// Returns the client to which the node `me` charges a rumor. Reference nodes do not identify themselves, and anybody can make up
+/// origins, so all that are no members share one client.
+pub(super) fn origin(id: &RumorId, members: &Group, me: Nid) -> Client {
+    match id {
+        RumorId::Numbered { origin, .. } if *origin == me => Client::NODE,
+        RumorId::Numbered { origin, .. } if members.contains(origin) => Client::origin(origin.bits()),
+        RumorId::Numbered { .. } | RumorId::Opaque(_) => Client::origin(0),
+    }
 }
 
 impl View<Nid> for GroupView<'_> {
@@ -78,8 +89,8 @@ impl View<Nid> for GroupView<'_> {
     }
 
     fn peer(&self, place: usize) -> Nid {
-        // `place` is always less than the length. The machine never draws this node, so `me` is a safe fallback.
-        self.group.member(place).map_or(self.me, |(_, member)| member.nid)
+        // `place` is always less than the length. The machine never draws this node, so it is a safe fallback.
+        self.group.member(place).map_or(self.state.nid, |(_, member)| member.nid)
     }
 
     fn around(&self, peer: Nid) -> Option<[Nid; 2]> {
@@ -96,6 +107,11 @@ impl View<Nid> for GroupView<'_> {
 
     fn limits(&self) -> LifeLimits {
         self.limits
+    }
+
+    fn is_over_share(&self, id: &RumorId) -> bool {
+        let performs = &self.state.performs;
+        !performs.is_empty() && performs.is_over_share(origin(id, self.group, self.state.nid))
     }
 }
 
@@ -132,6 +148,18 @@ impl GroupGossip {
     /// Records what this node has seen in the group.
     pub(super) fn record(&mut self, gid: &Gid, recorder: &mut Recorder) {
         recorder.gossip(gid, &mut self.machine);
+    }
+
+    pub(super) fn postpone(&mut self, id: &RumorId) {
+        self.machine.postpone(id);
+    }
+
+    pub(super) fn reserve(&mut self, id: &RumorId) {
+        self.machine.reserve(id);
+    }
+
+    pub(super) fn reserve_all(&mut self) {
+        self.machine.reserve_all();
     }
 
     /// Returns whether the node has seen rumors since [`record`](Self::record).
@@ -269,7 +297,7 @@ impl GroupGossip {
         let fanout = self.fanout(members);
         let (reference_nodes, lives) = (&self.reference_nodes, &self.lives);
         let limits = lives.limits(state.now());
-        let view = GroupView { group: &entry.members, reference_nodes, lives, limits, me: state.nid };
+        let view = GroupView { group: &entry.members, reference_nodes, lives, limits, state };
         state.chance(|chance| {
             let mut context = Context { now: state.now(), view: &view, fanout, chance };
             act(&mut self.machine, &mut context)

@@ -23,7 +23,7 @@
 //!
 //! Requests between nodes go straight to the transport, past the lanes of `comm`, and straight to this actor, past the
 //! bounds on calls in flight. The state machine bounds both the requests that it has in flight and those that it accepts,
-//! and it answers at once. A message that is performed is a call with a bound of its own (`performs.rs`).
+//! and it answers at once. A message that is performed is a call with a bound of its own (`actors/performs.rs`).
 //!
 //! # Entering
 //!
@@ -43,7 +43,6 @@ mod options;
 mod outcomes;
 mod pending;
 mod performing;
-mod performs;
 mod receiving;
 mod sending;
 mod state;

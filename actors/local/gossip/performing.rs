@@ -1,19 +1,27 @@
 //! Performs messages on this node.
+//!
+//! ```text
+//! it arrives   -> waits for its turn, and until the node has its services
+//!              -> is stored as seen, on a node that remembers what it performs
+//!              -> is performed
+//! ```
+//!
+//! If the node ends in the first step, the next process obtains the message from a peer. If it crashes later, the next process counts
+//! the message as skipped, and does not perform it again.
 
-use std::{future::Ready, time::Duration};
+use std::{future::ready, time::Duration};
 
 use chinwag_protocol::{
-    PeerId as _,
     call::{Call, CallError, Client, ErrorKind, Reply, Rights},
-    group::Group,
     identity::{Gid, Nid},
-    peer::{Message, Method, Shared},
+    peer::{Message, Method},
     rumor,
+    value::Value,
 };
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{actor::Gossip, outcomes::PendingOutcome};
-use crate::{arguments, doors::Doors, providers::name_in};
+use super::{actor::Gossip, group::GroupGossip, outcomes::PendingOutcome};
+use crate::{arguments, doors::Doors, performs::Performed, providers::name_in, saving::Performing};
 
 /// How long a message is tried again while the node is too busy to perform it.
 const RETRY_TIME: Duration = Duration::from_secs(60);
@@ -22,80 +30,73 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Gossip {
-    /// Returns the client to which a rumor's origin is charged. Reference nodes do not identify themselves, and anybody can make up
-    /// origins, so all that are no members share one client.
-    pub(super) fn origin(&self, id: &rumor::Id<Nid>, members: &Group) -> Client {
-        match id {
-            rumor::Id::Numbered { origin, .. } if *origin == self.state.nid => Client::NODE,
-            rumor::Id::Numbered { origin, .. } if members.contains(origin) => Client::origin(origin.bits()),
-            rumor::Id::Numbered { .. } | rumor::Id::Opaque(_) => Client::origin(0),
+    /// Performs a message of another node.
+    pub(super) fn perform_received(
+        &self,
+        origin: Client,
+        (gid, group): (&Gid, &mut GroupGossip),
+        id: &rumor::Id<Nid>,
+        message: &Message,
+    ) -> oneshot::Receiver<Reply> {
+        let call = to_call(message, self.state.settings.rumors);
+        let performed = self.state.performs.add(origin, memory_bytes(message, call.as_ref().ok()));
+        let saving = self.state.saving.clone().filter(|saving| !saving.is_frozen());
+        // A node that still stores what it sees performs it, even if another thread has just told it to stop.
+        let call = match if saving.is_some() { call } else { call.and_then(|call| self.admit(call)) } {
+            Ok(call) if !call.is_protocol() => call,
+            // news of membership needs no service, and can be performed twice
+            call => return self.perform(gid, performed, ready(call.map(|call| (call, None)))),
+        };
+        let starting = self.shared.starting();
+        let waits = starting.is_some() || !performed.has_turn();
+        if waits {
+            group.postpone(id);
         }
-    }
-
-    /// Performs a message of another node. On a node that remembers what it performs, this waits until the message is stored as
-    /// seen, so that it is not performed again after a crash.
-    pub(super) fn perform_received(&self, origin: Client, gid: &Gid, message: &Shared) -> oneshot::Receiver<Reply> {
-        let rights = self.state.settings.rumors;
-        match &self.state.saving {
-            // the message is then marked as seen in any case
-            Some(saving) if !saving.is_frozen() => {
-                let call = self.call_in(gid, message, rights);
-                // requests of the protocols can be performed twice
-                let is_idempotent = call.as_ref().is_ok_and(Call::is_protocol);
-                let saved = (!is_idempotent).then(|| saving.saved());
-                self.perform_call(origin, message.memory_bytes(), call, saved)
+        let mut performing = saving.as_ref().filter(|_| !waits).map(|saving| saving.perform());
+        let (shared, doors, of, id) = (self.shared.clone(), self.caller.doors().clone(), gid.clone(), id.clone());
+        self.perform(gid, performed, async move {
+            if let Some(mut starting) = starting {
+                // nothing is sent, so the wait ends when the channel closes
+                let _ = starting.changed().await;
             }
-            _ => self.perform(origin, gid, message, rights),
-        }
+            let Some(saving) = saving else { return Ok((call, None)) };
+            if waits {
+                doors.check_admits(&call)?;
+                if let Some(group) = shared.groups.borrow_mut().get_mut(&of) {
+                    group.reserve(&id);
+                }
+                performing = Some(saving.perform());
+            }
+            saving.saved().await;
+            Ok((call, performing))
+        })
     }
 
-    /// Performs a message on this node with these rights, in a task of its own, when it is the message's turn.
-    pub(super) fn perform(
+    /// Performs a message that this node has sent, which makes this call.
+    pub(super) fn perform_own(&self, gid: &Gid, message: &Message, call: Call) -> oneshot::Receiver<Reply> {
+        let performed = self.state.performs.add(Client::NODE, memory_bytes(message, Some(&call)));
+        let counted = self.state.saving.as_ref().filter(|_| !call.is_protocol());
+        self.perform(gid, performed, ready(self.admit(call).map(|call| (call, counted.map(|saving| saving.perform())))))
+    }
+
+    /// Checks that the node is not stopping. This happens when a message arrives, so that earlier messages are still performed.
+    fn admit(&self, call: Call) -> Result<Call, CallError> {
+        self.caller.doors().check_admits(&call).map(|()| call)
+    }
+
+    /// Performs a message in a task of its own. When it is the message's turn, `prepared` provides its call.
+    fn perform(
         &self,
-        origin: Client,
         gid: &Gid,
-        message: &Shared,
-        rights: Rights,
+        mut performed: Performed,
+        prepared: impl Future<Output = Result<(Call, Option<Performing>), CallError>> + 'static,
     ) -> oneshot::Receiver<Reply> {
-        // Admission is checked now, because a message that arrived before the node was told to stop is still performed.
-        let admitted = |call| self.caller.doors().check_admits(&call).map(|()| call);
-        let call = self.call_in(gid, message, rights).and_then(admitted);
-        self.perform_call(origin, message.memory_bytes(), call, None::<Ready<()>>)
-    }
-
-    /// Returns the call that performs a message of a group on this node. An actor that the node offers in this group comes before one
-    /// that it offers everywhere.
-    fn call_in(&self, gid: &Gid, message: &Message, rights: Rights) -> Result<Call, CallError> {
-        let (mut call, offers) = (to_call(message, rights)?, &self.caller.doors().offers);
-        if call.gid.is_local()
-            && !offers.is_empty()
-            && let Some(offered) = offers.find(&name_in(gid, &call.service))
-        {
-            call.service = offered.name.clone();
-        }
-        Ok(call)
-    }
-
-    fn perform_call(
-        &self,
-        origin: Client,
-        bytes: usize,
-        call: Result<Call, CallError>,
-        saved: Option<impl Future<Output = ()> + 'static>,
-    ) -> oneshot::Receiver<Reply> {
-        let mut performed = self.shared.performs.add(origin, bytes);
-        let doors = self.caller.doors().clone();
-        let counted = self.state.saving.as_ref().filter(|_| call.as_ref().is_ok_and(|call| !call.is_protocol()));
-        let performing = counted.map(|saving| saving.perform());
+        let (doors, gid) = (self.caller.doors().clone(), gid.clone());
         let (sender, receiver) = oneshot::channel();
         crate::task::spawn(async move {
-            let _performing = performing;
-            if let Some(saved) = saved {
-                saved.await;
-            }
             performed.turn().await;
-            let outcome = match call {
-                Ok(call) => perform(&doors, call).await,
+            let outcome = match prepared.await {
+                Ok((call, _performing)) => perform(&doors, &gid, call).await,
                 Err(error) => Err(error),
             };
             if let Err(why) = &outcome {
@@ -118,8 +119,20 @@ impl Gossip {
     }
 }
 
-/// Performs a call. Tries again while the node is `Busy`, which promises that the call was not performed.
-async fn perform(doors: &Doors, call: Call) -> Reply {
+/// Returns how much memory a message takes while it is performed. Its call can take more, because the arguments share nothing.
+fn memory_bytes(message: &Message, call: Option<&Call>) -> usize {
+    message.memory_bytes().max(call.iter().flat_map(|call| &call.arguments).map(Value::memory_bytes).sum())
+}
+
+/// Performs the call of a message in a group. Tries again while the node is `Busy`, which promises that the call was not performed.
+async fn perform(doors: &Doors, gid: &Gid, mut call: Call) -> Reply {
+    // an actor that the node offers in this group comes before one that it offers everywhere
+    if call.gid.is_local()
+        && !doors.offers.is_empty()
+        && let Some(offered) = doors.offers.find(&name_in(gid, &call.service))
+    {
+        call.service = offered.name.clone();
+    }
     let (began, clock) = (Instant::now(), doors.clock);
     loop {
         let outcome = doors.perform_message(call.clone()).await;

@@ -16,7 +16,7 @@ use futures_util::Stream as _;
 
 use super::{
     actor::{Gossip, left_group},
-    group::GroupGossip,
+    group::{GroupGossip, origin},
     heard::{Hearing, Way},
     outcomes::PendingOutcome,
     pending::{PendingRequest, SentRequest},
@@ -43,7 +43,8 @@ impl Gossip {
                 // A node that sends to a group from outside obtains the rumors of others too, and does not perform them.
                 Output::Perform { .. } if !group.addressed && !entry.members.contains(&self.state.nid) => {}
                 Output::Perform { id, message } => {
-                    let outcome = self.perform_received(self.origin(&id, &entry.members), gid, &message);
+                    let origin = origin(&id, &entry.members, self.state.nid);
+                    let outcome = self.perform_received(origin, (gid, group), &id, &message);
                     performed.push(PendingOutcome { id, outcome });
                 }
                 Output::Send { token, to, request } => {

@@ -13,13 +13,13 @@ use chinwag_protocol::{
     rumor::{self, Remembered},
 };
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use super::{
     deleted_groups::DeletedGroups, group::GroupGossip, heard::Heard, options::Options, outcomes::Outcomes,
-    pending::PendingRequest, performs::Performs,
+    pending::PendingRequest,
 };
-use crate::{local::membership::KnownLives, messages::Incoming, state::NodeState};
+use crate::{load::Fill, local::membership::KnownLives, messages::Incoming, state::NodeState};
 
 /// The most requests that go on after their group was deleted. They are still delivered, because one of them may carry
 /// the message that deletes the group. They are bounded because a group's requests can last for ten minutes, and groups can
@@ -47,8 +47,10 @@ pub(crate) struct GossipState {
     former: RefCell<FormerGossip>,
     /// When the node started, in microseconds since 1970, if it stores what it sees.
     epoch: i64,
-    /// The messages that the node performs.
-    pub performs: Performs,
+    /// Is closed once the node has the services that it starts with.
+    starting: Option<watch::Receiver<()>>,
+    /// Whether the rumors that still have to be spread take more than [`MAX_RETAINED_BYTES`], so that no group accepts more.
+    pub is_full: Cell<bool>,
     /// The instance number of the state machine that was created last.
     last_instance: Cell<u64>,
 }
@@ -67,7 +69,7 @@ impl GossipState {
     /// a former process has left, and `epoch` when this one started, in microseconds since 1970.
     pub(crate) fn new(
         incoming: mpsc::Receiver<Box<Incoming>>,
-        performs: usize,
+        starting: Option<watch::Receiver<()>>,
         former: FormerGossip,
         epoch: i64,
     ) -> GossipState {
@@ -80,7 +82,8 @@ impl GossipState {
             heard: RefCell::default(),
             former: RefCell::new(former),
             epoch,
-            performs: Performs::new(performs),
+            starting,
+            is_full: Cell::new(false),
             last_instance: Cell::default(),
         }
     }
@@ -111,6 +114,17 @@ impl GossipState {
             machine = machine.noting_changes();
         }
         Box::new(GroupGossip::new(self.last_instance.get(), machine, options, lives))
+    }
+
+    /// Returns a channel that closes once the node has the services that it starts with, or `None` if it has them.
+    pub(super) fn starting(&self) -> Option<watch::Receiver<()>> {
+        self.starting.as_ref().filter(|starting| starting.has_changed().is_ok()).cloned()
+    }
+
+    /// Returns how much memory the rumors of all groups take. The bound can be exceeded by what one group accepts at once.
+    pub(crate) fn load(&self) -> Fill {
+        let at_once = rumor::GossipConfig::default().queue_bytes;
+        Fill::new(retained_bytes(&self.groups.borrow()), MAX_RETAINED_BYTES + at_once)
     }
 
     /// Whether the state machine of a group is the one with this instance number.
@@ -147,11 +161,16 @@ impl GossipState {
 
     /// Drops the state of a deleted group and returns its timers, which the caller cancels. Senders that still wait get
     /// the replies that have arrived, or the error that the group was deleted.
-    pub(super) fn delete_group(&self, gid: &Gid, now: Duration) -> Vec<SpawnHandle> {
-        let Some(group) = self.groups.borrow_mut().remove(gid) else { return Vec::new() };
+    pub(super) fn delete_group(&self, gid: &Gid, state: &NodeState) -> Vec<SpawnHandle> {
+        let Some(mut group) = self.groups.borrow_mut().remove(gid) else { return Vec::new() };
+        if let Some(saving) = &state.saving {
+            // its messages that wait are still performed, and this is the last chance to store them as seen
+            group.reserve_all();
+            saving.record(|recorder| group.record(gid, recorder));
+        }
         let deleted = group.instance;
         let (machine, timers) = group.into_machine_and_timers();
-        self.deleted_groups.borrow_mut().remember(gid.clone(), machine, now);
+        self.deleted_groups.borrow_mut().remember(gid.clone(), machine, state.now());
         self.outcomes.borrow_mut().remove_group(gid);
         let mut requests = self.requests.borrow_mut();
         if requests.len() > MAX_ORPHANED_REQUESTS {
@@ -176,18 +195,20 @@ fn retained_bytes(groups: &BTreeMap<Gid, Box<GroupGossip>>) -> usize {
 }
 
 /// Drops old rumors of the groups with the most until all groups together hold no more than they may. Rumors that still have to be
-/// spread stay; each group bounds them.
-pub(super) fn bound_retained(groups: &mut BTreeMap<Gid, Box<GroupGossip>>) {
+/// spread stay. Returns whether these alone take more.
+pub(super) fn bound_retained(groups: &mut BTreeMap<Gid, Box<GroupGossip>>) -> bool {
     let mut excess = retained_bytes(groups).saturating_sub(MAX_RETAINED_BYTES);
+    if excess == 0 {
+        return false;
+    }
+    let mut groups: Vec<_> = groups.values_mut().collect();
+    groups.sort_by_key(|group| group.retained_bytes());
     while excess > 0
-        && let Some(largest) = groups.values_mut().max_by_key(|group| group.retained_bytes())
+        && let Some(largest) = groups.pop()
     {
         let before = largest.retained_bytes();
         largest.release(before.saturating_sub(excess));
-        let freed = before - largest.retained_bytes();
-        if freed == 0 {
-            return;
-        }
-        excess = excess.saturating_sub(freed);
+        excess = excess.saturating_sub(before - largest.retained_bytes());
     }
+    excess > 0
 }

@@ -215,10 +215,13 @@ impl Router {
             let reply = self.answer_itself(&request.call);
             let is_put = call.method == "put" && PutOptions::of(call).permanent;
             let saving = self.state.saving.as_ref().filter(|_| is_put && reply.is_ok());
-            let Some(saved) = saving.map(|saving| saving.saved()) else { return Response::Now(reply) };
+            let Some(saving) = saving.cloned() else { return Response::Now(reply) };
+            let saved = saving.saved();
             return Response::Later(Box::pin(async move {
                 saved.await;
-                reply
+                let unsaved =
+                    "routes.put: the service is there, but not permanent until this node can write to its disk again";
+                if saving.is_failing() { Err(CallError::other(unsaved)) } else { reply }
             }));
         }
         let found = self.table.borrow().find(&call.gid, &call.service).cloned();

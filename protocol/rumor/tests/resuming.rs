@@ -132,3 +132,26 @@ fn what_the_former_process_performed_is_forgotten_after_the_retention_time() {
     assert!(node.former.is_none());
     assert!(node.has_seen(&numbered(7, 1, 1)));
 }
+
+#[test]
+fn exactly_the_rumors_that_still_waited_are_performed_after_a_restart() {
+    let mut rumors: Vec<_> = [1, 2, 3, 5, 6, 7].map(|sequence| rumor(numbered(7, 1, sequence), 9)).into();
+    rumors.push(rumor(Id::Opaque("m".into()), 9));
+    rumors.push(Rumor { former: Some((1, 1)), ..rumor(numbered(8, 2, 1), 9) });
+    for subset in 0..1 << rumors.len() {
+        let waits = |index: usize| subset >> index & 1;
+        let (mut driver, mut former) = (Driver::of(2), storing(1));
+        for rumor in &rumors {
+            driver.ask(&mut former, 0, Request::Push(rumor.clone()));
+            former.postpone(&rumor.id);
+        }
+        let mut seen = former.take_changes(EPOCH);
+        (0..rumors.len()).filter(|index| waits(*index) == 0).for_each(|index| former.reserve(&rumors[index].id));
+        seen.extend(former.take_changes(EPOCH));
+        let remembered = Remembered { life: 1, entered: true, seen };
+        let mut node: Node = Gossip::resume(1, 2, Arc::default(), remembered, EPOCH + DOWN);
+        for (index, rumor) in rumors.iter().enumerate() {
+            assert_eq!(performs(&driver.ask(&mut node, 0, Request::Push(rumor.clone())).1), waits(index), "{subset:b}");
+        }
+    }
+}

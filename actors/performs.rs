@@ -2,10 +2,10 @@
 //! those that wait.
 //!
 //! The bounds are separate from those of calls, so that messages that hang do not keep calls out, nor calls messages. The origins
-//! of messages take turns. When the queue is full, the state machines accept no further messages. Peers keep these, and offer
-//! them again.
+//! of messages take turns, and each has a share of the queue, as clients have of a [`pool`](chinwag_protocol::pool). The state machines
+//! accept no messages past these bounds. Peers keep them, and offer them again.
 
-use std::{cell::RefCell, rc::Rc};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
 use chinwag_protocol::call::Client;
 
@@ -15,13 +15,13 @@ use crate::{
 };
 
 /// The number of messages, performed or waiting, and the number of their bytes, from which on the state machines accept no more.
-/// Both are guesses.
-const ENOUGH_MESSAGES: usize = 6_144;
-const ENOUGH_BYTES: usize = 32 << 20;
+/// The first is a guess. The second is twice the largest message, so that one origin cannot reach it.
+const ENOUGH_MESSAGES: usize = 12_288;
+const ENOUGH_BYTES: usize = 64 << 20;
 
 /// The most messages and the most bytes: the numbers above, and what one more answer of a peer can bring.
-const MAX_MESSAGES: usize = 8_192;
-const MAX_BYTES: usize = 128 << 20;
+const MAX_MESSAGES: usize = 16_384;
+const MAX_BYTES: usize = 160 << 20;
 
 /// The messages that a node performs.
 pub(crate) struct Performs(Rc<RefCell<Inner>>);
@@ -30,12 +30,15 @@ struct Inner {
     places: Places,
     messages: usize,
     bytes: usize,
+    /// The number of messages and of bytes of each origin that has any.
+    origins: BTreeMap<Client, (usize, usize)>,
     at_a_time: usize,
 }
 
 /// A message that is being performed or waits for it.
-pub(super) struct Performed {
+pub(crate) struct Performed {
     of: Rc<RefCell<Inner>>,
+    origin: Client,
     bytes: usize,
     turn: Result<Taken, Waiting>,
 }
@@ -44,21 +47,35 @@ impl Performs {
     /// Performs at most `at_a_time` messages at a time.
     pub(crate) fn new(at_a_time: usize) -> Performs {
         let places = Places::new(at_a_time);
-        Performs(Rc::new(RefCell::new(Inner { places, messages: 0, bytes: 0, at_a_time })))
+        Performs(Rc::new(RefCell::new(Inner { places, messages: 0, bytes: 0, origins: BTreeMap::new(), at_a_time })))
     }
 
     /// Whether the node accepts no further messages.
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         let inner = self.0.borrow();
         inner.messages >= ENOUGH_MESSAGES || inner.bytes >= ENOUGH_BYTES
     }
 
+    /// Whether an origin holds as much as is still free.
+    pub(crate) fn is_over_share(&self, origin: Client) -> bool {
+        let inner = self.0.borrow();
+        let Some((messages, bytes)) = inner.origins.get(&origin) else { return false };
+        inner.messages + messages >= ENOUGH_MESSAGES || inner.bytes + bytes >= ENOUGH_BYTES
+    }
+
+    /// Whether no message is being performed or waits.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.borrow().messages == 0
+    }
+
     /// Adds a message of a node.
-    pub(super) fn add(&self, origin: Client, bytes: usize) -> Performed {
+    pub(crate) fn add(&self, origin: Client, bytes: usize) -> Performed {
         let mut inner = self.0.borrow_mut();
         inner.messages += 1;
         inner.bytes += bytes;
-        Performed { of: self.0.clone(), bytes, turn: inner.places.ask(origin) }
+        let held = inner.origins.entry(origin).or_default();
+        *held = (held.0 + 1, held.1 + bytes);
+        Performed { of: self.0.clone(), origin, bytes, turn: inner.places.ask(origin) }
     }
 
     /// Returns how full the bounds are.
@@ -73,8 +90,13 @@ impl Performs {
 }
 
 impl Performed {
+    /// Whether it is the message's turn.
+    pub(crate) fn has_turn(&self) -> bool {
+        self.turn.is_ok()
+    }
+
     /// Waits until it is the message's turn.
-    pub(super) async fn turn(&mut self) {
+    pub(crate) async fn turn(&mut self) {
         if let Err(waiting) = &mut self.turn
             && let Some(turn) = waiting.turn().await
         {
@@ -88,6 +110,10 @@ impl Drop for Performed {
         let mut inner = self.of.borrow_mut();
         inner.messages -= 1;
         inner.bytes -= self.bytes;
+        match inner.origins.get_mut(&self.origin) {
+            Some(held) if held.0 > 1 => *held = (held.0 - 1, held.1 - self.bytes),
+            _ => drop(inner.origins.remove(&self.origin)),
+        }
     }
 }
 
@@ -127,5 +153,17 @@ mod tests {
         assert!(!performs.is_full());
         let _large = performs.add(Client::origin(8), ENOUGH_BYTES);
         assert!(performs.is_full());
+    }
+
+    #[test]
+    fn one_origin_leaves_room_in_the_queue_to_others() {
+        for bytes in [1, 7 << 20, (32 << 20) - 1, 32 << 20] {
+            let (performs, greedy) = (Performs::new(2), Client::origin(7));
+            let next = || (!performs.is_over_share(greedy)).then(|| performs.add(greedy, bytes));
+            let held: Vec<Performed> = std::iter::from_fn(next).collect();
+            assert!(!performs.is_full() && !performs.is_over_share(Client::origin(8)), "{bytes}");
+            drop(held);
+            assert!(performs.is_empty() && performs.0.borrow().origins.is_empty());
+        }
     }
 }
