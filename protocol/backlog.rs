@@ -4,7 +4,7 @@
 //! ```text
 //! open(client)            a connection begins to need memory
 //! set(entry, bytes)       it needs this much      -> the entries that have to give way, if there is no room
-//! settle(entry)           the body is complete, and its call is under way: it no longer gives way
+//! settle(entry, bytes)    the body is complete, and its call is under way: it no longer gives way
 //! close(entry)
 //! ```
 //!
@@ -12,6 +12,9 @@
 //! for which nothing has moved for [`STALLED`] gives way. If there is none, the largest entry of the client that holds the most
 //! gives way, if that client holds more than the one that asks. A client with a small body is therefore served whatever the
 //! others do.
+//!
+//! Settled entries cannot give way, so they are admitted by shares: a client leaves as much free as it holds. An eighth of the memory is
+//! kept for the entries that can give way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -140,11 +143,28 @@ impl Backlog {
         Some(gone)
     }
 
-    /// Makes an entry stay until it is closed.
-    pub fn settle(&mut self, entry: Entry) {
-        if let Some(held) = self.entries.get_mut(&entry) {
-            held.settled = true;
+    /// Does what [`set`](Backlog::set) does, and makes the entry stay until it is closed.
+    ///
+    /// # Errors
+    /// [`Full`], also if the client has its share. Nothing has changed then.
+    pub fn settle(&mut self, entry: Entry, bytes: usize, now: Duration) -> Result<Vec<Entry>, Full> {
+        let client = self.entries.get(&entry).ok_or(Full)?.client;
+        let room = self.most - self.most / 8;
+        // the entries are counted only if they can matter
+        if self.held + bytes > room / 2 {
+            let others =
+                || self.entries.iter().filter(|(other, held)| held.settled && **other != entry).map(|(_, held)| held);
+            let settled: usize = others().map(|held| held.bytes).sum();
+            let own: usize = others().filter(|held| held.client == client).map(|held| held.bytes).sum();
+            // the first entry may be larger than a share, or the largest bodies would never be admitted
+            let left_free = if settled == 0 { 0 } else { own + bytes };
+            if settled + bytes + left_free > room {
+                return Err(Full);
+            }
         }
+        let gone = self.set(entry, bytes, now)?;
+        self.entries.entry(entry).and_modify(|held| held.settled = true);
+        Ok(gone)
     }
 
     /// Removes an entry. An entry that is gone already is ignored.
@@ -223,15 +243,28 @@ mod tests {
     #[test]
     fn a_settled_entry_stays() {
         let mut backlog = Backlog::new(8);
-        let settled = hold(&mut backlog, 1, 8);
-        backlog.settle(settled);
+        let settled = hold(&mut backlog, 1, 7);
+        assert_eq!(backlog.settle(settled, 7, NOW), Ok(vec![]));
         let other = backlog.open(client(2), NOW);
-        assert_eq!(backlog.set(other, 1, NOW + 2 * STALLED), Err(Full));
+        assert_eq!(backlog.set(other, 2, NOW + 2 * STALLED), Err(Full));
         backlog.close(settled);
         assert_eq!(backlog.set(other, 8, NOW), Ok(vec![]));
         assert_eq!((backlog.held(), backlog.most()), (8, 8));
         // less than before always fits
         assert_eq!(backlog.set(other, 0, NOW), Ok(vec![]));
         assert_eq!(backlog.held(), 0);
+    }
+
+    #[test]
+    fn settled_entries_leave_room_to_other_clients_and_to_smaller_entries() {
+        let mut backlog = Backlog::new(256);
+        let mut settles = |number, bytes| {
+            let entry = backlog.open(client(number), NOW);
+            backlog.settle(entry, bytes, NOW).is_ok()
+        };
+        assert_eq!((0..32).filter(|_| settles(1, 8)).count(), 14);
+        assert_eq!((2..34).filter(|number| settles(*number, 8)).count(), 13);
+        assert!(settles(50, 4));
+        hold(&mut backlog, 51, 32);
     }
 }

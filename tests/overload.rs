@@ -333,6 +333,74 @@ fn peer(with: impl Fn(TcpStream) + Copy + Send + 'static) -> NodeAddr {
     at
 }
 
+#[tokio::test]
+async fn short_bodies_of_large_values_are_charged_and_leave_room_to_others() {
+    let node = with(|_| {}).await;
+    let address = node.server().address();
+    // an array of 12.8 MB
+    let holes = r#"{"type":"array","value":{"0":{"type":"array","value":{"400000":{"type":"null","value":""}}}}}"#;
+    let request = patient("/local/counter/never", holes, 60_000);
+    let hanging = open(address, 17, &request);
+    until("the calls hang", async || fill(&node, "calls").await.held == 17).await;
+    let refused = raw(address, &request);
+    assert!(refused.starts_with("HTTP/1.1 503") && refused.contains("Busy"), "{refused}");
+    let answer = raw(address, &put("/local/counter/read", &format!("[{:?}]", "x".repeat(1 << 20))));
+    assert!(answer.ends_with("[null,0]"), "{answer}");
+    drop(hanging);
+    until("the node holds none of them", async || fill(&node, "http.slowBytes").await.held == 0).await;
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_node_answers_others_while_it_decodes_a_large_body_or_answer() {
+    let large = || format!("[null,[{}0]]", "{},".repeat(900_000));
+    let talker = peer(move |mut stream| {
+        let _ = stream.read(&mut [0; 4_096]);
+        let _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{}", large().len(), large());
+        let _ = stream.read_to_end(&mut Vec::new());
+    });
+    let (node, length) = (with(|_| {}).await, large().len() as u64);
+    let _body = open(node.server().address(), 1, &patient("/local/counter/never", &large(), 60_000));
+    // the node holds exactly the text from when it is complete until it is decoded
+    until("the node says that it decodes", async || fill(&node, "http.slowBytes").await.held == length).await;
+    let (caller, call) = (node.with_deadline(PATIENCE), Call::new(Gid::local(), "s", "m", Vec::new()));
+    let decodes = until("it says so of the answer", async || fill(&node, "http.peerBytes").await.held == length);
+    assert!(tokio::join!(caller.call_on(&talker, call), decodes).0.is_ok());
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn answers_that_do_not_end_take_bounded_memory_and_leave_room_to_other_peers() {
+    let mut limits = Limits::default();
+    (limits.bytes, limits.written) = (200_000, 200_000);
+    let large = Service::new("large", |_| ()).method("text", |(), ()| "x".repeat(190_000));
+    let other = Node::builder().port(0).service(large).start().await.unwrap();
+    let node = Node::builder().port(0).limits(limits).start().await.unwrap();
+    let stalling = peer(|mut stream| {
+        let _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: 200000\r\n\r\n{}", " ".repeat(199_999));
+        let _ = stream.read_to_end(&mut Vec::new());
+    });
+    let (caller, call) = (node.with_deadline(PATIENCE), || Call::new(Gid::local(), "large", "text", Vec::new()));
+    let calls = (0..50).map(|_| Box::pin(caller.call_on(&stalling, call())));
+    let (first, _, hanging) = futures_util::future::select_all(calls).await;
+    assert_eq!(first, Err(chinwag::CallError::no_room_for_answer(&stalling)));
+    caller.call_on(other.addr(), call()).await.unwrap();
+    drop(hanging);
+    until("the node holds none of them", async || fill(&node, "http.peerBytes").await.held == 0).await;
+    stop(vec![node, other]).await;
+}
+
+#[tokio::test]
+async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
+    let node = with(|_| {}).await;
+    let request = patient("/local/counter/read", "[]", 50);
+    let answer = raw(node.server().address(), &request[..request.len() - 1]);
+    assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("did not arrive in time"), "{answer}");
+    let answer = raw(node.server().address(), &request[..20]);
+    assert!(answer.starts_with("HTTP/1.1 408"), "{answer}");
+    node.stop().await;
+}
+
 /// A thousand clients that stall in every way, or wait for peers that do. `CHINWAG_WAIT_MS=200` with an optimized build on a machine
 /// that does nothing else is the requirement.
 #[cfg(unix)]

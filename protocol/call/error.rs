@@ -255,6 +255,15 @@ impl CallError {
         CallError::new(ErrorKind::Stopping, message).caused_by(cause)
     }
 
+    /// Creates the error of a call whose answer this node has dropped, because it holds too many large ones. The kind is not
+    /// [`ErrorKind::Busy`], because the call was performed.
+    pub fn no_room_for_answer(from: &dyn std::fmt::Display) -> CallError {
+        CallError::new(
+            ErrorKind::Interrupted,
+            format!("this node has no room for the large answer of {from} at present"),
+        )
+    }
+
     /// Returns whether the call was performed. Some errors say more than their [kind](ErrorKind::performed).
     pub fn performed(&self) -> Performed {
         match self.kind {

@@ -66,10 +66,59 @@ impl Value {
     ///
     /// If `path` leads nowhere, or the part nests deeper than the default [`Limits`].
     pub fn extract(&self, path: &[Segment]) -> Result<Self, ConversionError> {
+        Parts::within(self, usize::MAX).take(path)
+    }
+
+    /// Begins to take several parts out of this value. Each part gets its own copy of what it shares with others, so the parts of a
+    /// value of a few kilobytes could take gigabytes. Together they may take eight times the memory of the value, up to 32 MiB more
+    /// than it, and always 1 MiB more.
+    ///
+    /// ```
+    /// use chinwag_protocol::value::{Reference, Value};
+    ///
+    /// let mut elements = vec![Value::from(vec![Value::Null; 10_000])];
+    /// elements.resize(1_000, Reference::new(1, [0]).into());
+    /// let shared = Value::from(elements);
+    /// let mut parts = shared.parts();
+    /// assert!((0..8).all(|index| parts.extract(&[index.into()]).is_ok()));
+    /// assert!((8..16).any(|index| parts.extract(&[index.into()]).is_err()));
+    /// ```
+    pub fn parts(&self) -> Parts<'_> {
+        let own = self.memory_bytes();
+        Parts::within(self, own + own.saturating_mul(7).clamp(1 << 20, 32 << 20))
+    }
+}
+
+/// Takes parts out of one value, within one bound for all of them. See [`Value::parts`].
+#[derive(Debug)]
+pub struct Parts<'v> {
+    whole: &'v Value,
+    bounds: Bounds,
+    /// The memory that further parts may take, in bytes.
+    memory: usize,
+}
+
+impl<'v> Parts<'v> {
+    fn within(whole: &'v Value, memory: usize) -> Parts<'v> {
+        let bounds = Bounds { depth: Limits::default().depth, values: usize::MAX, bytes: usize::MAX, steps: AMPLE };
+        Parts { whole, bounds, memory }
+    }
+
+    /// Returns a self-contained copy of a part, as [`Value::extract`] does.
+    ///
+    /// # Errors
+    ///
+    /// As [`Value::extract`], and if the parts so far take too much memory together.
+    pub fn extract(&mut self, path: &[Segment]) -> Result<Value, ConversionError> {
+        let part = self.take(path)?;
+        self.memory = self.memory.checked_sub(part.memory_bytes()).ok_or(Mismatch::TooLarge)?;
+        Ok(part)
+    }
+
+    fn take(&mut self, path: &[Segment]) -> Result<Value, ConversionError> {
         let path = path.iter().map(Step::from).collect();
-        let (place, part) = locate(self, path, &mut AMPLE.clone()).map_err(Mismatch::from)?;
-        let mut bounds = Bounds { depth: Limits::default().depth, values: usize::MAX, bytes: usize::MAX, steps: AMPLE };
-        Ok(extract(self, place, part, &mut bounds).map_err(Mismatch::from)?)
+        let (place, part) = locate(self.whole, path, &mut self.bounds.steps).map_err(Mismatch::from)?;
+        Ok(extract(self.whole, place, part, &mut self.bounds).map_err(Mismatch::from)?)
     }
 }
 

@@ -37,6 +37,11 @@ impl Object {
     }
 }
 
+/// Returns about how many bytes of memory several values hold, such as the arguments of a call. See [`Value::memory_bytes`].
+pub fn memory_bytes(values: &[Value]) -> usize {
+    values.iter().map(Value::memory_bytes).sum()
+}
+
 /// Returns how many bytes a value holds beside itself.
 fn owned_bytes(value: &Value) -> usize {
     match value {

@@ -60,8 +60,10 @@ pub(crate) mod walk;
 
 pub use conversion::{ConversionError, Mismatch};
 pub use date::{Date, NotDate};
+pub use extract::Parts;
 pub use function::Function;
 pub use limits::Limits;
+pub use memory::memory_bytes;
 pub use number::{BigInt, NotDecimal};
 pub use reference::{Reference, Segment};
 pub use text::Text;

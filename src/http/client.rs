@@ -48,7 +48,7 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, Rights, reply_from_pair},
     host,
     identity::NodeAddr,
-    value::Value,
+    value::{Value, memory_bytes},
     wire::{self, Limits},
 };
 use futures_util::FutureExt as _;
@@ -57,11 +57,13 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     DEADLINE, DEPTH, REQUEST, RIGHTS, TRACE,
+    answers::{AnswerBytes, PeerBounds},
     connection::{Exchange, NotAdmitted},
     identity::{Identity, check_answerer},
     pool::Pool,
     response::LARGE,
     signer::{self, Signer},
+    slow::{Charge, SlowClients},
     stream::{CallStream, Failed, Peer, Streams},
 };
 #[cfg(feature = "tls")]
@@ -108,7 +110,7 @@ pub struct HttpTransport {
     kept: Rc<RefCell<LruCache<Peer, Kept>>>,
     /// How long an unused kept connection stays open.
     kept_life: Duration,
-    limits: Rc<Limits>,
+    bounds: Rc<PeerBounds>,
     signer: Option<Rc<Signer>>,
     tls: Option<Tls>,
     streams: Rc<Streams>,
@@ -149,13 +151,13 @@ impl HttpTransport {
     /// ```
     pub fn new(limits: Limits) -> HttpTransport {
         let kept = Rc::new(RefCell::new(LruCache::unbounded()));
-        let limits = Rc::new(limits);
+        let bounds = Rc::new(PeerBounds { memory: SlowClients::within(&limits), limits });
         HttpTransport {
             pool: Rc::default(),
             life: POOL,
             kept,
             kept_life: KEPT,
-            limits,
+            bounds,
             signer: None,
             tls: None,
             streams: Rc::default(),
@@ -181,6 +183,13 @@ impl HttpTransport {
     #[must_use]
     pub(crate) fn with_keys(self, keys: Option<Arc<Keys>>) -> HttpTransport {
         HttpTransport { signer: keys.map(|keys| Rc::new(Signer::new(keys))), ..self }
+    }
+
+    /// Shares the memory for large messages with the other transports of a node.
+    #[must_use]
+    pub(crate) fn sharing(mut self, memory: Arc<SlowClients>) -> HttpTransport {
+        Rc::make_mut(&mut self.bounds).memory = memory;
+        self
     }
 
     /// Makes all connections with TLS, as these files say. Default: plain connections.
@@ -379,25 +388,12 @@ impl HttpTransport {
         deadline: Instant,
     ) -> Reply {
         let (signer, headers) = (self.signer.as_deref(), || headers(call, deadline));
-        let sending = signer::send(signer, exchange, to, head, headers, body, self.limits.bytes);
+        let sending = signer::send(signer, exchange, to, head, headers, body, self.bounds.limits.bytes);
         let mut response = sending.await.map_err(|why| refused(to, &why))?;
-        let broke_off = |why: &dyn std::fmt::Display| {
-            CallError::new(ErrorKind::Interrupted, format!("the answer of {to} broke off: {why}"))
-        };
-        let body = response.body().limit(self.limits.bytes).await.map_err(|why| match why {
-            awc::error::PayloadError::Overflow => {
-                let message = format!("the answer of {to} is larger than {} bytes", self.limits.bytes);
-                CallError::new(ErrorKind::BadAnswer, message)
-            }
-            why => broke_off(&why),
-        })?;
-        exchange.complete(response.headers());
-        // awc reports the end of the connection as the end of the body
         let announced = response.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-        if announced.is_some_and(|length: usize| length != body.len()) {
-            return Err(broke_off(&format!("it has {} bytes of {}", body.len(), announced.unwrap_or_default())));
-        }
-        let (error, value) = self.read(to, call, &body, exchange.identity().as_ref()).map_err(|mut error| {
+        let answer = AnswerBytes::read(&mut response, announced, to, &self.bounds).await?;
+        exchange.complete(response.headers());
+        let (error, value) = self.read(to, call, answer, exchange.identity().as_ref()).await.map_err(|mut error| {
             if !response.status().is_success() {
                 error.message = format!("{} ({})", error.message, response.status());
             }
@@ -410,26 +406,30 @@ impl HttpTransport {
         reply_from_pair(error, value)
     }
 
-    /// Returns the arguments of a call as bytes.
-    fn body(&self, to: &NodeAddr, call: &Call) -> Result<Bytes, CallError> {
-        wire::encode_arguments(&call.arguments, &self.limits)
-            .map(Bytes::from)
-            .map_err(|why| CallError::unwritten_arguments(format_args!("{call} of {to}"), &why))
+    /// Returns the arguments of a call as bytes. A large request of gossip is charged to its peer, because no caller is charged for it.
+    fn body(&self, to: &NodeAddr, call: &Call) -> Result<(Bytes, Option<Charge>), CallError> {
+        let body = wire::encode_arguments(&call.arguments, &self.bounds.limits)
+            .map_err(|why| CallError::unwritten_arguments(format_args!("{call} of {to}"), &why))?;
+        let bytes = if call.is_protocol() { body.len().max(memory_bytes(&call.arguments)) } else { 0 };
+        let charge = (bytes > LARGE).then(|| self.bounds.charge(to));
+        let busy =
+            |_| CallError::new(ErrorKind::Busy, format!("this node has no room for another large request to {to}"));
+        charge.iter().try_for_each(|charge| charge.settle(bytes)).map_err(busy)?;
+        Ok((body.into(), charge))
     }
 
     /// Reads the answer to a call.
-    fn read(
+    async fn read(
         &self,
         to: &NodeAddr,
         call: &Call,
-        body: &[u8],
+        answer: AnswerBytes,
         identity: Option<&Identity>,
     ) -> Result<(Value, Value), CallError> {
-        let bad = |why: String| CallError::new(ErrorKind::BadAnswer, why);
-        let (error, value) = wire::decode_pair(body, &self.limits)
-            .map_err(|why| bad(format!("{to} answered no [error, value]: {why}")))?;
+        let (error, value) = answer.decode(to, &self.bounds.limits).await?;
         if let Some(identity) = identity {
-            check_answerer(identity, call, &value).map_err(|why| bad(format!("{to}: {why}")))?;
+            check_answerer(identity, call, &value)
+                .map_err(|why| CallError::new(ErrorKind::BadAnswer, format!("{to}: {why}")))?;
         }
         Ok((error, value))
     }
@@ -437,13 +437,12 @@ impl HttpTransport {
     /// Makes a call over the stream to its peer. Returns `None` if there is no stream, or if the call can be made by HTTP instead.
     async fn stream(&self, to: &NodeAddr, call: &Call, body: &Bytes, deadline: Instant) -> Option<Reply> {
         let stream = self.streams.to((to.ip().into(), to.port()), || {
-            CallStream::open(self.client(), to.clone(), self.signer.clone(), self.limits.bytes)
+            CallStream::open(self.client(), to.clone(), self.signer.clone(), self.bounds.clone())
         })?;
         if body.len() > LARGE || stream.is_full() {
             return None;
         }
         let before = stream.arrived();
-        let fail = |kind, why: &str| Some(Err(CallError::new(kind, format!("{to}: {why}"))));
         let answer = match timeout_at(deadline, stream.call(call, body)).await {
             Err(_) => {
                 // the peer may be gone, or the network between; a new connection finds out sooner than this one
@@ -456,13 +455,15 @@ impl HttpTransport {
         };
         match answer {
             Err(Failed::Broken) if call.is_repeatable() => None,
-            Err(Failed::Broken) => fail(ErrorKind::Interrupted, "the connection ended before the answer"),
-            Err(Failed::TooLong) => {
-                fail(ErrorKind::BadAnswer, &format!("the answer is larger than {} bytes", self.limits.bytes))
-            }
+            Err(Failed::Broken) => Some(Err(CallError::new(
+                ErrorKind::Interrupted,
+                format!("{to}: the connection ended before the answer"),
+            ))),
+            Err(Failed::Unread(why)) => Some(Err(why)),
             Ok(bytes) => {
                 let reply = self
-                    .read(to, call, &bytes, stream.identity())
+                    .read(to, call, bytes, stream.identity())
+                    .await
                     .and_then(|(error, value)| reply_from_pair(error, value));
                 if reply.as_ref().is_err_and(|error| error.kind == ErrorKind::Unauthorized) {
                     // the peer did not perform the call; repeat it over HTTP, where the peer answers with a challenge
@@ -511,7 +512,7 @@ impl Transport for HttpTransport {
         let deadline = Instant::now() + call.context.time_left;
         let (transport, to) = (self.clone(), to.clone());
         async move {
-            let body = transport.body(&to, &call)?;
+            let (body, _held) = transport.body(&to, &call)?;
             if let Some(reply) = transport.stream(&to, &call, &body, deadline).await {
                 return reply;
             }
@@ -531,7 +532,7 @@ impl Transport for HttpTransport {
             let Some((head, _turn)) = transport.kept_head(&to, &call).map_err(|why| unreachable(&to, &why))? else {
                 return transport.call(&to, call).await;
             };
-            let body = transport.body(&to, &call)?;
+            let (body, _held) = transport.body(&to, &call)?;
             let exchange = transport.exchange(&to, &call, &head, &body, deadline);
             timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(late(&to, &call)))
         }

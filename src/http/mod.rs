@@ -1,6 +1,7 @@
 //! Calls as HTTP requests: `PUT /GID/SERVICE/METHOD` with an array of arguments, which is answered with `[error, value]`.
 
 mod accepted;
+mod answers;
 mod client;
 pub(crate) mod connection;
 #[cfg(feature = "dashboard")]

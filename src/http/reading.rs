@@ -17,12 +17,11 @@ use chinwag_protocol::{
     auth::{BodyHasher, Challenge},
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind},
     identity::Gid,
-    value::{Text, Value},
+    value::{Text, memory_bytes},
     wire::{self, Arguments, Form, Limits},
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::LocalBoxFuture};
 use percent_encoding::percent_decode_str;
-use tokio::task::spawn_blocking;
 
 use super::{
     DEADLINE, DEPTH,
@@ -154,16 +153,21 @@ fn take<'a>(
         state.gate.admit(admitted, hasher.finish()).map_err(Refusal::from)?;
     }
     state.name_request(&mut call.context);
-    // small bodies are bounded by the number of calls under way
+    let client = call.context.client();
+    let charge = move || charge.unwrap_or_else(|| state.slow.charge(client));
     if body.len() <= LARGE {
-        let arguments = decode(&body, &state.limits)?;
-        call.arguments = arguments.values;
-        return Ok(Taken::Now(Asked { form: arguments.form, large: false, charge: None }));
+        let Arguments { form, values } = decode(&body, &state.limits)?;
+        // Small arguments are bounded by the number of calls under way. But a short text can stand for megabytes of values.
+        let bytes = memory_bytes(&values);
+        let charge = (bytes > LARGE).then(charge);
+        charge.iter().try_for_each(|charge| charge.settle(bytes)).map_err(|_| no_room(form))?;
+        call.arguments = values;
+        return Ok(Taken::Now(Asked { form, large: false, charge }));
     }
     Ok(Taken::Later(Box::pin(async move {
-        let (arguments, charge) = decode_elsewhere(body, charge, state).await?;
+        let (arguments, charge) = decode_elsewhere(body, charge(), state.limits.clone()).await?;
         call.arguments = arguments.values;
-        Ok(Asked { form: arguments.form, large: true, charge })
+        Ok(Asked { form: arguments.form, large: true, charge: Some(charge) })
     })))
 }
 
@@ -185,30 +189,17 @@ fn decode(body: &[u8], limits: &Limits) -> Result<Arguments, Box<Refusal>> {
     })
 }
 
-/// Reads the arguments in a large body on another thread, because that can take a second. The values take more memory than their text,
-/// which `charge` counts from then on. One body is read at a time, so that the thread of the node keeps a processor.
-async fn decode_elsewhere(
-    body: Bytes,
-    charge: Option<Charge>,
-    state: &ServerState,
-) -> Result<(Arguments, Option<Charge>), Box<Refusal>> {
+/// Reads the arguments in a large body on another thread. The values take more memory than their text, which `charge` counts from then
+/// on.
+async fn decode_elsewhere(body: Bytes, charge: Charge, limits: Limits) -> Result<(Arguments, Charge), Box<Refusal>> {
     // a body that waits for its turn has not stalled
-    charge.iter().for_each(Charge::settle);
-    // an error would mean that somebody has closed the semaphore
-    let turn = state.decoding.clone().acquire_owned().await;
-    let limits = state.limits.clone();
-    let decoding = spawn_blocking(move || {
-        // this goes on if the caller hangs up, so it keeps its turn
-        let _turn = turn;
+    charge.settle(body.len()).map_err(|_| no_room(Form::Typed))?;
+    let decoding = charge.decode(move |charge| {
         let arguments = decode(&body, &limits)?;
-        if let Some(charge) = &charge {
-            charge.set(arguments.values.iter().map(Value::memory_bytes).sum()).map_err(|_| no_room(arguments.form))?;
-        }
+        charge.settle(memory_bytes(&arguments.values)).map_err(|_| no_room(arguments.form))?;
         Ok((arguments, charge))
     });
-    // the runtime ends, or the body made the decoder panic
-    let lost = |_| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "the body was not read");
-    decoding.await.map_err(lost)?
+    decoding.await.ok_or_else(|| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "the body was not read"))?
 }
 
 /// Why a body was not read.

@@ -2,6 +2,8 @@
 //!
 //! [`Backlog`] decides who gives way when there is no room. This module tells those who have to: their requests are refused, or their
 //! connections are closed.
+//!
+//! A node has one such bound for its clients, and another for the peers that it calls. Two full nodes can then still answer each other.
 
 use std::{
     collections::BTreeMap,
@@ -16,15 +18,21 @@ use std::{
 use chinwag_protocol::{
     backlog::{Backlog, Entry, Full},
     call::Client,
+    wire::Limits,
 };
 use futures_util::task::AtomicWaker;
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, task::spawn_blocking, time::Instant};
+
+/// The bound, as a number of the longest bodies or answers. This is a guess.
+const BODIES: usize = 32;
 
 /// The memory that slow clients of a node take. The workers of an application's server share it.
 #[derive(Debug)]
 pub(crate) struct SlowClients {
     inner: Mutex<Inner>,
     began: Instant,
+    /// The turn of a large message to be decoded.
+    decoding: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
@@ -41,10 +49,15 @@ struct Notice {
 }
 
 impl SlowClients {
+    /// Lets slow clients take the memory of some of the longest messages together.
+    pub(crate) fn within(limits: &Limits) -> Arc<SlowClients> {
+        SlowClients::new(BODIES.saturating_mul(limits.bytes.max(limits.written)))
+    }
+
     /// Lets slow clients take `most` bytes together.
-    pub(crate) fn new(most: usize) -> Arc<SlowClients> {
+    pub(super) fn new(most: usize) -> Arc<SlowClients> {
         let inner = Inner { backlog: Backlog::new(most), notices: BTreeMap::new() };
-        Arc::new(SlowClients { inner: Mutex::new(inner), began: Instant::now() })
+        Arc::new(SlowClients { inner: Mutex::new(inner), began: Instant::now(), decoding: Arc::new(Semaphore::new(1)) })
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -85,9 +98,21 @@ impl Charge {
     /// # Errors
     /// [`Full`] if there is no room, or if this has given way to others.
     pub(super) fn set(&self, bytes: usize) -> Result<(), Full> {
+        self.change(|backlog, now| backlog.set(self.entry, bytes, now))
+    }
+
+    /// Sets how many bytes are held, and makes this stay until it is dropped.
+    ///
+    /// # Errors
+    /// As [`set`](Charge::set), and if the client has its share.
+    pub(super) fn settle(&self, bytes: usize) -> Result<(), Full> {
+        self.change(|backlog, now| backlog.settle(self.entry, bytes, now))
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Backlog, Duration) -> Result<Vec<Entry>, Full>) -> Result<(), Full> {
         let now = self.of.now();
         let mut inner = self.of.inner();
-        for gone in inner.backlog.set(self.entry, bytes, now)? {
+        for gone in change(&mut inner.backlog, now)? {
             if let Some(notice) = inner.notices.remove(&gone) {
                 notice.is_gone.store(true, Ordering::Release);
                 notice.waker.wake();
@@ -96,9 +121,19 @@ impl Charge {
         Ok(())
     }
 
-    /// Makes this stay until it is dropped.
-    pub(super) fn settle(&self) {
-        self.of.inner().backlog.settle(self.entry);
+    /// Decodes the large message that this counts on another thread, because that can take a second. One message is decoded at a time,
+    /// so that the thread of the node keeps a processor. Returns `None` if the runtime ends, or the decoder panics.
+    pub(super) async fn decode<T: Send + 'static>(
+        self,
+        decode: impl FnOnce(Charge) -> T + Send + 'static,
+    ) -> Option<T> {
+        let turn = self.of.decoding.clone().acquire_owned().await.ok()?;
+        let decoding = spawn_blocking(move || {
+            // this goes on if the caller hangs up, so it keeps its turn
+            let _turn = turn;
+            decode(self)
+        });
+        decoding.await.ok()
     }
 
     /// Is ready once this has given way to others.

@@ -17,13 +17,8 @@ use chinwag_protocol::{
     value::Text,
     wire::Limits,
 };
-use tokio::sync::Semaphore;
 
 use super::{gate::Gate, hosts::Hosts, slow::SlowClients};
-
-/// The bound on the memory of slow clients, and of calls with large bodies, as a number of the longest bodies or answers. This is a
-/// guess.
-const BODIES: usize = 32;
 
 /// How long an unused connection is kept. Longer than the clients in this crate keep one.
 pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(75);
@@ -44,8 +39,8 @@ pub(crate) struct ServerState {
     pub longest: Duration,
     /// The memory of bodies that have not arrived completely, of calls with large bodies, and of answers that are not read.
     pub slow: Arc<SlowClients>,
-    /// The turn of a large body to be decoded.
-    pub decoding: Arc<Semaphore>,
+    /// The memory of large messages to and from the peers that the node calls.
+    pub peers: Arc<SlowClients>,
     /// The number of connections, and how many there may be. A node in an application's server does not count them.
     pub connections: (Arc<AtomicUsize>, usize),
     /// Set when the node no longer answers even gossip and membership. It refuses all other calls earlier, from
@@ -63,12 +58,12 @@ impl ServerState {
         ServerState {
             hosts,
             gate,
-            slow: SlowClients::new(BODIES.saturating_mul(limits.bytes.max(limits.written))),
+            slow: SlowClients::within(&limits),
+            peers: SlowClients::within(&limits),
             limits,
             ids: format!("{sid}-"),
             under_way: AtomicUsize::new(0),
             longest: settings.longest_deadline.min(MAX_DEADLINE),
-            decoding: Arc::new(Semaphore::new(1)),
             connections: (Arc::default(), settings.connections),
             closed: AtomicBool::new(false),
             heartbeat: settings.membership.heartbeat,
@@ -94,6 +89,7 @@ impl ServerState {
     pub(crate) fn load(&self) -> Vec<(&'static str, Fill)> {
         let fill = |held: usize, most: usize| Fill { held: held as u64, most: most as u64 };
         let (slow, most_slow) = self.slow.load();
+        let (peers, most_peers) = self.peers.load();
         let (connections, most) = &self.connections;
         let [unauthorized, sessions] = self.gate.fills();
         vec![
@@ -101,6 +97,7 @@ impl ServerState {
             sessions,
             ("http.connections", fill(connections.load(Ordering::Relaxed), *most)),
             ("http.slowBytes", fill(slow, most_slow)),
+            ("http.peerBytes", fill(peers, most_peers)),
         ]
     }
 }

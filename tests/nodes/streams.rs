@@ -17,10 +17,11 @@ use chinwag::{
     Value,
     actors::transport::{Transport, contract},
     protocol::{
-        auth::{KeyRole, Keyring},
+        auth::{BodyHasher, Challenge, Key, KeyRole, Keyring, Messages, Stamp, Subject},
         call::{CallContext, Reply},
     },
 };
+use chinwag_protocol::stream;
 use futures_util::{
     SinkExt as _, StreamExt as _,
     future::{Either, join_all},
@@ -211,6 +212,38 @@ fn a_stream_to_a_node_with_a_secret_is_signed() {
         }
         let unsigned = raw_stream(&node, "chinwag-calls-3", &[]).await.unwrap_err();
         assert!(matches!(unsigned, WsClientError::InvalidResponseStatus(status) if status == 401), "{unsigned}");
+    });
+}
+
+#[test]
+fn a_stream_that_an_outsider_opens_with_a_recorded_request_ends_at_its_first_call() {
+    actix_web::rt::System::new().block_on(async {
+        let node = Node::builder().port(0).secret(SECRET).start().await.unwrap();
+        let (host, path, key) =
+            (node.addr().authority(), "/local/comm/calls", Key::new(SECRET, KeyRole::Cluster).unwrap());
+        let subject = Subject { method: "GET", host: host.as_bytes(), path, headers: [b""; 4] };
+        let recorded = Stamp::sign(&key, Challenge::default(), 1, 0, BodyHasher::hash(b""), &subject).to_text();
+        let request = awc::Client::default().ws(format!("http://{host}{path}")).protocols(["chinwag-calls-3"]);
+        let request =
+            request.set_header("host", &*host).set_header("authorization", [b"Chinwag ", &recorded[..]].concat());
+        let (_, mut frames) = request.connect().await.unwrap();
+        let unsigned =
+            Messages::new(b"", [0; 16]).sign(None, Duration::ZERO, &stream::write_call(1, &call("say", 1), b"[]"));
+        frames.send(Message::Binary(unsigned.into())).await.unwrap();
+        let answers = frames.take_while(|frame| std::future::ready(frame.is_ok())).collect::<Vec<_>>();
+        let answers = tokio::time::timeout(PATIENCE, answers).await.expect("the node closes the stream");
+        assert!(format!("{answers:?}").contains("Unauthorized"), "{answers:?}");
+    });
+}
+
+#[test]
+fn the_arguments_of_a_stream_are_charged_by_their_memory() {
+    streaming(Node::builder(), None, async |transport, node, _| {
+        let mut holes = chinwag::protocol::value::Array::new();
+        (0..100_000).for_each(|_| holes.push_hole());
+        holes.push(1);
+        actix_web::rt::spawn(transport.call(node.addr(), call("never", holes)));
+        until("it is charged", async || node.status().load().await.unwrap()["http.slowBytes"].held > 3_000_000).await;
     });
 }
 

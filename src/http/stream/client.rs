@@ -2,7 +2,7 @@
 
 use std::{
     cell::{Cell, RefCell},
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     future::poll_fn,
     num::NonZeroUsize,
     pin::Pin,
@@ -19,7 +19,7 @@ use actix_web::http::{
 };
 use chinwag_protocol::{
     auth::Messages,
-    call::Call,
+    call::{Call, CallError},
     identity::NodeAddr,
     stream::{self, PART, Part},
     value::Text,
@@ -33,7 +33,13 @@ use tokio::{
 
 use super::{CALLS, MOST_UNDER_WAY, NONCE, PROTOCOL, idle::Idle};
 use crate::{
-    http::{THIS_VERSION, VERSION, connection::Exchange, identity::Identity, signer::Signer},
+    http::{
+        THIS_VERSION, VERSION,
+        answers::{AnswerBytes, PeerBounds},
+        connection::Exchange,
+        identity::Identity,
+        signer::Signer,
+    },
     keys::Keys,
 };
 
@@ -140,8 +146,10 @@ struct Shared {
     last: Cell<u32>,
     /// The number of parts of answers that have arrived.
     arrived: Cell<u64>,
-    /// The longest answer that is read, in bytes.
-    longest: usize,
+    /// The calls whose answers have arrived in part.
+    partial: RefCell<BTreeSet<u32>>,
+    peer: NodeAddr,
+    bounds: Rc<PeerBounds>,
     /// Whether the stream takes no more calls. It closes after those under way.
     is_retired: Cell<bool>,
     task: AtomicWaker,
@@ -150,17 +158,17 @@ struct Shared {
 
 /// A call that waits for its answer, and the parts that have arrived.
 struct AwaitedAnswer {
-    parts: Vec<u8>,
-    answer: oneshot::Sender<Result<Vec<u8>, Failed>>,
+    parts: AnswerBytes,
+    answer: oneshot::Sender<Result<AnswerBytes, Failed>>,
 }
 
 /// Why there is no answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(in crate::http) enum Failed {
     /// The stream ended before the answer. The call may have been performed.
     Broken,
-    /// The answer is longer than the node reads.
-    TooLong,
+    /// The answer is longer than the node reads, or there is no room for it.
+    Unread(CallError),
 }
 
 /// A call whose caller may give up.
@@ -183,7 +191,7 @@ impl CallStream {
         client: awc::Client,
         to: NodeAddr,
         signer: Option<Rc<Signer>>,
-        longest: usize,
+        bounds: Rc<PeerBounds>,
     ) -> Option<CallStream> {
         let authority = to.authority();
         let url: Uri = format!("http://{authority}{}{CALLS}", to.prefix()).parse().ok()?;
@@ -212,7 +220,9 @@ impl CallStream {
             waiting: RefCell::default(),
             last: Cell::new(0),
             arrived: Cell::new(0),
-            longest,
+            partial: RefCell::default(),
+            peer: to,
+            bounds,
             is_retired: Cell::new(false),
             task: AtomicWaker::new(),
             identity: exchange.identity(),
@@ -223,7 +233,7 @@ impl CallStream {
     }
 
     /// Sends a call, and returns the bytes of its answer.
-    pub(in crate::http) async fn call(&self, call: &Call, arguments: &[u8]) -> Result<Vec<u8>, Failed> {
+    pub(in crate::http) async fn call(&self, call: &Call, arguments: &[u8]) -> Result<AnswerBytes, Failed> {
         let shared = &*self.0.0;
         if !shared.takes_calls() {
             return Err(Failed::Broken);
@@ -231,15 +241,16 @@ impl CallStream {
         let id = shared.last.get().wrapping_add(1);
         shared.last.set(id);
         let (answer, answered) = oneshot::channel();
-        shared.waiting.borrow_mut().insert(id, AwaitedAnswer { parts: Vec::new(), answer });
+        shared.waiting.borrow_mut().insert(id, AwaitedAnswer { parts: AnswerBytes::default(), answer });
         shared.send(&stream::write_call(id, call, arguments));
         let _asked = Asked { shared, id };
         answered.await.unwrap_or(Err(Failed::Broken))
     }
 
-    /// Whether there are as many calls under way as the peer performs.
+    /// Whether there are as many calls under way as the peer performs, or the peer does not read. Calls that have ended stay in the queue,
+    /// because the messages are numbered.
     pub(in crate::http) fn is_full(&self) -> bool {
-        self.0.0.waiting.borrow().len() >= MOST_UNDER_WAY
+        self.0.0.waiting.borrow().len().max(self.0.0.queue.borrow().len()) >= MOST_UNDER_WAY
     }
 
     /// The number of parts of answers that have arrived.
@@ -283,17 +294,34 @@ impl Shared {
         let mut waiting = self.waiting.borrow_mut();
         // the caller may have given up
         let Some(call) = waiting.get_mut(&id) else { return true };
-        let is_too_long = call.parts.len() + bytes.len() > self.longest;
-        if !is_too_long {
-            call.parts.extend_from_slice(bytes);
-        }
-        if (is_last || is_too_long)
-            && let Some(AwaitedAnswer { parts, answer }) = waiting.remove(&id)
-        {
-            // an error means that the caller gave up at this moment
-            let _ = answer.send(if is_too_long { Err(Failed::TooLong) } else { Ok(parts) });
+        let pushed = call.parts.push(bytes, &self.peer, &self.bounds);
+        if pushed.is_ok() && !is_last {
+            self.partial.borrow_mut().insert(id);
+        } else if let Some(call) = waiting.remove(&id) {
+            call.end(pushed);
         }
         true
+    }
+
+    /// Ends the calls whose answers have given way to others.
+    fn make_room(&self, task: &mut Context<'_>) {
+        let mut waiting = self.waiting.borrow_mut();
+        self.partial.borrow_mut().retain(|id| {
+            if waiting.get(id).is_some_and(|call| call.parts.has_given_way(task))
+                && let Some(call) = waiting.remove(id)
+            {
+                call.end(Err(CallError::no_room_for_answer(&self.peer)));
+            }
+            waiting.contains_key(id)
+        });
+    }
+}
+
+impl AwaitedAnswer {
+    /// Gives the caller the answer, or the reason why it was not read.
+    fn end(self, read: Result<(), CallError>) {
+        // an error means that the caller gave up at this moment
+        let _ = self.answer.send(read.map(|()| self.parts).map_err(Failed::Unread));
     }
 }
 
@@ -328,6 +356,7 @@ where
                 _ => return Err(()),
             }
         }
+        self.shared.make_room(task);
         Ok(())
     }
 

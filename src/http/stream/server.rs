@@ -29,6 +29,7 @@ use chinwag_protocol::{
     auth::Messages,
     call::{Call, CallError, ErrorKind, Reply},
     stream::{self, FromCaller, Malformed, PART, Part},
+    value::memory_bytes,
     wire::{self, Form, Limits},
 };
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -269,12 +270,12 @@ impl Calls {
     /// Checks a call as `server.rs` does for one that is an HTTP request.
     fn admit(&self, mut call: Call, arguments: &[u8]) -> Result<(Call, Held), CallError> {
         self.node.check_admits(&call)?;
-        let held = self.memory.hold(arguments.len()).ok_or_else(|| {
-            CallError::new(ErrorKind::Busy, "this node has no room for the arguments of another call at present")
-        })?;
         call.arguments = wire::decode_arguments(arguments, &self.state.limits)
             .map_err(|why| CallError::new(ErrorKind::BadCall, why.to_string()))?
             .values;
+        let held = self.memory.hold(memory_bytes(&call.arguments)).ok_or_else(|| {
+            CallError::new(ErrorKind::Busy, "this node has no room for the arguments of another call at present")
+        })?;
         if let Some(identity) = &self.identity {
             check_sender(identity, &call).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
