@@ -14,6 +14,9 @@
 //!
 //! `tasks` are the connections and the calls and messages under way, as the node states them at the end of a phase. The node has
 //! recovered when it refuses no later call, and half of the calls in each 50 ms take no longer than 99% did at the highest rate.
+//!
+//! The run fails if a call fails otherwise than with `Busy`, if twice the rate is not refused in part, if the node then answers less than
+//! half as much, or if it does not recover. Times are only reported, because they depend on the machine.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod support;
@@ -147,6 +150,7 @@ impl Subject {
             noted.borrow_mut().calls.push((due.as_secs_f32(), took.as_secs_f32() * 1e3, outcome));
         };
         let backlog = offer(rate, time, self.caller(), note).await;
+        assert_eq!(phase.borrow().count(Outcome::Failed), 0, "calls have failed at {rate:.0} calls/s");
         Phase { backlog, ..phase.take() }
     }
 
@@ -253,5 +257,8 @@ async fn measure(common: Common, soak: Soak) -> Report {
     let recovery = after.recovery(normal);
     report.line(format!("normal again {} ms after the rate has fallen", recovery.as_millis()));
     report.put("recovery_ms", recovery.as_millis() as u64);
+    assert!(twice.count(Outcome::Busy) > 0, "twice the rate was no overload");
+    assert!(twice.count(Outcome::Answered) >= twice.calls.len() / 4, "the node has collapsed");
+    assert!(recovery < AFTERMATH, "the node has not recovered");
     report
 }

@@ -223,6 +223,13 @@ async fn with_a_disk_of_its_own() {
         town.members[index].restart().await;
     }
     assert_eq!(town.until_all_is_heard().await, 0);
+    // a node also starts on a disk that has become read-only
+    let own = folder.0.join("0");
+    assert!(Command::new("mount").args(["--bind", "-o", "ro"]).args([&own, &own]).status().unwrap().success());
+    town.members[0].signal("-TERM");
+    town.members[0].restart().await;
+    assert_eq!(town.until_all_is_heard().await, 0);
+    until("it says that it cannot save its state", async || failing(&town).await == 1).await;
     town.end().await;
 }
 
@@ -284,5 +291,7 @@ async fn clocks_that_jump_part_no_nodes() {
     town.members[0].restart().await;
     town.members[0].until_up().await;
     town.until_complete().await;
+    town.send_from(town.members[0].node().clone());
+    town.until_all_is_heard().await;
     town.end().await;
 }

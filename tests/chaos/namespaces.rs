@@ -130,6 +130,7 @@ async fn on_a_network_of_its_own() {
             }
         });
     }
+    town.until_sent().await;
     assert!(shell("ip link set joint up"));
     assert_eq!(town.until_all_is_heard().await, 0);
     town.end().await;

@@ -253,3 +253,13 @@ fn a_scenario_can_name_the_actions_of_the_application_that_runs_it() {
     let why = scenario.run(false).unwrap_err().to_string();
     assert!(why.contains("the action \"ring\""), "{why}");
 }
+
+#[test]
+fn an_actor_that_panics_fails_its_scenario() {
+    let text = r#"{"seed": 1, "nodes": 2, "latency": "constant:1", "events": [{"at": 10, "do": "act", "name": "a", "node": 1}]}"#;
+    let swarm = Swarm::new().service(crate::support::counter()).action("a", |net, node| async move {
+        net.node(node).call(Gid::local(), "counter", "panic", ()).await.unwrap_err();
+    });
+    let violations = swarm.replay(&serde_json::from_str(text).unwrap(), false).unwrap().violations;
+    assert!(violations.iter().any(|violation| violation.what.contains("on purpose")), "{violations:?}");
+}

@@ -263,6 +263,12 @@ impl Town {
         self.sent.push(Sent { number: self.last, by, sending });
     }
 
+    /// Waits until the senders of all messages have answered.
+    pub async fn until_sent(&self) {
+        let have_answered = async || self.sent.iter().all(|sent| sent.sending.is_finished());
+        until_within(self.patience, "the messages are sent", have_answered).await;
+    }
+
     /// Kills a member and forgets it.
     pub fn kill(&mut self, index: usize) {
         drop(self.members.remove(index));
