@@ -20,5 +20,6 @@ pub(crate) fn elements(method: &str, message: &Value) -> Result<Vec<Value>, Call
         CallError::argument(method, 1, "args", why)
     })?;
     // the elements may share structure, and each must be a value of its own
-    (0..array.len()).map(|index| Ok(message.extract(&[(index as u32).into()])?)).collect()
+    let mut parts = message.parts();
+    (0..array.len()).map(|index| Ok(parts.extract(&[(index as u32).into()])?)).collect()
 }

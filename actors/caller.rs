@@ -3,7 +3,9 @@
 use std::{collections::BTreeSet, future::Future, sync::Arc, sync::atomic::Ordering, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallContext, CallError, DEFAULT_DEADLINE, IntoArguments, MAX_DEADLINE, Reply, Rights, TraceParent},
+    call::{
+        Call, CallContext, CallError, Client, DEFAULT_DEADLINE, IntoArguments, MAX_DEADLINE, Reply, Rights, TraceParent,
+    },
     group::Group,
     identity::{Gid, Nid, NodeAddr},
     value::{Function, Value},
@@ -78,6 +80,11 @@ impl Caller {
     /// The context of the call on whose behalf calls are made, if there is one.
     pub(crate) fn served(&self) -> Option<&CallContext> {
         self.origin.as_ref().map(Origin::context)
+    }
+
+    /// The client to which the calls are charged.
+    pub(crate) fn client(&self) -> Client {
+        self.served().map_or(Client::NODE, CallContext::client)
     }
 
     /// Calls a service of this node, or of a group that it knows.

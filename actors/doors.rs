@@ -23,6 +23,7 @@ use tokio::sync::{
 };
 
 use crate::{
+    budget::Budgets,
     clock::Clock,
     facts::Facts,
     messages::{
@@ -130,6 +131,7 @@ pub(crate) struct Doors {
     pub group_changes: Arc<GroupChanges>,
     /// The actors that this node offers.
     pub offers: Offers,
+    pub budgets: Budgets,
     /// Messages that the program sends without waiting for their results. Most nodes never need the task that sends them.
     pub posted: OnceLock<(mpsc::Sender<Posted>, Mutex<Delivery<()>>)>,
     /// Whether there are members that no member has heard from.

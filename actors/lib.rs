@@ -90,6 +90,7 @@
 
 mod admission;
 mod arguments;
+mod budget;
 mod caller;
 mod choice;
 pub mod clock;

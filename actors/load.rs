@@ -7,9 +7,12 @@
 //! | `services`, `callbacks` | services that were put, and functions that others may call | `MAX_SERVICES`, `MAX_CALLBACKS` of [`routes`](crate::local::routes) |
 //! | `serviceBytes` | the memory of the services that were put | [`Settings`](crate::settings::Settings) |
 //! | `groups` | groups that the node knows | [`MAX_GROUPS`](chinwag_protocol::group::MAX_GROUPS) |
+//! | `groupMembers` | the members of all groups but `all` | [`MAX_TOTAL_MEMBERS`](chinwag_protocol::group::MAX_TOTAL_MEMBERS) |
+//! | `groupArgumentBytes`, `groupAnswerBytes` | the memory of large arguments and answers of calls on groups | 256 MiB each |
+//! | `timerBytes` | the memory of the timers of `gossip.at` | 64 MiB |
 //! | `groupOptionBytes` | the memory of the options of groups, and of nodes' keys beside `ip` and `port` | [`MAX_TOTAL_OPTION_BYTES`](chinwag_protocol::group::MAX_TOTAL_OPTION_BYTES) |
 //! | `gossip.retained` … `gossip.strangers` | the fullest group's | [`rumor::GossipConfig`](chinwag_protocol::rumor::GossipConfig) |
-//! | `gossip.deletedGroupBytes`, `gossip.outcomes`, `gossip.outcomeBytes` | those of all groups together | constants of the gossip service |
+//! | `gossip.totalBytes`, `gossip.deletedGroupBytes`, `gossip.outcomes`, `gossip.outcomeBytes` | those of all groups together | constants of the gossip service |
 //! | `gossip.performing`, `gossip.performs`, `gossip.performBytes` | messages that are being performed, those and the ones that wait for it, and the memory of both | [`Settings`](crate::settings::Settings), constants of the gossip service |
 //! | `facts.ownBytes`, `facts.memberBytes` | what this node and the other members say of themselves: tags and offers | constants of [`facts`](chinwag_protocol::facts) |
 //! | `unauthorizedRequests` | requests without a valid signature since the start, on a node with a secret | nothing |
@@ -18,6 +21,7 @@
 //! | `data.failing` | 1 while the disk takes no changes | |
 //! | `data.skipped` | messages of gossip that the former process was performing when it ended | |
 //! | `http.connections`, `http.slowBytes` | connections of clients, and the memory of bodies that have not arrived, of calls with large bodies and of answers that are not read; not in a simulation | [`Settings`](crate::settings::Settings), 32 of the largest bodies |
+//! | `http.peerBytes` | the memory of large answers that arrive, and of large requests of gossip under way | 32 of the largest bodies |
 //! | `membership.members` … `membership.subscribers` | this node's view | [`swim::SwimConfig`](chinwag_protocol::swim::SwimConfig) |
 //!
 //! An operator sees which queue refuses with `Busy`, and what takes a node's memory. A simulation checks that no bound is

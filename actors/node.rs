@@ -29,6 +29,7 @@ use chinwag_protocol::{
 use tokio::sync::{mpsc, watch};
 
 use crate::{
+    budget::Budgets,
     caller::Caller,
     clock::Clock,
     doors::{Doors, FindComm, MembershipDoor, RoutesDoor},
@@ -135,6 +136,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         facts: Arc::new(Facts::new(&state.me)),
         group_changes: state.groups.changes.clone(),
         offers: Offers::new(&seed),
+        budgets: Budgets::new(),
         posted: OnceLock::new(),
         unheard: state.unheard.clone(),
         joined: state.joined.clone(),
@@ -160,8 +162,8 @@ pub fn start(environment: Environment) -> NodeHandle {
     });
     let (r, o) = (gossip_state.clone(), membership_state.clone());
     lazy.reserve(&status, "status", &status::METHODS, move |state, caller, table| {
-        let facts = caller.doors().facts.clone();
-        Status::new(state, caller, LoadSources { table, gossip: r.clone(), membership: o.clone(), facts })
+        let doors = caller.doors().clone();
+        Status::new(state, caller, LoadSources { table, gossip: r.clone(), membership: o.clone(), doors })
     });
     let keeping = keep_saving(&state, &gossip_state, &membership_state, &caller);
     // a node that does not take part in membership answers that its methods do not exist

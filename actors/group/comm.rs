@@ -9,7 +9,8 @@
 use std::sync::Arc;
 
 use chinwag_protocol::{
-    call::{Answer, CallError, GroupReply, Remote},
+    PeerId as _,
+    call::{Answer, CallError, Client, GroupReply, Remote, Reply},
     group::Group,
     identity::{Nid, Sid},
     value::{Text, Value},
@@ -23,6 +24,9 @@ use crate::{
     providers::has_tags,
     service::{AnyService, Scope, Service},
 };
+
+/// The memory from which an answer is charged to its member, in bytes. A guess: usual answers take much less.
+const LARGE_ANSWER: usize = 64 << 10;
 
 /// Returns the definition of the service.
 pub(crate) fn service() -> AnyService {
@@ -119,10 +123,30 @@ pub(crate) async fn every_node(scope: &Scope, remote: &Remote, arguments: Vec<Va
 async fn each_node(scope: &Scope, members: &Group, remote: &Remote, arguments: Vec<Value>) -> GroupReply {
     let (mut answers, _) = call_members(scope.caller(), (scope.gid(), members), remote, arguments).await;
     let mut replies = GroupReply::default();
-    while let Some((sid, reply)) = answers.next().await {
+    let mut held = Vec::new();
+    while let Some((sid, mut reply)) = answers.next().await {
+        let bytes = memory_bytes(&reply);
+        if bytes > LARGE_ANSWER
+            && let Some(member) = members.get(sid.as_str())
+        {
+            match scope.caller().doors().budgets.answers.take(Client::origin(member.nid.bits()), bytes) {
+                Ok(spent) => held.push(spent),
+                Err(_) => reply = Err(CallError::no_room_for_answer(&member.node)),
+            }
+        }
         replies.record(sid, reply);
     }
     replies
+}
+
+/// Returns about how many bytes of memory a reply takes.
+fn memory_bytes(reply: &Reply) -> usize {
+    let of_error = |error: &CallError| error.message.len() + error.cause.memory_bytes();
+    match reply {
+        Ok(Answer::Value(value)) => value.memory_bytes(),
+        Ok(Answer::Group { errors, value }) => errors.values().map(of_error).sum::<usize>() + value.memory_bytes(),
+        Err(error) => of_error(error),
+    }
 }
 
 /// Creates a service whose methods each call the local method of the same name on every member.

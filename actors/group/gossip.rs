@@ -14,7 +14,7 @@
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
 use chinwag_protocol::{
-    call::{CallContext, CallError, Client, ErrorKind, FromArguments, Remote, Reply},
+    call::{CallError, ErrorKind, FromArguments, Remote, Reply},
     pool::Pool,
     rumor::Urgency,
     value::{Function, Object, Text, Value},
@@ -24,6 +24,7 @@ use tokio::task::AbortHandle;
 use crate::{
     admission::Permit,
     arguments::message_and_remote,
+    budget::Spent,
     caller::Caller,
     local::gossip::compute_fanout,
     messages::{Broadcast, NameAndChance},
@@ -46,6 +47,9 @@ const JITTER: f64 = 0.1;
 
 /// The most timers of one group on one node, of which the clients have shares.
 const MAX_TIMERS: usize = 1_024;
+
+/// The memory of a timer beside the text of its function, in bytes. A guess at the size of its task.
+const TIMER_BYTES: usize = 4 << 10;
 
 /// Returns the definition of the service.
 pub(crate) fn service() -> AnyService {
@@ -144,7 +148,7 @@ struct Timers {
 struct Timer {
     interval: f64,
     task: AbortHandle,
-    _place: Permit,
+    _held: (Permit, Spent),
 }
 
 impl Default for Timers {
@@ -165,9 +169,13 @@ impl Timers {
             let why = format!("an interval must be from {MIN_INTERVAL} to {MAX_INTERVAL} milliseconds, not {interval}");
             return Err(CallError::argument("gossip.at", 1, "milliseconds", why));
         }
-        let client = scope.caller().served().map_or(Client::NODE, CallContext::client);
+        let client = scope.caller().client();
         let full = |why| CallError::new(ErrorKind::Busy, format!("there are too many timers of the group: {why}"));
         let place = Permit::take(&self.places, client).map_err(full)?;
+        let large =
+            |why| CallError::new(ErrorKind::Busy, format!("the timers of this node take too many bytes: {why}"));
+        let memory =
+            scope.caller().doors().budgets.timers.take(client, TIMER_BYTES + function.source().len()).map_err(large)?;
         let (name, phases) = scope.caller().doors().routes.deliver(NameAndChance).await?;
         let caller = scope.caller().on_its_own();
         // the task must not keep the timers of a group that is gone
@@ -178,7 +186,7 @@ impl Timers {
                 running.borrow_mut().remove(&own);
             }
         });
-        let timer = Timer { interval, task: task.abort_handle(), _place: place };
+        let timer = Timer { interval, task: task.abort_handle(), _held: (place, memory) };
         self.running.borrow_mut().insert(name.clone(), timer);
         value(name)
     }

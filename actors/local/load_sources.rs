@@ -3,13 +3,13 @@
 use std::{cell::RefCell, rc::Rc, sync::Arc};
 
 use chinwag_protocol::{
-    group::{MAX_GROUPS, MAX_TOTAL_OPTION_BYTES},
+    group::{MAX_GROUPS, MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES},
     value::Value,
 };
 
 use super::{gossip::GossipState, membership::SharedMembership, routes::Table};
 use crate::{
-    facts::Facts,
+    doors::Doors,
     load::{Fill, Load},
     state::NodeState,
 };
@@ -20,7 +20,7 @@ pub(crate) struct LoadSources {
     pub table: Rc<RefCell<Table>>,
     pub gossip: Rc<GossipState>,
     pub membership: Option<SharedMembership>,
-    pub facts: Arc<Facts>,
+    pub doors: Arc<Doors>,
 }
 
 impl LoadSources {
@@ -38,6 +38,7 @@ impl LoadSources {
         put("relayedCalls", Fill::new(relayed, state.settings.relayed_calls_in_flight));
         put("children", Fill::new(state.admission.children(), state.settings.children));
         put("groups", Fill::new(state.groups.borrow().names().count(), MAX_GROUPS));
+        put("groupMembers", Fill::new(state.groups.borrow().total_members(), MAX_TOTAL_MEMBERS));
         put("groupOptionBytes", Fill::new(state.groups.borrow().option_bytes(), MAX_TOTAL_OPTION_BYTES));
         for (name, fill) in self.table.borrow().load() {
             put(name, fill);
@@ -61,7 +62,7 @@ impl LoadSources {
                 put(name, fill);
             }
         }
-        for (name, fill) in self.facts.fills() {
+        for (name, fill) in self.doors.facts.fills().into_iter().chain(self.doors.budgets.load()) {
             put(name, fill);
         }
         for (name, fill) in state.load.iter().flat_map(|read| read()) {

@@ -72,7 +72,7 @@ impl Status {
             Some("calls") => overview::written(&state.meters.read()),
             Some("groups") => value(overview::groups(state)),
             Some("services") => value(overview::services(&self.load_sources.table.borrow())),
-            Some("offers") => value(overview::offers(state, &self.load_sources.facts.known())),
+            Some("offers") => value(overview::offers(state, &self.load_sources.doors.facts.known())),
             Some("rumors") => value(overview::rumors(
                 state,
                 &self.load_sources.gossip.heard.borrow(),

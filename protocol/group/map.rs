@@ -13,6 +13,9 @@ use crate::identity::{Gid, Nid, NodeAddr, SID_DIGITS, Sid};
 /// The most groups of a node. A guess: enough for one group per user, and few enough to hold.
 pub const MAX_GROUPS: usize = 4_096;
 
+/// The most members that the groups of a node have together, beside those of `all`. Each takes a few hundred bytes.
+pub const MAX_TOTAL_MEMBERS: usize = MAX_MEMBERS;
+
 /// The most memory that the options of one group take together with the further keys of its nodes, in bytes. A guess:
 /// a message of the largest size, or a key with a short function for each of twenty thousand nodes.
 pub const MAX_OPTION_BYTES: usize = 8 << 20;
@@ -110,7 +113,7 @@ impl Groups {
     ///
     /// # Errors
     /// [`ErrorKind::Reserved`] for `local`, `node` and `util`, [`ErrorKind::BadArgument`] past [`MAX_OPTION_BYTES`], and
-    /// [`ErrorKind::Busy`] past [`MAX_GROUPS`] or [`MAX_TOTAL_OPTION_BYTES`]. Nothing has changed then.
+    /// [`ErrorKind::Busy`] past [`MAX_GROUPS`], [`MAX_TOTAL_MEMBERS`] or [`MAX_TOTAL_OPTION_BYTES`]. Nothing has changed then.
     pub fn put(&mut self, config: GroupConfig, mut members: Group) -> Result<Arc<Group>, CallError> {
         let gid = config.gid.clone();
         self.nameable(&gid)?;
@@ -128,6 +131,7 @@ impl Groups {
         }
         let replaced = self.entries.get(&gid).map_or(0, Entry::option_bytes);
         self.check_room(&gid, replaced, options, members.extra_bytes())?;
+        self.check_members(&gid, members.len())?;
         if gid.is_all() {
             members.add(self.me.clone());
         } else {
@@ -207,6 +211,8 @@ impl Groups {
         if entry.members.len() >= MAX_MEMBERS {
             return Err(CallError::new(ErrorKind::Busy, format!("a group has at most {MAX_MEMBERS} members")));
         }
+        let members = entry.members.len() + 1;
+        self.check_members(gid, members)?;
         self.check_room(gid, 0, 0, node.extra_bytes())?;
         let entry = self.entries.get_mut(gid).ok_or_else(|| unknown(gid))?;
         insert(self.sharing.as_ref(), &mut entry.members, node.clone());
@@ -348,6 +354,26 @@ impl Groups {
             return Err(CallError::new(ErrorKind::Busy, message));
         }
         Ok(())
+    }
+
+    /// Checks that there is room for a group to have this number of members.
+    fn check_members(&self, gid: &Gid, members: usize) -> Result<(), CallError> {
+        if gid.is_all() {
+            return Ok(());
+        }
+        let others = self.total_members() - self.entries.get(gid).map_or(0, |entry| entry.members.len());
+        if others + members > MAX_TOTAL_MEMBERS {
+            let message = format!(
+                "{gid} would have {members} members, and the other groups have {others} of {MAX_TOTAL_MEMBERS} already"
+            );
+            return Err(CallError::new(ErrorKind::Busy, message));
+        }
+        Ok(())
+    }
+
+    /// Returns how many members the groups have together, beside those of `all`.
+    pub fn total_members(&self) -> usize {
+        self.entries.iter().filter(|(gid, _)| !gid.is_all()).map(|(_, entry)| entry.members.len()).sum()
     }
 
     /// Returns about how many bytes of memory the options of all groups and the further keys of their nodes take.

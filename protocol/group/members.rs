@@ -237,11 +237,14 @@ impl Group {
     pub fn from_value(value: &Value) -> Result<Group, CallError> {
         let bad = |why: String| CallError::new(ErrorKind::BadArgument, why);
         let mut group = Group::default();
+        let mut parts = None;
         for (sid, place, entry) in Group::entries(value)? {
             let sid = sid.map_err(|why| bad(why.to_string()))?;
             let node = match entry {
                 // the object is also under another key
-                Value::Reference(_) => NodeAddr::from_value(&value.extract(&[place])?),
+                Value::Reference(_) => {
+                    NodeAddr::from_value(&parts.get_or_insert_with(|| value.parts()).extract(&[place])?)
+                }
                 entry => NodeAddr::from_value(entry),
             };
             let node = node.map_err(|why| bad(format!("node {sid}: {why}")))?;

@@ -322,3 +322,21 @@ fn options_and_further_keys_take_a_bounded_amount_of_memory() {
     groups.del(&gid("g")).unwrap();
     assert_eq!(groups.option_bytes(), keys);
 }
+
+#[test]
+fn all_groups_together_have_a_bounded_number_of_members() {
+    let mut groups = Groups::new(node(1));
+    let many: Arc<Group> = Arc::new((1..=1_000).map(node).collect());
+    for number in 0..MAX_TOTAL_MEMBERS / many.len() {
+        // a node that knows nobody takes a set without looking at its members
+        groups.put(GroupConfig::new(Gid::all()), Group::default()).unwrap();
+        groups.share(Arc::new(GroupConfig::new(gid(&number.to_string()))), many.clone()).unwrap();
+    }
+    assert_eq!(groups.put(GroupConfig::new(gid("more")), [node(1)].into()).unwrap_err().kind, ErrorKind::Busy);
+    assert_eq!(groups.add(&gid("0"), node(1_001)).unwrap_err().kind, ErrorKind::Busy);
+    groups.add(&Gid::all(), node(1_001)).unwrap();
+    groups.put(GroupConfig::new(gid("0")), [node(1)].into()).unwrap();
+    groups.put(GroupConfig::new(gid("more")), [node(1)].into()).unwrap();
+    let too_many = Group::from_value(&vec![Value::Null; MAX_MEMBERS + 1].into()).unwrap_err();
+    assert!(too_many.message.contains(&MAX_MEMBERS.to_string()), "{too_many}");
+}

@@ -241,7 +241,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
     /// Drops the oldest rumors until the others take at most `bytes` bytes, except those that still have to be spread. Peers that
     /// lack a dropped rumor can obtain it elsewhere.
     pub fn release(&mut self, bytes: usize) {
-        self.store.trim_to(usize::MAX, bytes);
+        self.store.trim_to(0..=usize::MAX, bytes);
     }
 
     /// Starts a rumor with a message of this size.

@@ -1,7 +1,7 @@
 //! The rumors held for nodes that lack them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::time::Duration;
 
 use super::config::GossipConfig;
@@ -87,12 +87,12 @@ impl<P: PeerId, M> Store<P, M> {
     /// Drops the oldest rumors until count and bytes are within bounds, except those that still have to be spread and
     /// the last one.
     pub(super) fn trim(&mut self, config: &GossipConfig) {
-        self.trim_to(config.retained_count, config.retained_bytes);
+        self.trim_to(1..=config.retained_count, config.retained_bytes);
     }
 
-    /// Does what [`trim`](Self::trim) does, for other bounds.
-    pub(super) fn trim_to(&mut self, count: usize, bytes: usize) {
-        while self.held.len() > 1 && (self.held.len() > count || self.bytes > bytes) {
+    /// Does what [`trim`](Self::trim) does, for other bounds. The start of `count` stays whatever its size.
+    pub(super) fn trim_to(&mut self, count: RangeInclusive<usize>, bytes: usize) {
+        while self.held.len() > *count.start() && (self.held.len() > *count.end() || self.bytes > bytes) {
             let oldest = self.by_birth.iter().map(|(_, id)| id).find(|id| !self.is_waiting(id)).cloned();
             match oldest {
                 Some(id) => drop(self.remove(&id)),

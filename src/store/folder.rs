@@ -115,10 +115,11 @@ impl Folder {
         };
         match &value {
             Value::Array(more) => {
+                let mut parts = value.parts();
                 for index in 0..more.len() {
                     // an element may refer to another one
                     let index = u32::try_from(index).unwrap_or(u32::MAX);
-                    list.push(value.extract(&[index.into()]).map_err(|why| CallError::other(why.to_string()))?);
+                    list.push(parts.extract(&[index.into()]).map_err(|why| CallError::other(why.to_string()))?);
                 }
             }
             _ => list.push(value),

@@ -15,6 +15,7 @@ mod facts;
 mod figures;
 mod gossip;
 mod joining;
+mod limits;
 mod partitions;
 mod resting;
 mod simulate;

@@ -15,8 +15,7 @@ use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Reply, Rights},
     identity::{Gid, Nid},
     peer::{Message, Method},
-    rumor,
-    value::Value,
+    rumor, value,
 };
 use tokio::{sync::oneshot, time::Instant};
 
@@ -121,7 +120,7 @@ impl Gossip {
 
 /// Returns how much memory a message takes while it is performed. Its call can take more, because the arguments share nothing.
 fn memory_bytes(message: &Message, call: Option<&Call>) -> usize {
-    message.memory_bytes().max(call.iter().flat_map(|call| &call.arguments).map(Value::memory_bytes).sum())
+    message.memory_bytes().max(call.map_or(0, |call| value::memory_bytes(&call.arguments)))
 }
 
 /// Performs the call of a message in a group. Tries again while the node is `Busy`, which promises that the call was not performed.

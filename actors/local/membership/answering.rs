@@ -14,16 +14,16 @@ use chinwag_protocol::{
     value::Value,
 };
 use futures_util::future::LocalBoxFuture;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
 use super::{
     actor::{ActorHandle, Announce, Membership},
     comparing::AnswerSync,
     facts::CompareFacts,
-    state::MAX_RELAYS,
     wire::{self, NO_FROM},
 };
 use crate::{
+    admission::Permit,
     events::Event,
     messages::Inputs,
     request::{FromPeer, Request, Response, value},
@@ -167,8 +167,9 @@ impl Membership {
             Body::Relay(relay) => {
                 let budget = relay.budget.min(origin.time_left());
                 self.identify_sender(from, &stated, None, context)?;
-                let busy = |_| CallError::new(ErrorKind::Busy, format!("{MAX_RELAYS} probes for others are under way"));
-                let permit = self.membership.borrow().relays.clone().try_acquire_owned().map_err(busy)?;
+                let busy =
+                    |why| CallError::new(ErrorKind::Busy, format!("too many probes for others are under way: {why}"));
+                let permit = Permit::take(&self.membership.borrow().relays, origin.context().client()).map_err(busy)?;
                 Ok(Response::Later(self.relay(&relay.to, budget, permit)))
             }
             Body::Gossip(_) => Err(rejected("the request belongs to gossip, not to membership")),
@@ -339,12 +340,7 @@ impl Membership {
     }
 
     /// Pings a node for a peer.
-    fn relay(
-        &self,
-        to: &NodeAddr,
-        budget: Duration,
-        permit: OwnedSemaphorePermit,
-    ) -> LocalBoxFuture<'static, peer::Reply> {
+    fn relay(&self, to: &NodeAddr, budget: Duration, permit: Permit) -> LocalBoxFuture<'static, peer::Reply> {
         let (membership, shared, nid) = (self.membership.clone(), self.membership.clone(), to.key());
         let ping = self.request(&membership.borrow(), Body::Ping(Ping::default()));
         let reply = self.state.ask(to, ping, budget);

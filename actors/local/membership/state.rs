@@ -14,11 +14,12 @@ use chinwag_protocol::{
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr, Sid},
     member_list::{Arrival, MemberList, Removal, Removed},
+    pool::Pool,
     swim::{self, Bulletin, ClusterId, Evidence, Input, Relation, Statement, Swim, Timer, Update},
     value::Value,
 };
 use tokio::{
-    sync::{Semaphore, broadcast, oneshot},
+    sync::{broadcast, oneshot},
     task::AbortHandle,
 };
 
@@ -35,7 +36,7 @@ use crate::{
 pub const MAX_SUBSCRIBERS: usize = 1_024;
 
 /// The most probes for other nodes that run at once. Past it, they get `Busy`, which accuses no member.
-pub(super) const MAX_RELAYS: usize = 1_024;
+const MAX_RELAYS: usize = 1_024;
 
 /// What happens to members, each with its causes. All are reported from the start, because a monitoring system only notices that a count
 /// grows if it has seen the count before.
@@ -113,7 +114,7 @@ pub(crate) struct MembershipState {
     pub subscriptions: BTreeMap<String, Task>,
     pub joining: Option<Task>,
     /// Bounds the probes for other nodes that run at once.
-    pub relays: Arc<Semaphore>,
+    pub relays: Rc<RefCell<Pool>>,
     /// Resolves when the farewell has reached the first peers.
     pub farewell: Option<oneshot::Receiver<()>>,
 }
@@ -144,7 +145,7 @@ impl MembershipState {
             ended: false,
             subscriptions: BTreeMap::new(),
             joining: None,
-            relays: Arc::new(Semaphore::new(MAX_RELAYS)),
+            relays: Rc::new(RefCell::new(Pool::new(MAX_RELAYS))),
             farewell: None,
         }
     }
@@ -354,7 +355,7 @@ impl MembershipState {
             ("membership.members", Fill::new(self.swim.size(), config.members as usize)),
             ("membership.gone", Fill::new(gone, config.remembered as usize)),
             ("membership.addresses", Fill::new(addresses, most_addresses)),
-            ("membership.relays", Fill::new(MAX_RELAYS - self.relays.available_permits(), MAX_RELAYS)),
+            ("membership.relays", Fill::new(self.relays.borrow().held(), MAX_RELAYS)),
             ("membership.subscribers", Fill::new(self.subscribers.count(), MAX_SUBSCRIBERS)),
         ]
     }

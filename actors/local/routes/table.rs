@@ -494,4 +494,13 @@ mod tests {
         assert_eq!(table.service_bytes, 0);
         assert_eq!(table.load()[1].1, Fill::new(0, 30_000));
     }
+
+    #[actix::test]
+    async fn a_callback_past_the_limit_is_refused() {
+        let mut table = open((&Settings::default()).into());
+        let mut add =
+            |name: usize| table.add_callback(&name.to_string(), Lasting::Always, null_callback(), Instant::now());
+        (0..MAX_CALLBACKS).for_each(|name| add(name).unwrap());
+        assert_eq!(add(MAX_CALLBACKS).unwrap_err().kind, ErrorKind::Busy);
+    }
 }
