@@ -114,6 +114,11 @@ impl Lives {
         self.raises = self.raises.saturating_add(1);
     }
 
+    /// Whether no peer has answered yet.
+    pub fn has_no_witness(&self) -> bool {
+        self.witnesses.is_empty()
+    }
+
     /// Notes the life and the clock that a peer has stated in an answer. `peer` is a hash of its id.
     ///
     /// Nodes of protocol version 1 state no clock. Their life stands in for it if it is too late for this node's clock to be right.

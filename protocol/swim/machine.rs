@@ -294,9 +294,18 @@ impl<P: PeerId> Swim<P> {
 
     /// Compares this node's clock with that of a peer that has answered it.
     pub fn compare_clocks(&mut self, now: Duration, peer: &P, stated: &Statement) {
-        if !stated.is_passive() {
-            self.lives.compare_clocks(now, peer.bits(), stated.incarnation.life, stated.clock);
+        if stated.is_passive() {
+            return;
         }
+        // A node that starts among members does not take the time from the first one alone. Another one counts until it answers itself.
+        let is_other =
+            |member: &&Member<P>| member.answered && member.peer != *peer && !member.incarnation.is_passive();
+        if self.lives.has_no_witness()
+            && let Some(other) = self.members.iter().find(is_other)
+        {
+            self.lives.compare_clocks(now, other.peer.bits(), other.incarnation.life, None);
+        }
+        self.lives.compare_clocks(now, peer.bits(), stated.incarnation.life, stated.clock);
     }
 
     /// Takes a later life than `seen`, which peers know for this address, if they can believe it.
