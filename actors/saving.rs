@@ -4,6 +4,7 @@
 //! something changes             wakes the task, which collects all changes of the next 50 ms into one batch
 //! a message gets its turn       is marked as seen; the batch with the mark is written at once, and then the message is performed
 //! the node is told to stop      the state is collected once more, and stays as it is then: what arrives later is not performed
+//!                               (messages that wait can still get their turn for a second, and are then added to it)
 //! the node has finished         the last batch says that nothing is being performed any more
 //! ```
 
@@ -37,8 +38,11 @@ const PACE: Duration = Duration::from_millis(5);
 /// How long the node waits before it tries again to write. A guess.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// How long a node that stops waits for the messages of gossip that it is performing: until their calls have to be over.
-const FINISH: Duration = DEFAULT_DEADLINE;
+/// How long a node that stops still begins messages of gossip that wait. A guess: thousands of usual ones take less.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// How long it waits for the messages that it has begun: until the last of their calls has to be over.
+const FINISH: Duration = GRACE.saturating_add(DEFAULT_DEADLINE);
 
 /// How often it looks whether they are finished.
 const FINISH_INTERVAL: Duration = Duration::from_millis(5);
@@ -53,8 +57,10 @@ pub(crate) struct Saving {
     recorder: RefCell<Recorder>,
     /// `None` before the node has started, and after it has ended.
     collect: RefCell<Option<Collect>>,
-    /// How many messages of gossip are being performed, or wait for it.
+    /// How many messages of gossip are being performed.
     performing: Cell<u64>,
+    /// How many messages have not had their turn, and are not stored as seen.
+    postponed: Cell<u64>,
     /// How many messages the former process was performing when it ended.
     skipped: u64,
     /// The number of the last request to write, and that of the last one that was fulfilled.
@@ -89,6 +95,7 @@ impl Saving {
             recorder: RefCell::new(recorder),
             collect: RefCell::default(),
             performing: Cell::new(0),
+            postponed: Cell::new(0),
             skipped,
             requested: Cell::new(0),
             written: watch::Sender::new(0),
@@ -137,11 +144,9 @@ impl Saving {
         self.is_failing.get()
     }
 
-    /// Collects a part of the state now, because it will be gone when the next batch is collected.
+    /// Collects a part of the state now, which the next batch would not find.
     pub(crate) fn record(&self, collect: impl FnOnce(&mut Recorder)) {
-        if !self.is_frozen() {
-            collect(&mut self.recorder.borrow_mut());
-        }
+        collect(&mut self.recorder.borrow_mut());
     }
 
     /// Stores a service that is put permanently.
@@ -159,6 +164,24 @@ impl Saving {
     pub(crate) fn perform(self: &Rc<Saving>) -> Performing {
         self.performing.set(self.performing.get() + 1);
         Performing(self.clone())
+    }
+
+    /// Counts a message of gossip as waiting for its turn.
+    pub(crate) fn postpone(&self) {
+        self.postponed.set(self.postponed.get() + 1);
+    }
+
+    /// Counts a message that has waited as being performed. Returns `None` if the node would end before it.
+    pub(crate) fn resume(self: &Rc<Saving>) -> Option<Performing> {
+        self.is_within(GRACE).then(|| {
+            self.postponed.set(self.postponed.get() - 1);
+            self.perform()
+        })
+    }
+
+    /// Whether the node runs, or was told to stop less than this time ago.
+    fn is_within(&self, time: Duration) -> bool {
+        self.frozen.get().is_none_or(|since| self.clock.since(since) < time)
     }
 
     /// Collects the state for the last time, because the node stops. The groups then stay as they are, although members leave, and
@@ -243,8 +266,17 @@ impl Saving {
     pub(crate) async fn finish(&self) {
         self.freeze();
         // the time that the node has spent draining counts
-        while self.performing.get() > 0 && self.frozen.get().is_some_and(|since| self.clock.since(since) < FINISH) {
+        while (self.performing.get() > 0 && self.is_within(FINISH))
+            || (self.postponed.get() > 0 && self.is_within(GRACE))
+        {
             self.clock.sleep(FINISH_INTERVAL).await;
+        }
+        if self.postponed.get() > 0 {
+            log::warn!(
+                target: "chinwag::data",
+                "this node stops while {} messages of gossip wait; after a restart it performs those that its peers still hold",
+                self.postponed.get()
+            );
         }
         self.write().await;
         self.storage.close().await;

@@ -15,12 +15,12 @@ use crate::http::state::ServerState;
 /// How long a node that stops takes at most to say farewell and to let the calls under way finish.
 pub(crate) const DRAIN: Duration = Duration::from_millis(1_500);
 
-/// How long a node that stops takes at most to save its state. It waits up to five seconds for the gossip that it performs.
-pub(crate) const SAVING: Duration = Duration::from_millis(5_500);
+/// How long a node that stops takes at most to save its state. It waits up to six seconds for the gossip that it performs.
+pub(crate) const SAVING: Duration = Duration::from_millis(6_500);
 
 /// How long the end of the runtime that started a node waits for the node to say farewell, to let calls finish, to save its
 /// state, and to close its last connection.
-const RUNTIME_WAIT: Duration = Duration::from_millis(7_500);
+const RUNTIME_WAIT: Duration = Duration::from_millis(8_500);
 
 /// How long the server stays open for the last answers after the last call has finished.
 const FLUSH: Duration = Duration::from_millis(20);

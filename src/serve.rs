@@ -122,8 +122,11 @@ pub(crate) fn checked_address(config: &mut Config, entry: &Entry) -> Result<Sock
     if !address.ip().is_loopback() {
         config.settings.rumors = entry.remote;
     }
+    let has_tools = config.secrets.tools.is_some();
+    #[cfg(feature = "tls")]
+    let has_tools = has_tools || config.tls.is_some();
     // callers on other machines and tools may have fewer rights than the owner, whose objects their code must not reach
-    config.settings.scripts.shared_with_owner &= !config.remote_code && config.secrets.tools.is_none();
+    config.settings.scripts.shared_with_owner &= !config.remote_code && !has_tools;
     Ok(address)
 }
 
@@ -283,6 +286,8 @@ async fn until_stopped(
         stops.recv().await;
         let began = Instant::now();
         if let Some(node) = running.get() {
+            // nobody has told the node itself if it stops because its runtime ends
+            node.refuse_calls();
             // the server is still open, because peers that hear the farewell may ask for rumors that they lack
             let _ = tokio::time::timeout(membership::FAREWELL, node.farewell()).await;
         }
@@ -352,4 +357,21 @@ pub enum StartError {
     /// The node's thread ended before the node had started.
     #[error("the node's thread ended before the node had started")]
     Worker,
+}
+
+#[cfg(test)]
+mod tests {
+    use chinwag_protocol::call::Rights;
+
+    use super::*;
+
+    #[test]
+    fn rumors_have_the_rights_of_remote_callers_on_a_node_that_other_machines_reach() {
+        for (ip, rights) in [("127.0.0.1", Rights::ALL), ("192.0.2.1", Rights::CALL.or(Rights::PROTOCOL))] {
+            let mut config = Config { ip: Some(ip.into()), insecure: true, ..Config::default() };
+            let entry = Entry { keys: None, admitted: Vec::new(), remote: config.remote_rights() };
+            checked_address(&mut config, &entry).unwrap();
+            assert_eq!(config.settings.rumors, rights);
+        }
+    }
 }

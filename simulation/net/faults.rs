@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How long a program that stops its node waits at most until the node has saved its state.
-const SAVING: Duration = Duration::from_millis(5_500);
+const SAVING: Duration = Duration::from_millis(6_500);
 
 impl Net {
     /// Ends a node at once, like a process that is killed. Its tasks and timers end, and calls to it are refused.

@@ -236,6 +236,28 @@ fn messages_that_wait_for_their_turn_are_performed_after_a_restart() {
 }
 
 #[test]
+fn a_node_that_stops_works_off_its_queue_and_leaves_later_messages_to_the_next_process() {
+    in_virtual_time(async |network| {
+        let mut cluster = Cluster::of(network, 2).await;
+        sleep(Duration::from_secs(2)).await;
+        cluster.stop(1).await;
+        let (pending, offering) = watch::channel(());
+        cluster.machines[1].0.lock().unwrap().offering = Some(offering);
+        cluster.restart(1);
+        cluster.until_together().await;
+        cluster.send(0, 1).await;
+        cluster.nodes[1].refuse_calls();
+        cluster.send(0, 2).await;
+        drop(pending);
+        cluster.stop(1).await;
+        assert_eq!(cluster.machines[1].performed(), [1]);
+        cluster.restart(1);
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(cluster.machines[1].performed(), [1, 2]);
+    });
+}
+
+#[test]
 fn a_restarted_node_performs_nothing_before_it_offers_its_actors() {
     in_virtual_time(async |network| {
         let mut cluster = Cluster::of(network, 2).await;

@@ -20,7 +20,13 @@ use chinwag_protocol::{
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{actor::Gossip, group::GroupGossip, outcomes::PendingOutcome};
-use crate::{arguments, doors::Doors, performs::Performed, providers::name_in, saving::Performing};
+use crate::{
+    arguments,
+    doors::{Doors, stopping},
+    performs::Performed,
+    providers::name_in,
+    saving::Performing,
+};
 
 /// How long a message is tried again while the node is too busy to perform it.
 const RETRY_TIME: Duration = Duration::from_secs(60);
@@ -39,20 +45,30 @@ impl Gossip {
     ) -> oneshot::Receiver<Reply> {
         let call = to_call(message, self.state.settings.rumors);
         let performed = self.state.performs.add(origin, memory_bytes(message, call.as_ref().ok()));
-        let saving = self.state.saving.clone().filter(|saving| !saving.is_frozen());
-        // A node that still stores what it sees performs it, even if another thread has just told it to stop.
-        let call = match if saving.is_some() { call } else { call.and_then(|call| self.admit(call)) } {
+        let saving = self.state.saving.clone();
+        let call = match &saving {
+            Some(saving) if saving.is_frozen() => {
+                // it is never stored as seen, so it is left to the next process
+                group.postpone(id);
+                call.and_then(|call| if call.is_protocol() { Ok(call) } else { Err(stopping(&call)) })
+            }
+            // A node that still stores what it sees performs it, even if another thread has just told it to stop.
+            Some(_) => call,
+            None => call.and_then(|call| self.admit(call)),
+        };
+        let call = match call {
             Ok(call) if !call.is_protocol() => call,
             // news of membership needs no service, and can be performed twice
             call => return self.perform(gid, performed, ready(call.map(|call| (call, None)))),
         };
         let starting = self.shared.starting();
         let waits = starting.is_some() || !performed.has_turn();
-        if waits {
+        if let Some(saving) = saving.as_ref().filter(|_| waits) {
+            saving.postpone();
             group.postpone(id);
         }
         let mut performing = saving.as_ref().filter(|_| !waits).map(|saving| saving.perform());
-        let (shared, doors, of, id) = (self.shared.clone(), self.caller.doors().clone(), gid.clone(), id.clone());
+        let (shared, of, id) = (self.shared.clone(), gid.clone(), id.clone());
         self.perform(gid, performed, async move {
             if let Some(mut starting) = starting {
                 // nothing is sent, so the wait ends when the channel closes
@@ -60,11 +76,7 @@ impl Gossip {
             }
             let Some(saving) = saving else { return Ok((call, None)) };
             if waits {
-                doors.check_admits(&call)?;
-                if let Some(group) = shared.groups.borrow_mut().get_mut(&of) {
-                    group.reserve(&id);
-                }
-                performing = Some(saving.perform());
+                performing = Some(shared.reserve(&of, &id, &saving).ok_or_else(|| stopping(&call))?);
             }
             saving.saved().await;
             Ok((call, performing))

@@ -3,6 +3,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
+    rc::Rc,
     time::Duration,
 };
 
@@ -19,7 +20,13 @@ use super::{
     deleted_groups::DeletedGroups, group::GroupGossip, heard::Heard, options::Options, outcomes::Outcomes,
     pending::PendingRequest,
 };
-use crate::{load::Fill, local::membership::KnownLives, messages::Incoming, state::NodeState};
+use crate::{
+    load::Fill,
+    local::membership::KnownLives,
+    messages::Incoming,
+    saving::{Performing, Saving},
+    state::NodeState,
+};
 
 /// The most requests that go on after their group was deleted. They are still delivered, because one of them may carry
 /// the message that deletes the group. They are bounded because a group's requests can last for ten minutes, and groups can
@@ -132,6 +139,21 @@ impl GossipState {
         self.groups.borrow().get(gid).is_some_and(|group| group.instance == instance)
     }
 
+    /// Makes a message that has waited part of the next batch, so that it can be performed. Returns `None` if it is too late for that.
+    pub(super) fn reserve(&self, gid: &Gid, id: &rumor::Id<Nid>, saving: &Rc<Saving>) -> Option<Performing> {
+        let mut groups = self.groups.borrow_mut();
+        let Some(group) = groups.get_mut(gid) else {
+            // The message was stored when its group was deleted, unless the node was stopping then.
+            return if saving.is_frozen() { None } else { saving.resume() };
+        };
+        let performing = saving.resume()?;
+        group.reserve(id);
+        if saving.is_frozen() {
+            saving.record(|recorder| group.record(gid, recorder));
+        }
+        Some(performing)
+    }
+
     /// Records what this node has seen, so that it is stored.
     pub(crate) fn record(&self, recorder: &mut Recorder, now: Duration) {
         let (mut groups, deleted) = (self.groups.borrow_mut(), self.deleted_groups.borrow());
@@ -163,7 +185,7 @@ impl GossipState {
     /// the replies that have arrived, or the error that the group was deleted.
     pub(super) fn delete_group(&self, gid: &Gid, state: &NodeState) -> Vec<SpawnHandle> {
         let Some(mut group) = self.groups.borrow_mut().remove(gid) else { return Vec::new() };
-        if let Some(saving) = &state.saving {
+        if let Some(saving) = state.saving.as_ref().filter(|saving| !saving.is_frozen()) {
             // its messages that wait are still performed, and this is the last chance to store them as seen
             group.reserve_all();
             saving.record(|recorder| group.record(gid, recorder));
