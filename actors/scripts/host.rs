@@ -1,6 +1,6 @@
 //! What the host of an engine, which is usually a node, does for shipped code.
 
-use chinwag_protocol::call::{Call, CallError, Reply};
+use chinwag_protocol::call::{Call, CallError, Reply, Rights};
 use futures_util::future::LocalBoxFuture;
 
 use crate::request::Origin;
@@ -12,11 +12,11 @@ pub(crate) trait Host {
     fn call(&self, origin: Origin, call: Call) -> LocalBoxFuture<'static, Reply>;
 
     /// Makes a function that code registered with `createRPC` callable by its name. Calls on the name go to
-    /// `Scripts::call_registered`.
+    /// `Scripts::call_registered`, with these rights at the most.
     ///
     /// # Errors
     /// If too many functions are registered, or the host takes no calls.
-    fn register(&self, name: &str) -> Result<(), CallError>;
+    fn register(&self, name: &str, rights: Rights) -> Result<(), CallError>;
 
     /// Removes functions that [`register`](Host::register) made callable.
     fn unregister(&self, names: &[String]);

@@ -8,7 +8,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Answer, Call, CallError, ErrorKind, Reply},
+    call::{Answer, Call, CallError, ErrorKind, Reply, Rights},
     identity::NodeAddr,
     value::{Function, Value},
 };
@@ -31,7 +31,7 @@ impl Host for RecordingHost {
         Box::pin(async move { Ok(Answer::Value(answer)) })
     }
 
-    fn register(&self, name: &str) -> Result<(), CallError> {
+    fn register(&self, name: &str, _: Rights) -> Result<(), CallError> {
         self.registered.borrow_mut().push(name.to_owned());
         Ok(())
     }

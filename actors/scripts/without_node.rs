@@ -3,7 +3,7 @@
 use std::{rc::Rc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind, Reply},
+    call::{Call, CallError, ErrorKind, Reply, Rights},
     identity::NodeAddr,
     value::{Function, Value},
 };
@@ -66,7 +66,7 @@ impl Host for TransportOnly {
         }
     }
 
-    fn register(&self, _: &str) -> Result<(), CallError> {
+    fn register(&self, _: &str, _: Rights) -> Result<(), CallError> {
         Err(CallError::new(ErrorKind::Unsupported, "no node is running that other nodes could call"))
     }
 

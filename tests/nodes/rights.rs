@@ -84,6 +84,19 @@ async fn code_that_continues_after_its_answer_gains_no_right() {
     node.stop().await;
 }
 
+#[cfg(feature = "scripts")]
+#[tokio::test]
+async fn a_callback_has_no_more_rights_than_the_code_that_registered_it() {
+    let node = node().await;
+    let code = "() => distribution.util.wire.createRPC((callback) => distribution.local.status.stop(callback))";
+    limited(&node, Rights::CODE, put_service(Function::new(code), "trap".into())).await.unwrap();
+    let Value::Function(made) = node.call(Gid::local(), "trap", "run", ()).await.unwrap().into_value() else {
+        panic!("a stub")
+    };
+    assert_eq!(kind(node.comm().send((), &stub::remote(&made).unwrap()).await), ErrorKind::Forbidden);
+    node.stop().await;
+}
+
 #[tokio::test]
 async fn no_caller_replaces_the_service_that_changes_keys() {
     let node = Node::builder().port(0).secret("c0ffee00c0ffee00c0ffee00").start().await.unwrap();

@@ -29,7 +29,7 @@ use std::{cell::RefCell, rc::Rc, time::Duration};
 
 use actix::{Actor, AsyncContext, Context, Handler, ResponseFuture};
 use chinwag_protocol::{
-    call::{Call, CallError, Reply},
+    call::{Call, CallError, Reply, Rights},
     durable::Service,
     identity::Gid,
     value::Value,
@@ -204,8 +204,8 @@ impl Host for ScriptHost {
         Box::pin(async move { caller.call(call.gid, &call.service, &call.method, call.arguments).await })
     }
 
-    fn register(&self, name: &str) -> Result<(), CallError> {
-        self.table.borrow_mut().add_script_callback(name)
+    fn register(&self, name: &str, rights: Rights) -> Result<(), CallError> {
+        self.table.borrow_mut().add_script_callback(name, rights)
     }
 
     fn unregister(&self, names: &[String]) {

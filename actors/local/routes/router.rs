@@ -199,7 +199,7 @@ impl Router {
     fn meter(&self, call: &Call) -> Rc<Meter> {
         let (table, meters) = (self.table.borrow(), &self.state.meters);
         let is_known = match table.find(&call.gid, &call.service) {
-            Ok(Target::Callback { .. } | Target::ScriptCallback) => return meters.of(&call.gid, "callback", "call"),
+            Ok(Target::Callback { .. } | Target::ScriptCallback(_)) => return meters.of(&call.gid, "callback", "call"),
             Ok(Target::Shipped { service, .. }) => service.object().get(&call.method).is_some(),
             Ok(Target::Actor { methods, .. } | Target::OnDemand { methods, .. } | Target::Offered { methods, .. }) => {
                 methods.contains(&call.method)
@@ -263,11 +263,11 @@ impl Router {
                     _ => Response::Now(Err(unknown_method(&request.call.service, &request.call.method))),
                 }
             }
-            Ok(Target::ScriptCallback) => {
+            Ok(Target::ScriptCallback(rights)) => {
                 if call.method != "call" {
                     return Response::Now(Err(unknown_method(&call.service, &call.method)));
                 }
-                let origin = request.origin();
+                let origin = request.origin().limited_to(rights);
                 self.publish_groups();
                 Response::Later(self.state.scripts.call_registered(
                     &request.call.service,
@@ -473,7 +473,7 @@ impl Router {
         let stub = |method: &str| Value::Function(stub::function_of(&self.state.me, gid, name, method));
         match target {
             Target::Shipped { service, .. } => value(service.object().clone()),
-            Target::Callback { .. } | Target::ScriptCallback => {
+            Target::Callback { .. } | Target::ScriptCallback(_) => {
                 value([("call", stub("call"))].into_iter().collect::<Object>())
             }
             Target::Actor { methods, .. } | Target::OnDemand { methods, .. } | Target::Offered { methods, .. } => {

@@ -10,7 +10,7 @@ use std::{
 
 use actix::Recipient;
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{CallError, ErrorKind, Rights},
     identity::Gid,
     value::{Text, Value},
 };
@@ -51,9 +51,9 @@ pub(crate) enum Target {
     Offered { offered: Arc<Offered>, methods: Rc<[Text]> },
     /// An object of functions that a user has put, and the memory that it takes.
     Shipped { service: Rc<ShippedService>, bytes: usize },
-    /// A function that the script engine holds.
+    /// A function that the script engine holds, and the rights of the code that registered it.
     #[cfg_attr(not(feature = "scripts"), allow(dead_code))]
-    ScriptCallback,
+    ScriptCallback(Rights),
     /// A closure of this program.
     Callback { lasting: Lasting, callback: Rc<dyn Fn(Vec<Value>) -> CallbackFuture> },
 }
@@ -114,8 +114,8 @@ impl Table {
     /// # Errors
     /// [`ErrorKind::Busy`] past [`MAX_CALLBACKS`].
     #[cfg_attr(not(feature = "scripts"), allow(dead_code))]
-    pub(crate) fn add_script_callback(&mut self, name: &str) -> Result<(), CallError> {
-        self.insert_callback(name, Target::ScriptCallback)
+    pub(crate) fn add_script_callback(&mut self, name: &str, rights: Rights) -> Result<(), CallError> {
+        self.insert_callback(name, Target::ScriptCallback(rights))
     }
 
     /// Adds a closure of this program. If it can be called once, it expires at `until`.
@@ -344,7 +344,7 @@ impl Table {
     /// Counts a target that a group no longer has.
     fn note_removed(&mut self, gid: &Gid, removed: Option<&Target>) {
         match removed {
-            Some(Target::Callback { .. } | Target::ScriptCallback) => self.callbacks -= 1,
+            Some(Target::Callback { .. } | Target::ScriptCallback(_)) => self.callbacks -= 1,
             Some(Target::Shipped { bytes, .. }) => {
                 self.service_bytes -= bytes;
                 self.group_services -= usize::from(!gid.is_local());

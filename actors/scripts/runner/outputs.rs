@@ -62,7 +62,7 @@ impl Runner {
             }
             Output::Register { name, account } => {
                 let host = self.host.borrow().clone();
-                match host.map(|host| host.register(&name)) {
+                match host.map(|host| host.register(&name, self.sender(account.shipper).rights)) {
                     Some(Err(error)) => {
                         log::warn!(target: "chinwag::scripts", "createRPC could not register a function: {error}");
                     }
