@@ -15,6 +15,8 @@
 //! places.rs        a bounded number of places, for which clients wait in turn
 //! settings/        the settings of a node, with those of shipped code from scripts/settings.rs
 //! load.rs          how full a node is
+//! budget.rs        the memory that timers and calls on groups share
+//! performs.rs      the messages of gossip that the node performs, and those that wait
 //! meters.rs        how many calls there were by method, and how long they took
 //! metrics.rs       all figures of a node, for monitoring
 //! launcher.rs      Launcher: how a platform starts other nodes; the figures of its allocator

@@ -19,7 +19,7 @@ const MAX_CONCURRENT_CALLS: usize = 512;
 
 /// The memory that the arguments of these calls may take together, in bytes, and how much they may take even if the node's budget is
 /// spent. Both are guesses.
-const MOST_BYTES: usize = 128 << 20;
+const MOST_BYTES: usize = 32 << 20;
 const FREE_BYTES: usize = 256 << 10;
 
 /// The deadline of a call on an unreachable member. A guess: well above a probe's timeout, and well below a call's deadline,

@@ -485,6 +485,15 @@ fn a_clock_crosses_the_wire_unless_it_is_out_of_range() {
 }
 
 #[test]
+fn a_change_of_facts_removes_a_bounded_number_of_keys() {
+    for (count, is_read) in [(16_384, true), (16_385, false)] {
+        let changes =
+            serde_json::json!({"peer": {"ip": "h", "port": 1}, "life": 1, "change": 1, "removed": vec!["k"; count]});
+        assert_eq!(read_changes(&value(changes)).is_ok(), is_read);
+    }
+}
+
+#[test]
 fn hashes_past_the_limit_are_ignored() {
     let heard = (0..2 * MAX_HEARD).map(|number| (format!("g{number}"), Value::from("1")));
     let heard = Value::Object([("heard", Value::Object(heard.collect()))].into_iter().collect());

@@ -151,6 +151,27 @@ async fn messages_of_made_up_origins_leave_places_to_those_of_members() {
     stop(nodes).await;
 }
 
+#[tokio::test]
+async fn tags_in_the_name_of_another_node_last_until_it_hears_of_them() {
+    let nodes = town(1_024).await;
+    let [victim, other, liar] = &nodes[..] else { panic!("three nodes") };
+    victim.tags().set("zone", "own-zone").await.unwrap();
+    let believes = async |zone: &str| format!("{:?}", other.members().await.unwrap()).contains(zone);
+    until("the tag is known", || believes("own-zone")).await;
+    let (life, peer) =
+        (incarnation(victim, other).await.life, json!({"ip": victim.addr().ip(), "port": victim.addr().port()}));
+    // the victim may contradict a lie before the test sees it
+    for change in (100..).step_by(100).take(100) {
+        let lie = json!({"peer": peer, "life": life, "change": change, "set": {"tag/zone": "false-zone"}});
+        tell(liar, other.addr(), "changes", lie).await.unwrap();
+        if believes("false-zone").await {
+            until("the victim has corrected it", || believes("own-zone")).await;
+            return stop(nodes).await;
+        }
+    }
+    panic!("no lie was believed");
+}
+
 /// A function that leaves a trace on the node that runs it.
 const PLANTED: &str = "(sids, callback) => distribution.local.routes.put({}, 'planted', () => callback(null, 1))";
 

@@ -80,6 +80,8 @@ async fn a_page_only_reads_unless_the_owner_allows_more() {
             assert_eq!(counted.ends_with("[null,1]"), allowed, "{counted}");
             assert_eq!(counted.contains("Forbidden"), !allowed, "{counted}");
         }
+        let long = ask(to, &node, "local/status/get", &" ".repeat(65_537), "");
+        assert!(long.contains("more than 65536 bytes"), "{long}");
         stop(vec![node, other]).await;
     }
 }

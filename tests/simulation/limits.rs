@@ -72,11 +72,11 @@ fn a_call_on_a_group_with_large_arguments_calls_few_members_at_once() {
     in_virtual_time(async |network| {
         let node = start(&network, 20).await;
         network.slow.borrow_mut().push(("get", Duration::from_secs(1)));
-        let call = Call::new(Gid::new("g").unwrap(), "groups", "get", vec!["all".into(), heavy(30)]);
-        let calls: Vec<_> = (0..3).map(|_| spawn_local(call_as(1, node.clone(), call.clone()))).collect();
+        let call = Call::new(Gid::new("g").unwrap(), "groups", "get", vec!["all".into(), heavy(7)]);
+        let calls: Vec<_> = (0..6).map(|_| spawn_local(call_as(1, node.clone(), call.clone()))).collect();
         sleep(Duration::from_millis(500)).await;
-        // the first call takes the share of its client, and the others call one member after another
-        assert_eq!(network.receivers_of("get").len(), 4 + 1 + 1);
+        // five calls take the share of their client, and the last calls one member after another
+        assert_eq!(network.receivers_of("get").len(), 5 * 4 + 1);
         for call in calls {
             assert_eq!(call.await.unwrap().unwrap().into_value().as_object().unwrap().len(), 20);
         }
@@ -170,9 +170,12 @@ fn the_rumors_of_all_groups_take_bounded_memory() {
             }
             assert!(held(&node, "gossip.totalBytes").await > 240 << 20);
             assert_eq!(refused > 0, is_silent);
+            // each request under way holds the network
+            assert_eq!(Rc::strong_count(&network) > 4_300, is_silent);
             for number in 0..20 {
                 node.groups().del(format!("g{number}").as_str()).await.unwrap();
             }
+            assert!(Rc::strong_count(&network) < 4_200, "at most 4,096 requests outlive their groups");
             node.dispatch(push("g", 2, 1, "count", holes())).await.unwrap();
         });
     }

@@ -12,7 +12,7 @@ use chinwag_protocol::{
     call::{CallError, Client, ErrorKind},
     durable::Recorder,
     fanout::Fanout,
-    group::{Entry, Group, GroupConfig},
+    group::{Entry, Group, GroupConfig, MAX_MEMBERS},
     identity::{Gid, Nid, NodeAddr},
     life::LifeLimits,
     peer::{Method, Shared},
@@ -30,9 +30,6 @@ type RumorId = rumor::Id<Nid>;
 
 /// The most senders outside the group whose addresses are kept.
 const MAX_EXTERNAL_SENDERS: usize = 64;
-
-/// The most peers that are kept as reference nodes. Past it, the first ones are sent offers again.
-const MAX_REFERENCE_NODES: usize = 65_536;
 
 /// The gossip of one group on this node.
 pub(crate) struct GroupGossip {
@@ -414,9 +411,6 @@ impl GroupGossip {
         if self.reference_nodes.len() >= members.len() {
             self.reference_nodes.retain(|nid| members.contains(nid));
         }
-        if self.reference_nodes.len() >= MAX_REFERENCE_NODES {
-            self.reference_nodes.pop_first();
-        }
         self.reference_nodes.insert(peer);
     }
 
@@ -445,7 +439,7 @@ impl GroupGossip {
             // A reissued rumor counts twice until its former pushes are answered.
             ("gossip.waiting", Fill::new(self.broadcasts.len(), 2 * config.own_in_flight.max(1))),
             ("gossip.strangers", Fill::new(self.external_senders.len(), MAX_EXTERNAL_SENDERS)),
-            ("gossip.referenceNodes", Fill::new(self.reference_nodes.len(), MAX_REFERENCE_NODES)),
+            ("gossip.referenceNodes", Fill::new(self.reference_nodes.len(), MAX_MEMBERS)),
         ]
     }
 }
