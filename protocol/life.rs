@@ -114,6 +114,13 @@ impl Lives {
         self.raises = self.raises.saturating_add(1);
     }
 
+    /// Returns the latest life that is possible by the clock of any witness. A node asks members with such lives although it does not
+    /// believe them yet, because their answers may show that it has the time from a minority.
+    pub fn possible(&self, now: Duration) -> u64 {
+        let latest = self.witnesses.iter().map(|(_, ahead)| *ahead).fold(0, i64::max);
+        self.own_clock(now).saturating_add_signed(latest).saturating_add(STATED)
+    }
+
     /// Whether no peer has answered yet.
     pub fn has_no_witness(&self) -> bool {
         self.witnesses.is_empty()
@@ -121,10 +128,12 @@ impl Lives {
 
     /// Notes the life and the clock that a peer has stated in an answer. `peer` is a hash of its id.
     ///
-    /// Nodes of protocol version 1 state no clock. Their life stands in for it if it is too late for this node's clock to be right.
+    /// The life stands in for a clock that is too early for it, because the peer then has its life from nodes with better clocks.
+    /// Nodes of protocol version 1 state no clock, and count as having that of this node.
     pub fn compare_clocks(&mut self, now: Duration, peer: u64, life: u64, clock: Option<u64>) {
         let own = self.own_clock(now);
-        let theirs = clock.unwrap_or(if life > own.saturating_add(STATED) { life } else { own });
+        let clock = clock.unwrap_or(own);
+        let theirs = if life > clock.saturating_add(STATED) { life } else { clock };
         // Small differences do not matter. Nor does a clock that is far behind, because a node whose clock is far ahead is not admitted.
         let agrees = theirs.abs_diff(own) < MINUTE || theirs.saturating_add(STATED) < own;
         let ahead = if agrees { 0 } else { theirs.min(MOST).cast_signed() - own.min(MOST).cast_signed() };

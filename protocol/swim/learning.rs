@@ -53,7 +53,7 @@ impl<P: PeerId> Swim<P> {
     fn ask_itself(&mut self, now: Duration, update: Update<P>) {
         let Update { peer, incarnation, claim, .. } = update;
         let limits = self.lives.limits(now);
-        if incarnation.life > limits.stated || !self.running {
+        if incarnation.life > self.lives.possible(now) || !self.running {
             return;
         }
         if self.position(&peer).is_err() && claim == Claim::Alive {

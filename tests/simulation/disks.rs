@@ -65,6 +65,16 @@ fn a_node_whose_clock_is_an_hour_behind_hears_a_member_that_had_to_contradict_li
 }
 
 #[test]
+fn two_of_three_nodes_whose_clocks_were_set_back_by_months_hear_each_other() {
+    holds(
+        r#"{"seed": 1294, "nodes": 3, "latency": "constant:11", "watch": 220,
+        "events": [{"at": 886, "do": "clock", "node": 0, "rate": 1.0, "offset": -38481016722}, {"at": 886, "do": "restart", "node": 0},
+        {"at": 3061, "do": "clock", "node": 1, "rate": 1.0, "offset": -10296536757}, {"at": 3061, "do": "restart", "node": 1},
+        {"at": 9505, "do": "tell", "node": 1}]}"#,
+    );
+}
+
+#[test]
 fn a_node_that_forgot_its_state_and_the_time_is_told_of_its_cluster() {
     // the only member that it knows has crashed
     holds(

@@ -201,6 +201,18 @@ fn a_node_whose_clock_is_years_behind_believes_two_peers_that_agree_and_no_singl
 }
 
 #[test]
+fn a_node_asks_further_members_if_its_peers_disagree_on_the_time() {
+    let right = Incarnation::of_life(LIFE + 100_000_000_000);
+    let answer = |peer| if peer == 1 { well(peer) } else { Outcome::Answered(Statement::of(right)) };
+    let mut node = Node::among([1, 2]);
+    node.run(seconds(20), answer);
+    assert!(node.swim.life_limits(node.now).claimed < right.life);
+    node.tell(Input::Update(Update { peer: 3, incarnation: right, claim: Claim::Alive, by: 2 }));
+    node.run(seconds(60), answer);
+    assert_eq!([2, 3].map(|peer| node.swim.incarnation_of(&peer)), [Some(right); 2]);
+}
+
+#[test]
 fn another_life_at_this_address_is_reported_and_contradicted_a_few_times() {
     let mut node = Node::among(1..=3);
     let other = |life| Update { peer: ME, incarnation: Incarnation::of_life(life), claim: Claim::Alive, by: 2 };
