@@ -35,6 +35,9 @@ const LATE: u32 = 2;
 /// size starts without further requests.
 const CROWD: usize = 256;
 
+/// How many such members have to be silent for a node to probe the others nevertheless. A guess: more than usually fail at once.
+const SILENT: usize = 4;
+
 /// One of this many periods probes any member in turn; the others probe a neighbour.
 const ROUND: u64 = 8;
 
@@ -205,7 +208,15 @@ impl<P: PeerId> Swim<P> {
         let mut relays: Vec<P> = Vec::new();
         if wanted > 0 {
             let able = |member: &&Member<P>| member.status() == Status::Alive && member.peer != peer;
-            relays.extend(self.members.iter().filter(able).map(|member| member.peer));
+            // If the peer is made up, so are other members. Their silence as relays would make this node think that it is slow itself.
+            if self.find(&peer).is_some_and(|member| !member.answered) {
+                relays.extend(
+                    self.members.iter().filter(able).filter(|member| member.answered).map(|member| member.peer),
+                );
+            }
+            if relays.is_empty() {
+                relays.extend(self.members.iter().filter(able).map(|member| member.peer));
+            }
             let (chosen, _) = relays.partial_shuffle(chance, wanted);
             relays = chosen.to_vec();
         }
@@ -312,10 +323,12 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Probes some of the members that this node knows from others alone, if there are many. Those that nobody reaches are then
-    /// removed like any other member. Otherwise made-up members would stay until it is their turn.
+    /// Probes some of the members that this node knows from others alone, if there are many, or if several of them are silent
+    /// although this node is healthy. Those that nobody reaches are then removed like any other member.
+    /// Otherwise made-up members would stay until it is their turn.
     fn verify_reported(&mut self, now: Duration, chance: &mut Chance) {
-        if self.reported <= CROWD {
+        let silent = self.suspicions.keys().filter_map(|peer| self.find(peer)).filter(|member| self.doubts(member));
+        if self.reported <= CROWD && (self.health > 0 || silent.count() < SILENT) {
             return;
         }
         let unverified = |member: &&Member<P>| member.status().is_known() && !member.answered && !self.doubts(member);

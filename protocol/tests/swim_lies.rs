@@ -147,3 +147,22 @@ fn made_up_members_are_bounded_and_disappear() {
         assert_eq!(world.false_removals(), []);
     }
 }
+
+#[test]
+fn three_nodes_remove_hundreds_of_made_up_members_that_stay_silent() {
+    for count in [50, 250, 640] {
+        let mut world = World::new(3, 0, SwimConfig::default(), Network::default(), 1);
+        world.nowhere_refuses = false;
+        world.run(seconds(20));
+        for peer in 1_000..1_000 + count {
+            let update = Update { peer, incarnation: Incarnation::of_life(5), claim: Claim::Alive, by: 2 };
+            (0..3).for_each(|node| world.input(node, Input::Update(update)));
+        }
+        let since = world.now;
+        while world.agreement().is_none_or(|view| view.len() > 3) && world.now < since + seconds(900) {
+            world.run(seconds(1));
+        }
+        assert!(world.now <= since + seconds(120), "{count} took {:?}", world.now - since);
+        assert_eq!(world.false_removals(), []);
+    }
+}
