@@ -340,14 +340,33 @@ async fn short_bodies_of_large_values_are_charged_and_leave_room_to_others() {
     // an array of 12.8 MB
     let holes = r#"{"type":"array","value":{"0":{"type":"array","value":{"400000":{"type":"null","value":""}}}}}"#;
     let request = patient("/local/counter/never", holes, 60_000);
-    let hanging = open(address, 17, &request);
-    until("the calls hang", async || fill(&node, "calls").await.held == 17).await;
+    let mut hanging = Vec::new();
+    for count in 1..=17 {
+        hanging.extend(open(address, 1, &request));
+        until("the call hangs", async || fill(&node, "calls").await.held == count).await;
+    }
     let refused = raw(address, &request);
     assert!(refused.starts_with("HTTP/1.1 503") && refused.contains("Busy"), "{refused}");
     let answer = raw(address, &put("/local/counter/read", &format!("[{:?}]", "x".repeat(1 << 20))));
     assert!(answer.ends_with("[null,0]"), "{answer}");
     drop(hanging);
     until("the node holds none of them", async || fill(&node, "http.slowBytes").await.held == 0).await;
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn few_short_bodies_of_large_values_wait_to_be_decoded() {
+    let node = with(|_| {}).await;
+    let holes = r#"{"type":"array","value":{"0":{"type":"array","value":{"990000":{"type":"null","value":""}}}}}"#;
+    let mut clients = open(node.server().address(), 200, b"");
+    clients.iter_mut().for_each(|client| client.write_all(&patient("/local/counter/read", holes, 60_000)).unwrap());
+    assert!(answers(&node).await);
+    // on its own thread, the node would decode and answer one after another
+    let is_refused = |client: &mut TcpStream| {
+        let mut status = [0; 12];
+        client.read_exact(&mut status).is_ok() && status.ends_with(b"503")
+    };
+    assert!(clients.iter_mut().any(is_refused));
     node.stop().await;
 }
 

@@ -18,6 +18,7 @@ use chinwag_protocol::{
 use futures_util::{Stream, StreamExt as _};
 
 use super::{
+    decoding::{bytes_while_waiting, decode_short},
     response::LARGE,
     slow::{Charge, SlowClients},
 };
@@ -89,13 +90,14 @@ impl AnswerBytes {
     }
 
     /// Reads the error and the value in a complete answer.
-    pub(super) async fn decode(self, from: &NodeAddr, limits: &Limits) -> Result<(Value, Value), CallError> {
+    pub(super) async fn decode(self, from: &NodeAddr, bounds: &PeerBounds) -> Result<(Value, Value), CallError> {
         let AnswerBytes { bytes, charge } = self;
-        let decoded = match charge {
-            None => wire::decode_pair(&bytes, limits),
-            Some(charge) => {
-                let (limits, dropped) = (limits.clone(), || CallError::no_room_for_answer(from));
-                charge.settle(bytes.len()).map_err(|_| dropped())?;
+        let decoded = match decode_short(&bytes, &bounds.limits, wire::decode_pair) {
+            Some(decoded) => decoded,
+            None => {
+                let charge = charge.unwrap_or_else(|| bounds.charge(from));
+                let (limits, dropped) = (bounds.limits.clone(), || CallError::no_room_for_answer(from));
+                charge.settle(bytes_while_waiting(bytes.len(), &limits)).map_err(|_| dropped())?;
                 // in a box, because most calls do not need the memory
                 Box::pin(charge.decode(move |_held| wire::decode_pair(&bytes, &limits))).await.ok_or_else(dropped)?
             }

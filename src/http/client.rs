@@ -59,6 +59,7 @@ use super::{
     DEADLINE, DEPTH, REQUEST, RIGHTS, TRACE,
     answers::{AnswerBytes, PeerBounds},
     connection::{Exchange, NotAdmitted},
+    decoding::are_short,
     identity::{Identity, check_answerer},
     pool::Pool,
     response::LARGE,
@@ -426,7 +427,7 @@ impl HttpTransport {
         answer: AnswerBytes,
         identity: Option<&Identity>,
     ) -> Result<(Value, Value), CallError> {
-        let (error, value) = answer.decode(to, &self.bounds.limits).await?;
+        let (error, value) = answer.decode(to, &self.bounds).await?;
         if let Some(identity) = identity {
             check_answerer(identity, call, &value)
                 .map_err(|why| CallError::new(ErrorKind::BadAnswer, format!("{to}: {why}")))?;
@@ -439,7 +440,7 @@ impl HttpTransport {
         let stream = self.streams.to((to.ip().into(), to.port()), || {
             CallStream::open(self.client(), to.clone(), self.signer.clone(), self.bounds.clone())
         })?;
-        if body.len() > LARGE || stream.is_full() {
+        if !are_short(&call.arguments, body.len()) || stream.is_full() {
             return None;
         }
         let before = stream.arrived();

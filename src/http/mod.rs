@@ -6,6 +6,7 @@ mod client;
 pub(crate) mod connection;
 #[cfg(feature = "dashboard")]
 pub(crate) mod dashboard;
+mod decoding;
 pub(crate) mod events;
 pub(crate) mod gate;
 mod health;

@@ -18,13 +18,14 @@ use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind},
     identity::Gid,
     value::{Text, memory_bytes},
-    wire::{self, Arguments, Form, Limits},
+    wire::{self, Arguments, DecodeError, Form, Limits},
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::LocalBoxFuture};
 use percent_encoding::percent_decode_str;
 
 use super::{
     DEADLINE, DEPTH,
+    decoding::{bytes_while_waiting, decode_short},
     gate::{Admitted, Unauthorized},
     request::Head,
     response::{LARGE, refuse},
@@ -155,8 +156,8 @@ fn take<'a>(
     state.name_request(&mut call.context);
     let client = call.context.client();
     let charge = move || charge.unwrap_or_else(|| state.slow.charge(client));
-    if body.len() <= LARGE {
-        let Arguments { form, values } = decode(&body, &state.limits)?;
+    if let Some(decoded) = decode_short(&body, &state.limits, decode) {
+        let Arguments { form, values } = decoded.map_err(|why| malformed(&body, &why))?;
         // Small arguments are bounded by the number of calls under way. But a short text can stand for megabytes of values.
         let bytes = memory_bytes(&values);
         let charge = (bytes > LARGE).then(charge);
@@ -178,24 +179,27 @@ fn no_room(form: Form) -> Refusal {
 }
 
 /// Reads the arguments in a body.
-fn decode(body: &[u8], limits: &Limits) -> Result<Arguments, Box<Refusal>> {
+fn decode(body: &[u8], limits: &Limits) -> Result<Arguments, DecodeError> {
     if body.is_empty() {
         return Ok(Arguments { form: Form::Plain, values: Vec::new() });
     }
-    wire::decode_arguments(body, limits).map_err(|why| {
-        let typed = body.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'{');
-        let form = if typed { Form::Typed } else { Form::Plain };
-        Refusal { form, ..Refusal::new(StatusCode::BAD_REQUEST, why.to_string()) }.into()
-    })
+    wire::decode_arguments(body, limits)
+}
+
+/// Refuses a body that cannot be decoded.
+fn malformed(body: &[u8], why: &DecodeError) -> Box<Refusal> {
+    let typed = body.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'{');
+    let form = if typed { Form::Typed } else { Form::Plain };
+    Refusal { form, ..Refusal::new(StatusCode::BAD_REQUEST, why.to_string()) }.into()
 }
 
 /// Reads the arguments in a large body on another thread. The values take more memory than their text, which `charge` counts from then
 /// on.
 async fn decode_elsewhere(body: Bytes, charge: Charge, limits: Limits) -> Result<(Arguments, Charge), Box<Refusal>> {
     // a body that waits for its turn has not stalled
-    charge.settle(body.len()).map_err(|_| no_room(Form::Typed))?;
+    charge.settle(bytes_while_waiting(body.len(), &limits)).map_err(|_| no_room(Form::Typed))?;
     let decoding = charge.decode(move |charge| {
-        let arguments = decode(&body, &limits)?;
+        let arguments = decode(&body, &limits).map_err(|why| malformed(&body, &why))?;
         charge.settle(memory_bytes(&arguments.values)).map_err(|_| no_room(arguments.form))?;
         Ok((arguments, charge))
     });

@@ -239,11 +239,17 @@ fn a_stream_that_an_outsider_opens_with_a_recorded_request_ends_at_its_first_cal
 #[test]
 fn the_arguments_of_a_stream_are_charged_by_their_memory() {
     streaming(Node::builder(), None, async |transport, node, _| {
-        let mut holes = chinwag::protocol::value::Array::new();
-        (0..100_000).for_each(|_| holes.push_hole());
-        holes.push(1);
-        actix_web::rt::spawn(transport.call(node.addr(), call("never", holes)));
-        until("it is charged", async || node.status().load().await.unwrap()["http.slowBytes"].held > 3_000_000).await;
+        let holes = |count: usize| {
+            let mut holes = chinwag::protocol::value::Array::with_capacity(count + 1);
+            (0..count).for_each(|_| holes.push_hole());
+            holes.push(1);
+            Value::from(holes)
+        };
+        (0..100).for_each(|_| drop(actix_web::rt::spawn(transport.call(node.addr(), call("never", holes(1_000))))));
+        until("they are charged", async || node.status().load().await.unwrap()["http.slowBytes"].held > 3_000_000)
+            .await;
+        // too many values for a stream, and for the thread of the caller
+        assert!(transport.call(node.addr(), call("say", holes(100_000))).await.unwrap().into_value() == holes(100_000));
     });
 }
 

@@ -40,6 +40,7 @@ use super::{CALLS, MOST_UNDER_WAY, NONCE, PROTOCOL, PROTOCOL_VALUE, idle::Idle};
 use crate::http::{
     THIS_VERSION, VERSION,
     accepted::Asking,
+    decoding::limits_of_short,
     identity::{Identity, check_sender},
     request::Head,
     response::{LARGE, encode, perform, refuse},
@@ -270,7 +271,8 @@ impl Calls {
     /// Checks a call as `server.rs` does for one that is an HTTP request.
     fn admit(&self, mut call: Call, arguments: &[u8]) -> Result<(Call, Held), CallError> {
         self.node.check_admits(&call)?;
-        call.arguments = wire::decode_arguments(arguments, &self.state.limits)
+        // callers make other calls as HTTP requests
+        call.arguments = wire::decode_arguments(arguments, &limits_of_short(arguments.len(), &self.state.limits))
             .map_err(|why| CallError::new(ErrorKind::BadCall, why.to_string()))?
             .values;
         let held = self.memory.hold(memory_bytes(&call.arguments)).ok_or_else(|| {
