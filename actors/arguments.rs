@@ -21,5 +21,7 @@ pub(crate) fn elements(method: &str, message: &Value) -> Result<Vec<Value>, Call
     })?;
     // the elements may share structure, and each must be a value of its own
     let mut parts = message.parts();
-    (0..array.len()).map(|index| Ok(parts.extract(&[(index as u32).into()])?)).collect()
+    (0..array.len())
+        .map(|index| parts.extract(&[(index as u32).into()]).map_err(|why| CallError::argument(method, 1, "args", why)))
+        .collect()
 }

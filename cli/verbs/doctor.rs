@@ -102,6 +102,10 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
     // a node has read its clock at some time in between
     let answered = cluster::now();
+    if let Some((_, why)) = outcome.failed.iter().find(|(_, why)| why.kind == chinwag::ErrorKind::Forbidden) {
+        let needs = "doctor lets the members call each other, which needs the rights of a tool";
+        return Err(Failure::Refused(format!("{needs}: {why}")));
+    }
     let mut versions: BTreeSet<String> = BTreeSet::new();
     let before = findings.0.len();
     for (target, about) in &outcome.done {

@@ -242,9 +242,12 @@ impl Group {
             let sid = sid.map_err(|why| bad(why.to_string()))?;
             let node = match entry {
                 // the object is also under another key
-                Value::Reference(_) => {
-                    NodeAddr::from_value(&parts.get_or_insert_with(|| value.parts()).extract(&[place])?)
-                }
+                Value::Reference(_) => NodeAddr::from_value(
+                    &parts
+                        .get_or_insert_with(|| value.parts())
+                        .extract(&[place])
+                        .map_err(|why| bad(format!("node {sid}: {why}")))?,
+                ),
                 entry => NodeAddr::from_value(entry),
             };
             let node = node.map_err(|why| bad(format!("node {sid}: {why}")))?;

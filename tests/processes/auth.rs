@@ -264,6 +264,8 @@ fn tools_and_readers_have_fewer_rights_than_nodes() {
             let is_forbidden = reply.as_ref().is_err_and(|error| error.kind == ErrorKind::Forbidden);
             assert_eq!(is_forbidden, !allowed, "{secret} {name}: {reply:?}");
         }
+        let doctor = with_secret(&file(&folder, "own", READER), &["doctor", "--connect", &node.addr().to_string()]);
+        assert!(doctor.stdout.is_empty() && text(&doctor.stderr).contains("needs the rights of a tool"), "{doctor:?}");
         node.stop().await;
     });
 }

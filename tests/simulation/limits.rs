@@ -62,6 +62,7 @@ fn arguments_that_share_a_large_value_are_not_copied_without_bound() {
             (Gid::local(), "groups", "put", vec!["h".into(), shared.into()]),
         ] {
             let refused = node.dispatch(Call::new(gid, service, method, arguments)).await.unwrap_err();
+            assert_eq!(refused.kind, ErrorKind::BadArgument);
             assert!(refused.message.contains("too large once what it shares"), "{refused}");
         }
     });

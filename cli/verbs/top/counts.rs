@@ -116,7 +116,8 @@ impl Interval {
 
     /// The calls that all members have answered in each second.
     pub(super) fn all(&self) -> f64 {
-        self.now.members.iter().filter_map(|member| self.rate(member)).sum()
+        // `sum` of no numbers is -0
+        self.now.members.iter().filter_map(|member| self.rate(member)).fold(0.0, |sum, rate| sum + rate)
     }
 
     /// The methods that were called, the busiest first.
