@@ -43,6 +43,10 @@ const STATED: u64 = 120 * MINUTE;
 /// true: they are about an earlier start of the node whose clock was ahead.
 const MODEST_RAISES: u8 = 2;
 
+/// Among how many lives a process whose clock was set back chooses, by the time of its start. A guess: few enough that the limits above
+/// still fit together.
+const SPREAD: u64 = 10_000;
+
 /// The number of peers whose clocks are remembered. A guess: with its own clock, a node outvotes four wrong ones.
 const WITNESSES: usize = 8;
 
@@ -69,12 +73,14 @@ pub struct LifeLimits {
     pub answered: u64,
     /// The earliest life that this node takes then.
     pub next: u64,
+    /// The life with which this process began.
+    pub born: u64,
 }
 
 /// No limits except those of the wire, for machines without a clock.
 impl Default for LifeLimits {
     fn default() -> LifeLimits {
-        LifeLimits { claimed: MOST, stated: MOST, answered: MOST - 1, next: 0 }
+        LifeLimits { claimed: MOST, stated: MOST, answered: MOST - 1, next: 0, born: MOST }
     }
 }
 
@@ -82,7 +88,10 @@ impl LifeLimits {
     /// Returns the life that this node has to take so that a claim about a life of its own no longer holds, or `None` if no
     /// other node believes the claim.
     pub fn above(&self, claimed: u64) -> Option<u64> {
-        (claimed <= self.answered).then(|| self.next.max(claimed.saturating_add(1)))
+        // An earlier process whose clock was set back may have answered the same claim, and the peer may not have heard of that. In
+        // the same life, both would give their messages the same numbers.
+        let spread = if claimed > self.born.saturating_add(SPREAD) { self.born % SPREAD } else { 0 };
+        (claimed <= self.answered).then(|| self.next.max(claimed.saturating_add(1 + spread)))
     }
 }
 
@@ -106,6 +115,7 @@ impl Lives {
             stated: after(STATED),
             answered: after(if self.raises == 0 { ANSWERED_AT_FIRST } else { ANSWERED }),
             next: if self.raises < MODEST_RAISES { 0 } else { after(TAKEN) },
+            born: self.born,
         }
     }
 
@@ -194,6 +204,12 @@ mod tests {
                 assert_eq!(own.limits(10_000 * now), right.limits(10_000 * now), "{born} {life}");
             }
         }
+    }
+
+    #[test]
+    fn two_processes_whose_clock_was_set_back_answer_the_same_claim_with_different_lives() {
+        let taken = |start| Lives::new(BORN - 30 * MINUTE + start).limits(Duration::ZERO).above(BORN);
+        assert!(taken(0) > Some(BORN) && (1..SPREAD).all(|start| taken(start) > taken(start - 1)));
     }
 
     #[test]

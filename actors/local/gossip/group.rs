@@ -198,8 +198,7 @@ impl GroupGossip {
         if life > state.life.get() {
             log::warn!(
                 target: "chinwag::gossip",
-                "peers know life {} of this node already, perhaps because its clock was set back: it continues as life {life}",
-                life - 1
+                "peers know this life of the node or a later one, perhaps because its clock was set back: it continues as life {life}"
             );
             state.life.set(life);
             return true;
