@@ -117,3 +117,13 @@ fn a_message_that_a_node_sent_just_before_it_crashed_is_not_performed_again() {
         {"at": 1205, "do": "tell", "node": 10}, {"at": 1234, "do": "crash", "node": 10}, {"at": 3052, "do": "restart", "node": 10}]}"#,
     );
 }
+
+#[test]
+fn a_restarted_node_asks_for_its_groups_until_the_member_that_knows_them_answers() {
+    // most answers of node 2 are lost for 18 s
+    holds(
+        r#"{"seed": 5489, "nodes": 4, "latency": "constant:19", "watch": 380, "early": true, "demands": ["groups"],
+        "links": [{"from": 2, "to": 3, "loss": 0.85}], "events": [{"at": 34, "do": "put", "group": "hand2", "on": [2], "members": [1, 2, 3]},
+        {"at": 319, "do": "restart", "node": 3}, {"at": 18840, "do": "crash", "node": 0}]}"#,
+    );
+}

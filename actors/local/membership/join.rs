@@ -57,9 +57,6 @@ const WELCOMING_MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 /// The most members that wait to be asked for groups. A guess; each page of a listing names many groups.
 const MAX_WELCOMING_MEMBERS: usize = 64;
 
-/// How often each of these members is asked at most.
-const MAX_ATTEMPTS: u32 = 5;
-
 /// Joins the cluster, or retries until it has joined.
 async fn join(state: Rc<NodeState>, handle: ActorHandle, membership: SharedMembership) {
     let settings = &state.settings.membership;
@@ -194,7 +191,7 @@ async fn wait_for_next_round(state: &NodeState, handle: &ActorHandle, membership
     let end = state.now() + wait;
     while state.now() < end {
         if membership.borrow().welcomed {
-            ask_welcoming_members(state, handle, membership).await;
+            ask_each_welcoming_member(state, handle, membership).await;
         }
         state.clock.sleep(end.saturating_sub(state.now()).min(WELCOMING_MEMBERS_INTERVAL)).await;
     }
@@ -230,24 +227,31 @@ async fn join_through_any_member(state: &NodeState, handle: &ActorHandle, reason
     None
 }
 
-/// Asks the welcoming members for the groups that list this node and that it does not know.
+/// Asks the welcoming members for the groups that list this node and that it does not know, until each has answered or is gone.
 async fn ask_welcoming_members(state: &NodeState, handle: &ActorHandle, membership: &SharedMembership) {
-    loop {
-        let next = membership.borrow_mut().welcoming_members.pop();
-        let Some(member) = next else { return };
-        for _ in 0..MAX_ATTEMPTS {
-            match fetch_groups(state, handle, &member, ListingReason::Welcome).await {
-                Ok(()) => break,
-                Err(why) => {
-                    log::debug!(
-                        target: "chinwag::membership", peer:% = member, cause:% = why;
-                        "{member} welcomed this node, but listed no groups: {why}"
-                    )
-                }
-            }
-            state.clock.sleep(MIN_PAUSE).await;
-        }
+    let mut backoff = Backoff::default();
+    while ask_each_welcoming_member(state, handle, membership).await {
+        state.clock.sleep(backoff.next(state)).await;
     }
+}
+
+/// Asks each of them once. Returns whether some have to be asked again.
+async fn ask_each_welcoming_member(state: &NodeState, handle: &ActorHandle, membership: &SharedMembership) -> bool {
+    let members = membership.borrow().welcoming_members.clone();
+    for member in members.into_iter().rev() {
+        if let Err(why) = fetch_groups(state, handle, &member, ListingReason::Welcome).await {
+            log::debug!(
+                target: "chinwag::membership", peer:% = member, cause:% = why;
+                "{member} welcomed this node, but listed no groups: {why}"
+            );
+            // A member welcomes a node only once. One that is silent may be cut off, and is asked for as long as it is remembered.
+            if !why.kind.is_answer() && !why.is_refusal() && membership.borrow().swim.status(&member.key()).is_some() {
+                continue;
+            }
+        }
+        membership.borrow_mut().welcoming_members.retain(|other| *other != member);
+    }
+    !membership.borrow().welcoming_members.is_empty()
 }
 
 /// Joins through the member that welcomed this node, or through another known member. Returns whether the first member still
