@@ -27,6 +27,8 @@ pub(super) struct History {
     pub demands: BTreeSet<Demand>,
     /// The groups that operators put, by group and node. The latest put replaces earlier ones.
     puts: BTreeMap<(String, usize), Put>,
+    /// The puts that later ones have replaced. A node that was killed before its disk had the later one remembers such a put.
+    pub replaced: Vec<Put>,
     /// The latest join of each node.
     joins: BTreeMap<usize, Joined>,
     /// The nodes that knew nobody at the last restart of a node.
@@ -137,7 +139,7 @@ impl History {
             }
             self.merge(self.cluster(net, *member), self.cluster(net, on));
         }
-        self.puts.insert((group.to_owned(), on), put);
+        self.replaced.extend(self.puts.insert((group.to_owned(), on), put));
     }
 
     pub(super) fn join(&mut self, net: &Net, node: usize, through: &[usize], ungrouped: bool) {

@@ -182,8 +182,12 @@ pub(super) async fn unknown_groups_after_restart(net: &Net, history: &History) -
             };
             let is_sent = |other: &Put| other.members.contains(&member) && same_cluster(other.on);
             let is_remembered = |other: &Put| other.on == member && other.life >= net.remembers(member);
-            let mut sets =
-                history.puts().filter(|other| other.group == put.group && (is_sent(other) || is_remembered(other)));
+            let remembered = history.puts().chain(&history.replaced).filter(|other| is_remembered(other));
+            let mut sets = history
+                .puts()
+                .filter(|other| is_sent(other))
+                .chain(remembered)
+                .filter(|other| other.group == put.group);
             if !sets.any(|set| set.members.iter().all(|other| knows(*other))) {
                 return Some(format!(
                     "node {member} was restarted and does not know {} as node {} does",
