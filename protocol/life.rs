@@ -201,7 +201,11 @@ mod tests {
             for life in [BORN - 100 * day, BORN + TAKEN] {
                 let mut own = Lives::new(born);
                 (1..=2).for_each(|peer| own.compare_clocks(now, peer, life, Some(right.own_clock(now))));
-                assert_eq!(own.limits(10_000 * now), right.limits(10_000 * now), "{born} {life}");
+                assert_eq!(
+                    own.limits(10_000 * now),
+                    LifeLimits { born, ..right.limits(10_000 * now) },
+                    "{born} {life}"
+                );
             }
         }
     }
