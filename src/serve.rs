@@ -41,7 +41,7 @@ use crate::{
         hosted::Guest,
         hosts::Hosts,
         kept::Report,
-        listen::listen,
+        listen::{listen, open_listener},
         server::Served,
         state::ServerState,
     },
@@ -156,7 +156,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
         io::ErrorKind::AddrNotAvailable => StartError::NotOurs(asked.ip()),
         _ => StartError::Bind(asked, why),
     };
-    let listener = TcpListener::bind(asked).map_err(bind)?;
+    let listener = open_listener(asked).map_err(bind)?;
     let address = listener.local_addr().map_err(bind)?;
     let me = config.advertise.clone().unwrap_or_else(|| {
         NodeAddr::new(config.ip.clone().unwrap_or_else(|| Config::DEFAULT_IP.to_owned()), address.port())

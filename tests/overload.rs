@@ -273,6 +273,28 @@ async fn unused_connections_give_way_to_new_ones() {
     node.stop().await;
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_burst_of_connections_waits_and_leaves_the_node_some_files() {
+    use std::process::{Command, Stdio};
+
+    let command = node_command(&["--port", "0"]);
+    let mut limited = Command::new("sh");
+    limited.args(["-c", "ulimit -n 384; exec \"$0\" \"$@\""]).arg(command.get_program()).args(command.get_args());
+    let mut child = limited.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let log = process::StreamReader::start(child.stderr.take().unwrap());
+    let process = Process::listening(child);
+    let address = process.node.to_string().parse().unwrap();
+    process.signal("-STOP");
+    let burst: Vec<_> = (0..700).map(|_| TcpStream::connect_timeout(&address, PATIENCE).unwrap()).collect();
+    process.signal("-CONT");
+    assert!(raw(address, &put("/local/status/get", r#"["sid"]"#)).contains("[null,"));
+    drop(burst);
+    process.signal("-TERM");
+    let log = log.text_at_end();
+    assert!(!log.contains("Too many open files"), "{log}");
+}
+
 #[tokio::test]
 async fn a_peer_that_answers_without_end_costs_only_its_own_call() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

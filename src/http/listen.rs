@@ -11,6 +11,7 @@ use actix_http::{Extensions, HttpService, Protocol, error::DispatchError};
 use actix_server::Server;
 use actix_service::{ServiceFactoryExt as _, fn_service};
 use actix_web::rt::net::TcpStream;
+use socket2::{Domain, Socket, Type};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{
@@ -23,6 +24,24 @@ use super::{
 #[cfg(feature = "tls")]
 use crate::tls::Handshakes;
 use crate::tls::Tls;
+
+/// How many connections wait in the system until they are accepted. The client of a further one tries again only after a second. This is
+/// the most that Linux allows by default (`net.core.somaxconn`); the standard library asks for 128.
+const BACKLOG: i32 = 4_096;
+
+/// How many connections are accepted in addition to those that the node keeps. They wait for the node's thread or for a TLS handshake.
+/// There are more of them than handshakes, so that clients that stall in a handshake keep nobody out.
+const ARRIVING: usize = 4_096;
+
+/// Opens the socket on which a node listens.
+pub(crate) fn open_listener(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    // A node that restarts gets its port at once. On Windows, this option would let another program take the port.
+    socket.set_reuse_address(cfg!(not(windows)))?;
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
+}
 
 /// Serves the node that `serve` starts on the thread of the only worker. `report` is called when a connection has ended that a peer kept
 /// open.
@@ -75,8 +94,12 @@ where
     T: AsyncRead + AsyncWrite + Unpin + 'static,
 {
     let address = listener.local_addr()?;
-    let most = most_connections(state.connections.1);
-    let builder = Server::build().workers(1).shutdown_timeout(1).disable_signals();
+    // At the limit on open files, nobody can connect, and the node can neither call others nor store its state. So the connections that it
+    // keeps leave a quarter of the files. Another thread accepts new ones while the node is busy, and may take half of that quarter.
+    let files = most_files();
+    let most = state.connections.1.min(files - files / 4);
+    let accepted = most.saturating_add(ARRIVING).min(files - files / 8);
+    let builder = Server::build().workers(1).max_concurrent_connections(accepted).shutdown_timeout(1).disable_signals();
     let worker = move || {
         let links = Links::new(most, state.connections.0.clone(), state.slow.clone());
         let (report, ends, open) = (report.clone(), ends.clone(), opens());
@@ -108,16 +131,11 @@ where
     Ok(builder.listen("chinwag", listener, worker)?.run())
 }
 
-/// Returns how many connections a node keeps, if it may keep this many. At the limit on open files nobody could connect any more,
-/// and the node could not call others, so a quarter of the files is left for that.
-#[cfg(unix)]
-fn most_connections(most: usize) -> usize {
-    // an unknown limit counts as no limit
-    let files = rlimit::Resource::NOFILE.get_soft().unwrap_or(u64::MAX);
-    most.min(usize::try_from(files - files / 4).unwrap_or(usize::MAX))
-}
-
-#[cfg(not(unix))]
-fn most_connections(most: usize) -> usize {
-    most
+/// Returns how many files this process may open. An unknown limit counts as no limit.
+fn most_files() -> usize {
+    #[cfg(unix)]
+    if let Ok(files) = rlimit::Resource::NOFILE.get_soft() {
+        return usize::try_from(files).unwrap_or(usize::MAX);
+    }
+    usize::MAX
 }
