@@ -1,4 +1,4 @@
-//! Keeps a node at its highest rate for minutes, then gives it twice as much, and then the former rate again.
+//! Keeps a node at its highest rate for minutes, then gives it twice as much, and then less again.
 //!
 //! Run it with `cargo bench --profile dist --bench soak`; `-- --minutes N` sets how long the highest rate is held. The profile `dist`
 //! is that of the shipped program; memory and speed of other profiles are not comparable.
@@ -12,16 +12,19 @@
 //! calls for more than 50 ms of work. If it refuses a call later, that rate was too high, and a lower one is held instead. Latencies
 //! count from the moment at which a call was due, so that calls that the client makes late because it is busy count as slow ones.
 //!
-//! `tasks` are the connections and the calls and messages under way, as the node states them at the end of a phase. The node has
-//! recovered when it refuses no later call, and half of the calls in each 50 ms take no longer than 99% did at the highest rate.
+//! `tasks` are the connections and the calls and messages under way, as the node states them at the end of a phase.
+//!
+//! The node is overloaded three times, and the rate falls to another level after each. The node is normal again when it refuses no later
+//! call, and half of the calls in each 50 ms take no longer than 99% did at the highest rate. If the rate only falls to the highest one, the
+//! node has no time to spare for the calls that wait, and may stay behind for as long as it is watched.
 //!
 //! The run fails if a call fails otherwise than with `Busy`, if twice the rate is not refused in part, if the node then answers less than
-//! half as much, or if it does not recover. Times are only reported, because they depend on the machine.
+//! half as much, or if it does not recover below the highest rate. Times are only reported, because they depend on the machine.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod support;
 
-use std::{cell::RefCell, pin::Pin, process::ExitCode, rc::Rc, time::Duration};
+use std::{cell::RefCell, pin::Pin, process::ExitCode, rc::Rc, sync::Arc, time::Duration};
 
 use chinwag::{Answer, Call, Gid, HttpTransport, Limits, NodeAddr, Value, actors::transport::Transport};
 use support::{
@@ -31,6 +34,10 @@ use support::{
     load::{Outcome, drive, offer},
     none, number, proc, quantile, share, words,
 };
+use tokio::sync::Semaphore;
+
+/// How many connections the client opens at the most. A node keeps a few more.
+const CONNECTIONS: usize = 8_000;
 
 /// How long a rate is tried.
 const TRIAL: Duration = Duration::from_secs(2);
@@ -44,7 +51,7 @@ const CORRECTION: f64 = 0.9;
 
 /// How long the node gets twice the rate, and how long it is watched afterwards.
 const OVERLOAD: Duration = Duration::from_secs(10);
-const AFTERMATH: Duration = Duration::from_secs(5);
+const AFTERMATH: Duration = Duration::from_secs(10);
 
 /// The parts of the aftermath whose calls are compared with normal ones.
 const WINDOW: Duration = Duration::from_millis(50);
@@ -115,6 +122,7 @@ impl Phase {
 struct Subject {
     process: Role,
     client: awc::Client,
+    connections: Arc<Semaphore>,
     addr: NodeAddr,
 }
 
@@ -122,8 +130,10 @@ impl Subject {
     fn start() -> Subject {
         let mut process = Role::start("worked", 0);
         let at = process.address();
-        let client = awc::Client::builder().connector(awc::Connector::new().limit(0)).disable_timeout().finish();
-        Subject { process, client, addr: NodeAddr::new(at.ip().to_string(), at.port()) }
+        let connector = awc::Connector::new().limit(0).conn_lifetime(Duration::MAX);
+        let client = awc::Client::builder().connector(connector).disable_timeout().finish();
+        let connections = Arc::new(Semaphore::new(CONNECTIONS));
+        Subject { process, client, connections, addr: NodeAddr::new(at.ip().to_string(), at.port()) }
     }
 
     /// A function that makes one call.
@@ -149,7 +159,7 @@ impl Subject {
         let note = move |outcome, due: Duration, took: Duration| {
             noted.borrow_mut().calls.push((due.as_secs_f32(), took.as_secs_f32() * 1e3, outcome));
         };
-        let backlog = offer(rate, time, self.caller(), note).await;
+        let backlog = offer(rate, &self.connections, time, self.caller(), note).await;
         assert_eq!(phase.borrow().count(Outcome::Failed), 0, "calls have failed at {rate:.0} calls/s");
         Phase { backlog, ..phase.take() }
     }
@@ -227,13 +237,21 @@ async fn measure(common: Common, soak: Soak) -> Report {
         corrections += 1;
         rate *= CORRECTION;
     };
-    // the calls that are under way when the rate falls are part of what the node recovers from
-    let (twice, (at_its_end, after)) = tokio::join!(subject.offer(2.0 * rate, OVERLOAD), async {
-        tokio::time::sleep(OVERLOAD).await;
-        tokio::join!(subject.held(), subject.offer(rate, AFTERMATH))
-    });
-    rows.push(row("twice the rate", &twice, OVERLOAD, at_its_end));
-    rows.push(row("the rate again", &after, AFTERMATH, subject.held().await));
+    let mut recoveries = Vec::new();
+    for (name, lower) in [("half the rate", rate / 2.0), ("3/4 of the rate", rate * 0.75), ("the rate again", rate)] {
+        // the calls that are under way when the rate falls are part of what the node recovers from
+        let (twice, (at_its_end, after)) = tokio::join!(subject.offer(2.0 * rate, OVERLOAD), async {
+            tokio::time::sleep(OVERLOAD).await;
+            tokio::join!(subject.held(), subject.offer(lower, AFTERMATH))
+        });
+        rows.push(row("twice the rate", &twice, OVERLOAD, at_its_end));
+        rows.push(row(name, &after, AFTERMATH, subject.held().await));
+        let [accepts, recovery] = [f64::INFINITY, normal].map(|milliseconds| after.recovery(milliseconds));
+        recoveries.push(vec![words(name), count(accepts.as_millis() as u64), count(recovery.as_millis() as u64)]);
+        report.check(twice.count(Outcome::Busy) > 0, "twice the rate was no overload");
+        report.check(twice.count(Outcome::Answered) >= twice.calls.len() / 4, "the node has collapsed");
+        report.check(recovery < AFTERMATH || lower >= rate, "the node has not recovered");
+    }
     let columns = [
         "phase",
         "calls/s",
@@ -254,11 +272,6 @@ async fn measure(common: Common, soak: Soak) -> Report {
         OVERLOAD.as_secs()
     ));
     report.table("soak", &columns, &rows);
-    let recovery = after.recovery(normal);
-    report.line(format!("normal again {} ms after the rate has fallen", recovery.as_millis()));
-    report.put("recovery_ms", recovery.as_millis() as u64);
-    assert!(twice.count(Outcome::Busy) > 0, "twice the rate was no overload");
-    assert!(twice.count(Outcome::Answered) >= twice.calls.len() / 4, "the node has collapsed");
-    assert!(recovery < AFTERMATH, "the node has not recovered");
+    report.table("recovery", &["after the overload", "last Busy ms", "normal ms"], &recoveries);
     report
 }

@@ -4,7 +4,7 @@
 //! BENCH --role bare BYTES   an actix-web server of one worker, like a node, that reads the body of each request and
 //!                           answers with this many bytes
 //! BENCH --role node         a node with the service `echo`
-//! BENCH --role worked       the same node with the service `work`, whose calls take the time of about ten others
+//! BENCH --role worked       the same node with the service `work`, whose calls take 200 us, the time of about ten others
 //! BENCH --role signed       the same node with a secret, which takes only signed requests
 //! BENCH --role mounted      the same node in an application with one worker, on a thread of its own
 //! BENCH --role worker       the same node in the same application, on the worker
@@ -17,6 +17,7 @@ use std::{
     net::{SocketAddr, TcpListener},
     process::{ChildStdout, Command, ExitCode, Stdio},
     sync::Arc,
+    time::{Duration, Instant},
 };
 
 use actix_web::{App, HttpResponse, HttpServer, web};
@@ -112,11 +113,13 @@ pub fn echo() -> Service<()> {
     Service::new("echo", |_| ()).method("echo", |(), (text,): (String,)| text)
 }
 
-/// A service whose calls keep the processor busy for some 50 microseconds.
-fn work() -> Service<u64> {
-    Service::new("work", |_| 0).method("step", |sum: &mut u64, ()| {
-        for step in 0..50_000 {
-            *sum = std::hint::black_box(sum.rotate_left(1) ^ step);
+/// A service whose calls keep the processor busy for 200 microseconds.
+fn work() -> Service<()> {
+    Service::new("work", |_| ()).method("step", |(), ()| {
+        // by the clock, so that the highest rate changes little when a shared machine gets faster or slower
+        let began = Instant::now();
+        while began.elapsed() < Duration::from_micros(200) {
+            std::hint::spin_loop();
         }
         true
     })

@@ -8,11 +8,13 @@ use std::{
     cell::{Cell, RefCell},
     future::Future,
     rc::Rc,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use hdrhistogram::Histogram;
 use serde_json::{Value as Json, json};
+use tokio::sync::Semaphore;
 
 use super::proc;
 
@@ -125,8 +127,12 @@ pub enum Outcome {
 /// Begins calls at a rate per second for some time, and waits until all have ended. Returns how long that took. `note` gets each
 /// outcome, when the call was due, since the first one, and how long after that it ended. It must run on a thread with a local task
 /// set.
+///
+/// Each call waits for one of the `connections`, and the wait counts as its latency. A further connection costs the client more than a
+/// call, so without this limit a client that has fallen behind never catches up.
 pub async fn offer<F, Fut>(
     rate: f64,
+    connections: &Arc<Semaphore>,
     time: Duration,
     call: F,
     note: impl FnMut(Outcome, Duration, Duration) + 'static,
@@ -138,24 +144,23 @@ where
     let began = Instant::now();
     let note = Rc::new(RefCell::new(note));
     let under_way = Rc::new(Cell::new(0_usize));
-    let mut number = 0.0;
-    while began.elapsed() < time {
-        while number / rate <= began.elapsed().as_secs_f64() {
-            let due = Duration::from_secs_f64(number / rate);
-            let (calling, note, under_way) = (call(), note.clone(), under_way.clone());
-            under_way.set(under_way.get() + 1);
-            tokio::task::spawn_local(async move {
-                let outcome = calling.await;
-                note.borrow_mut()(outcome, due, began.elapsed() - due);
-                under_way.set(under_way.get() - 1);
-            });
-            number += 1.0;
+    for number in 0..(rate * time.as_secs_f64()) as u32 {
+        let due = Duration::from_secs_f64(f64::from(number) / rate);
+        if began.elapsed() < due {
+            tokio::time::sleep_until((began + due).into()).await;
         }
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        let connection = connections.clone().acquire_owned().await.expect("nobody closes it");
+        let (calling, note, under_way) = (call(), note.clone(), under_way.clone());
+        under_way.set(under_way.get() + 1);
+        tokio::task::spawn_local(async move {
+            let outcome = calling.await;
+            drop(connection);
+            note.borrow_mut()(outcome, due, began.elapsed() - due);
+            under_way.set(under_way.get() - 1);
+        });
     }
-    let over = Instant::now();
     while under_way.get() > 0 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    over.elapsed()
+    began.elapsed().saturating_sub(time)
 }

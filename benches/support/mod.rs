@@ -131,7 +131,8 @@ pub fn main_with<O: OwnOptions>(about: &str, run: impl FnOnce(Common, O) -> Repo
     } else {
         print!("{}", report.text);
     }
-    ExitCode::SUCCESS
+    report.failures.iter().for_each(|failure| eprintln!("error: {failure}"));
+    if report.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn help(about: &str, own: &str) -> String {
@@ -151,6 +152,7 @@ fn usage(about: &str, own: &str, why: &str) -> ExitCode {
 pub struct Report {
     text: String,
     json: Map<String, Json>,
+    failures: Vec<&'static str>,
 }
 
 impl Report {
@@ -159,7 +161,7 @@ impl Report {
         let machine = proc::machine();
         let json = json!({"benchmark": name, "machine": machine});
         let Json::Object(json) = json else { unreachable!("an object") };
-        Report { text: format!("{name}, on {machine}\n"), json }
+        Report { text: format!("{name}, on {machine}\n"), json, failures: Vec::new() }
     }
 
     /// Adds a line: something that was skipped, or how to read what follows.
@@ -172,6 +174,13 @@ impl Report {
         self.line(format!("skipped: {what}: {why}"));
         let skipped = self.json.entry("skipped").or_insert_with(|| json!({}));
         skipped[what] = why.into();
+    }
+
+    /// Makes the run fail unless something holds. The figures are still printed, because they show why.
+    pub fn check(&mut self, holds: bool, failure: &'static str) {
+        if !holds {
+            self.failures.push(failure);
+        }
     }
 
     /// Adds a figure or a map of figures to the JSON.
