@@ -17,22 +17,21 @@
 //!
 //! Most calls are answered as soon as the node's thread turns to them. If there are more than it can answer, they wait for the thread in
 //! their connections, where nothing counts them. A call that the server answers on the node's thread therefore keeps its place until
-//! the thread has turned to everything else that was ready with it.
+//! the thread has turned to everything else that was ready with it. Under overload, it keeps several places (see
+//! [`shedding`](chinwag_protocol::shedding)).
 
 use std::{
-    cell::{Cell, RefCell},
-    future::poll_fn,
+    cell::RefCell,
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
     sync::Arc,
-    task::{Poll, Waker},
     time::Duration,
 };
 
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Reply, Rights},
     peer,
-    pool::{Place, Pool, Refused},
+    pool::{Pool, Refused},
     value::Value,
 };
 use send_wrapper::SendWrapper;
@@ -42,10 +41,10 @@ use crate::{
     doors::{Answers, Doors, stopping},
     messages::{Incoming, MAX_INCOMING, PerformMessage},
     near::Near,
+    permit::{Answered, Permit},
     request::{FromPeer, Request, Response, crashed, unknown_method},
     settings::Settings,
     stub,
-    task::spawn,
 };
 
 /// What a call is, by its name.
@@ -244,88 +243,6 @@ pub(crate) struct Admission {
     answered: Rc<Answered>,
 }
 
-/// The place of a client in a pool: of a call among those under way, for example. Dropping it gives the place back.
-#[derive(Debug)]
-pub(crate) struct Permit {
-    pool: Rc<RefCell<Pool>>,
-    place: Option<Place>,
-    /// What keeps the place for a while once this is dropped.
-    answered: Option<Rc<Answered>>,
-}
-
-impl Permit {
-    fn new(pool: &Rc<RefCell<Pool>>, place: Place) -> Permit {
-        Permit { pool: pool.clone(), place: Some(place), answered: None }
-    }
-
-    /// Takes a place for a client.
-    pub(crate) fn take(pool: &Rc<RefCell<Pool>>, client: Client) -> Result<Permit, Refused> {
-        let place = pool.borrow_mut().take(client, 1)?;
-        Ok(Permit::new(pool, place))
-    }
-
-    fn kept_by(mut self, answered: &Rc<Answered>) -> Permit {
-        self.answered = Some(answered.clone());
-        self
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        let Some(place) = self.place.take() else { return };
-        match self.answered.take() {
-            Some(answered) => answered.keep(Permit::new(&self.pool, place)),
-            None => self.pool.borrow_mut().give_back(place),
-        }
-    }
-}
-
-/// The places of calls that have been answered while others waited for the thread.
-#[derive(Debug, Default)]
-struct Answered {
-    places: RefCell<Vec<Permit>>,
-    /// Whether there is a task that gives the places back.
-    has_task: Cell<bool>,
-    /// Wakes this task, unless it is about to run.
-    waker: RefCell<Option<Waker>>,
-}
-
-impl Answered {
-    /// Keeps a place until the thread has turned to everything that is ready now: tasks run in the order in which they are woken.
-    fn keep(&self, place: Permit) {
-        self.places.borrow_mut().push(place);
-        if let Some(waker) = self.waker.take() {
-            waker.wake();
-        }
-    }
-
-    /// Starts the task that gives the places back, if there is none yet.
-    fn start(self: &Rc<Answered>) {
-        if self.has_task.replace(true) {
-            return;
-        }
-        let answered = Rc::downgrade(self);
-        spawn(poll_fn(move |task| {
-            let Some(answered) = answered.upgrade() else { return Poll::Ready(()) };
-            let mut places = answered.places.borrow_mut();
-            places.clear();
-            // a burst leaves no memory behind
-            places.shrink_to(64);
-            answered.waker.replace(Some(task.waker().clone()));
-            Poll::Pending
-        }));
-    }
-}
-
-impl Drop for Answered {
-    fn drop(&mut self) {
-        // the task finds that this is gone, and ends
-        if let Some(waker) = self.waker.take() {
-            waker.wake();
-        }
-    }
-}
-
 impl Admission {
     /// Nothing is under way yet. The settings bound the calls from outside, the calls that other calls make, and the spawned
     /// nodes.
@@ -335,7 +252,7 @@ impl Admission {
             outside: pool(settings.calls_in_flight),
             relayed: pool(settings.relayed_calls_in_flight),
             children: pool(settings.children),
-            answered: Rc::default(),
+            answered: Rc::new(Answered::new(settings.calls_in_flight)),
         }
     }
 
@@ -374,7 +291,7 @@ impl Admission {
     /// As [`admit`](Self::admit).
     pub(crate) fn admit_here(&self, call: &Call) -> Result<Option<Permit>, CallError> {
         self.answered.start();
-        let permit = self.admit(call)?;
+        let permit = self.admit(call).map_err(|error| self.answered.refused(error))?;
         Ok(permit.map(|permit| permit.kept_by(&self.answered)))
     }
 
@@ -543,5 +460,24 @@ mod tests {
         let settings = Settings { children: 0, ..Settings::default() };
         let none = Admission::new(&settings).admit_child(&CallContext::default());
         assert_eq!(none.unwrap_err().kind, ErrorKind::Unsupported);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_overloaded_node_answers_fewer_calls_in_a_pass_and_leaves_room_for_others() {
+        let admission = admission(256, 256);
+        let answer = |client| {
+            let mut call = Call::new(Gid::local(), "work", "step", Vec::new());
+            call.context = from(client, 0);
+            admission.admit_here(&call).map(drop)
+        };
+        let pass = async |milliseconds| {
+            let answered = std::iter::from_fn(|| answer(1).ok()).count();
+            answer(2).expect("another client has its share");
+            tokio::time::advance(Duration::from_millis(milliseconds)).await;
+            assert_eq!(admission.under_way(), (0, 0));
+            answered
+        };
+        let passes = async { [pass(1).await, pass(200).await, pass(700).await, pass(50).await, pass(1).await] };
+        assert_eq!(tokio::task::LocalSet::new().run_until(passes).await, [128, 128, 16, 16, 128]);
     }
 }

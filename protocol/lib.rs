@@ -24,6 +24,7 @@
 //! | which member gets a message, of those that offer an actor | [`routing`] |
 //! | what must outlive a process, and how a file holds it | [`durable`] |
 //! | how a full node divides its capacity among clients | [`pool`], [`turns`], [`backlog`] |
+//! | how an overloaded node keeps its queue short | [`shedding`] |
 //!
 //! # The contract
 //!
@@ -109,6 +110,7 @@ mod peer_id;
 pub mod pool;
 pub mod routing;
 pub mod rumor;
+pub mod shedding;
 pub mod singleton;
 pub mod stream;
 mod stringify;

@@ -112,6 +112,15 @@ impl Pool {
         }))
     }
 
+    /// Adds an amount to what was taken, or as much of it as is free.
+    pub fn enlarge(&mut self, Place(number): &Place, amount: usize) {
+        let amount = amount.min(self.most.saturating_sub(self.held));
+        if let Some(place) = self.places.get_mut(*number) {
+            place.1 += amount;
+            self.held += amount;
+        }
+    }
+
     /// Gives back what was taken.
     pub fn give_back(&mut self, Place(number): Place) {
         if let Some(place) = self.places.get_mut(number) {

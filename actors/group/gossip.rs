@@ -22,13 +22,13 @@ use chinwag_protocol::{
 use tokio::task::AbortHandle;
 
 use crate::{
-    admission::Permit,
     arguments::message_and_remote,
     budget::Spent,
     caller::Caller,
     local::gossip::compute_fanout,
     messages::{Broadcast, NameAndChance},
     options,
+    permit::Permit,
     providers::{name_in, offer_key},
     request::value,
     scripts::keep,

@@ -33,12 +33,12 @@ use tokio::{
 };
 
 use crate::{
-    admission::Permit,
     arguments::message_and_remote,
     caller::Caller,
     clock::Clock,
     doors::Calls,
     messages::{Inputs, SendCall},
+    permit::Permit,
     places::{Places, Taken},
     request::{ReplyFuture, Request, Response, answer_while_awaited, ready, unknown_method},
     settings::Settings,

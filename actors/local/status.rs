@@ -29,10 +29,10 @@ use tokio::{sync::oneshot, time::timeout};
 
 use super::{load_sources::LoadSources, overview};
 use crate::{
-    admission::Permit,
     caller::Caller,
     launcher::{Heap, Launched},
     messages::{AddCallback, CallbackFuture, Drain, Lasting, Meet, Stop},
+    permit::Permit,
     request::{ReplyFuture, Request, Response, unknown_method, value},
     state::NodeState,
     stub,

@@ -23,9 +23,9 @@ use super::{
     wire::{self, NO_FROM},
 };
 use crate::{
-    admission::Permit,
     events::Event,
     messages::Inputs,
+    permit::Permit,
     request::{FromPeer, Request, Response, value},
     state::NodeState,
 };

@@ -25,12 +25,12 @@ use super::{
     table::{MAX_SERVICES, Table, Target},
 };
 use crate::{
-    admission::Permit,
     caller::Caller,
     choice,
     doors::Answers,
     messages::{Admitted, Lasting, Reconcile},
     meters::Meter,
+    permit::Permit,
     providers::{name_in, offer_key, offered_in},
     request::{Origin, ReplyFuture, Request, Response, crashed, deadline_exceeded, ready, unknown_method, value},
     scripts::{Change, ShippedService},
