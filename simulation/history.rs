@@ -41,6 +41,8 @@ pub(super) struct History {
     merged: Vec<usize>,
     /// The puts that merged clusters.
     merges: Vec<Merge>,
+    /// Whether the network is partitioned.
+    is_split: bool,
 }
 
 /// A put that merges two clusters.
@@ -54,7 +56,8 @@ struct Merge {
     life: u32,
     /// The member of the other cluster, and its life.
     member: (usize, u32),
-    at: Duration,
+    /// When the two have certainly told other nodes. `None` while a partition may keep them apart.
+    told_at: Option<Duration>,
     /// Whether one of the two ended before it can have told other nodes.
     untold: bool,
 }
@@ -134,8 +137,9 @@ impl History {
         for member in members {
             let clusters = [self.begun(net, *member), self.begun(net, on)];
             if clusters[0] != clusters[1] {
-                let (life, member, at) = (net.life(on), (*member, net.life(*member)), net.now());
-                self.merges.push(Merge { clusters, on, life, member, at, untold: !net.is_up(member.0) });
+                let (life, member) = (net.life(on), (*member, net.life(*member)));
+                let told_at = (!self.is_split).then(|| net.now() + TELLING);
+                self.merges.push(Merge { clusters, on, life, member, told_at, untold: !net.is_up(member.0) });
             }
             self.merge(self.cluster(net, *member), self.cluster(net, on));
         }
@@ -220,7 +224,7 @@ impl History {
 
     /// Records that the present life of a node ends.
     pub(super) fn end(&mut self, net: &Net, node: usize) {
-        let lately = |merge: &&mut Merge| net.now() < merge.at + TELLING;
+        let lately = |merge: &&mut Merge| merge.told_at.is_none_or(|at| net.now() < at);
         let this = (node, net.life(node));
         let its = self.merges.iter_mut().filter(|merge| (merge.on, merge.life) == this || merge.member == this);
         its.filter(lately).for_each(|merge| merge.untold = true);
@@ -242,6 +246,15 @@ impl History {
             }
         }
         reached.first().copied().unwrap_or_default()
+    }
+
+    /// Records that a partition begins or ends.
+    pub(super) fn split(&mut self, net: &Net, is_split: bool) {
+        self.is_split = is_split;
+        for Merge { told_at, .. } in &mut self.merges {
+            *told_at =
+                if is_split { told_at.filter(|at| *at <= net.now()) } else { told_at.or(Some(net.now() + TELLING)) };
+        }
     }
 
     /// Records that a node pauses.

@@ -221,11 +221,17 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             net.pause(*node);
         }
         Action::Resume { node } => net.resume(*node),
-        Action::Partition { sides } => net.partition(sides.iter().map(|side| side.iter().copied())),
+        Action::Partition { sides } => {
+            history.split(net, true);
+            net.partition(sides.iter().map(|side| side.iter().copied()));
+        }
         Action::Cut { from, to } => net.cut(*from, *to),
         // a link may lose everything
         Action::Break { from, to } => drop(net.set_link_loss(*from, *to, 1.0)),
-        Action::Heal {} => net.heal(),
+        Action::Heal {} => {
+            history.split(net, false);
+            net.heal();
+        }
         // the share was checked
         Action::Loss { share } => drop(net.set_loss(*share)),
         Action::Latency { latency } => net.set_latency(*latency),

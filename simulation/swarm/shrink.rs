@@ -53,13 +53,23 @@ pub fn shrink(
     Ok((smallest, runs))
 }
 
+/// Whether the events have what the checks assume. Otherwise, a smaller scenario can fail for a reason of its own: a node that leaves
+/// without a disk does not return to its groups, and only membership contradicts lies.
+fn is_fair(scenario: &Scenario) -> bool {
+    scenario.events.iter().all(|event| match event.what {
+        Action::Stop { node } => scenario.disks.iter().any(|disk| disk.node == node),
+        Action::Lie { .. } => scenario.watch.is_some(),
+        _ => true,
+    })
+}
+
 /// Smaller scenarios to try, the smallest first.
 fn smaller(scenario: &Scenario) -> Vec<Scenario> {
     let mut tried = Vec::new();
     let mut with = |change: &dyn Fn(&mut Scenario)| {
         let mut smaller = scenario.clone();
         change(&mut smaller);
-        if smaller != *scenario {
+        if smaller != *scenario && (is_fair(&smaller) || !is_fair(scenario)) {
             tried.push(smaller);
         }
     };
@@ -261,5 +271,14 @@ mod tests {
         keep(&mut scenario, |node| node == 5);
         assert_eq!((scenario.nodes, &scenario.beside[..]), (1, &[1][..]), "node 0 stays");
         scenario.check().unwrap();
+    }
+
+    #[test]
+    fn a_node_that_is_stopped_keeps_its_disk() {
+        let mut scenario = Scenario::new(1, 4);
+        scenario.disks = (0..4).map(|node| crate::Disk::new(node, Latency::Constant(1))).collect();
+        scenario.events.push(crate::scenario::ScenarioEvent { at: 0, what: Action::Stop { node: 2 } });
+        let (smallest, _) = shrink(scenario, |scenario| Ok(!scenario.events.is_empty())).unwrap();
+        assert_eq!((smallest.nodes, smallest.disks.len()), (1, 1));
     }
 }
