@@ -22,7 +22,7 @@ impl<P: PeerId> Swim<P> {
         }
         if !self.believes(now, &update) {
             self.ask_itself(now, update);
-            return false;
+            return self.as_confirmation(update).is_some_and(|update| self.learn(now, update, chance));
         }
         if update.claim == Claim::Left && self.doubts_farewell(now, update) {
             return false;
@@ -46,6 +46,14 @@ impl<P: PeerId> Swim<P> {
         });
         let is_known = self.find(&update.peer).is_some_and(|member| member.incarnation.life == life);
         (is_known || life <= self.lives.limits(now).claimed) && turn.saturating_sub(known) + ahead <= TURNS_AHEAD
+    }
+
+    /// Applies an accusation to the incarnation that this node knows, if it cannot reach the peer either. The peer may have stated the
+    /// later one to others and then died. A liar gains nothing, because it can accuse the known incarnation itself.
+    fn as_confirmation(&self, update: Update<P>) -> Option<Update<P>> {
+        let suspicion = self.suspicions.get(&update.peer).filter(|suspicion| suspicion.mine)?;
+        let confirms = update.claim != Claim::Alive && update.incarnation > suspicion.incarnation;
+        confirms.then_some(Update { incarnation: suspicion.incarnation, ..update })
     }
 
     /// Asks a peer itself, because others claim an incarnation that only the peer can state. It did so if it had to
@@ -209,6 +217,15 @@ impl<P: PeerId> Swim<P> {
                 self.count_answer(now, peer);
             }
         }
+    }
+
+    /// Makes the next probe of a restarted peer a welcome, because further groups list the peer now.
+    pub fn welcome_again(&mut self, peer: &P) {
+        if let Ok(at) = self.position(peer) {
+            self.members[at].welcome = true;
+        }
+        // The answer to a welcome that is under way does not count for this one.
+        self.flights.values_mut().filter(|flight| flight.peer == *peer).for_each(|flight| flight.welcome = false);
     }
 
     /// Reports a change of status as events.

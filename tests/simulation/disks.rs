@@ -127,3 +127,15 @@ fn a_restarted_node_asks_for_its_groups_until_the_member_that_knows_them_answers
         {"at": 319, "do": "restart", "node": 3}, {"at": 18840, "do": "crash", "node": 0}]}"#,
     );
 }
+
+#[test]
+fn a_node_that_returns_to_a_group_that_it_had_not_stored_learns_of_it() {
+    // node 2 welcomes node 0 before it hears that node 0 continues the life that it left in
+    holds(
+        r#"{"seed": 17412, "nodes": 3, "latency": "lognormal:12,0.5", "loss": 0.20659515307090326, "watch": 271,
+        "demands": ["groups"], "clocks": [{"node": 0, "rate": 0.88, "offset": -6467}, {"node": 1, "rate": 1.19,
+        "offset": -8496}, {"node": 2, "rate": 0.97, "offset": -5097}], "disks": [{"node": 0, "write": "constant:1"}],
+        "events": [{"at": 9, "do": "put", "group": "hand0", "on": [0, 2], "members": [0, 2]}, {"at": 55, "do": "restart",
+        "node": 0}, {"at": 610, "do": "stop", "node": 0}, {"at": 2242, "do": "restart", "node": 0}]}"#,
+    );
+}

@@ -200,3 +200,23 @@ fn a_restarted_node_does_not_merge_its_cluster_with_one_that_a_member_has_joined
         ]}"#,
     );
 }
+
+#[test]
+fn a_node_that_dies_after_it_has_contradicted_a_lie_to_some_is_removed_by_all() {
+    // three nodes never hear from node 8 itself that its turn is 1,163
+    holds(
+        r#"{"seed": 13092, "nodes": 9, "latency": "constant:1", "loss": 0.1711494623712179, "watch": 200, "events": [{"at": 363,
+        "do": "lie", "node": 5, "seed": 9717639603108775622}, {"at": 627, "do": "tell", "node": 7}, {"at": 1125,
+        "do": "vanish", "node": 8}]}"#,
+    );
+}
+
+#[test]
+fn clusters_need_not_merge_if_the_node_that_was_to_merge_them_ends_in_a_partition() {
+    // node 2 cannot reach node 4 between the put and its restart
+    holds(
+        r#"{"seed": 16548, "nodes": 3, "beside": [2], "latency": "constant:1", "loss": 0.0, "watch": 360, "events": [{"at": 1521,
+        "do": "partition", "sides": [[0], [1, 2]]}, {"at": 3127, "do": "put", "group": "both", "on": [2], "members": [2, 4]},
+        {"at": 17394, "do": "join", "node": 2, "through": [3]}]}"#,
+    );
+}

@@ -158,7 +158,10 @@ impl Membership {
     pub(super) fn finish(&mut self, membership: &mut MembershipState, context: &mut Context<Membership>) {
         let MembershipState { list, swim, .. } = &mut *membership;
         for returning in list.settle(swim) {
-            membership.admit(&returning, &mut self.state.groups.borrow_mut());
+            if membership.admit(&returning, &mut self.state.groups.borrow_mut()).is_some() {
+                // its welcome did not name these groups, and it may have ended before it stored them
+                membership.swim.welcome_again(&returning);
+            }
         }
         self.state.life.set(self.state.life.get().max(membership.swim.incarnation().life));
         let seen = (membership.swim.view_hash(), membership.swim.cluster());
