@@ -31,8 +31,8 @@
 //! messages.rs      the messages that the actors send each other, as plain structs with their results
 //! supervise.rs     Supervised: replaces an actor that panics; Deliver: sends it messages
 //! doors.rs         which actor handles which messages; the addresses of a node's actors, typed by message
-//! admission.rs     classifies what enters the node: a request of gossip or membership, an operator's call, any other call
 //! permit.rs        the place that an admitted call holds, and when it is given back
+//! admission.rs     classifies what enters the node: a request of gossip or membership, an operator's call, any other call
 //! arguments.rs     the arguments of every `send`: an array of arguments, and a remote method
 //! caller.rs        makes calls on a node, for the program or for a call that is being answered
 //! providers.rs     which members offer an actor

@@ -276,8 +276,8 @@ mod tests {
     #[test]
     fn a_node_that_is_stopped_keeps_its_disk() {
         let mut scenario = Scenario::new(1, 4);
-        scenario.disks = (0..4).map(|node| crate::Disk::new(node, Latency::Constant(1))).collect();
-        scenario.events.push(crate::scenario::ScenarioEvent { at: 0, what: Action::Stop { node: 2 } });
+        scenario.disks = (0..4).map(|node| Disk::new(node, Latency::Constant(1))).collect();
+        scenario.events.push(ScenarioEvent { at: 0, what: Action::Stop { node: 2 } });
         let (smallest, _) = shrink(scenario, |scenario| Ok(!scenario.events.is_empty())).unwrap();
         assert_eq!((smallest.nodes, smallest.disks.len()), (1, 1));
     }
