@@ -25,7 +25,7 @@ use rand::RngExt;
 
 use super::interface::{MemberEvent, Output};
 use super::machine::Swim;
-use super::standing::Member;
+use super::standing::{Incarnation, Member};
 use super::statement::{ClusterId, Relation, Statement};
 use crate::Chance;
 use crate::peer_id::PeerId;
@@ -73,6 +73,14 @@ impl<P: PeerId> Swim<P> {
         for former in formerly {
             self.cluster.remember(Some(*former));
         }
+    }
+
+    /// Returns whether a peer that becomes known now can end up with another id, so that the two have to merge.
+    ///
+    /// A node whose cluster has no id yet knows only nodes that operators have put together. If the network is divided then, or
+    /// this node is down, each side draws an id, and the peers through which the two met may be gone afterwards.
+    pub(super) fn may_draw_another_id(&self, peer: Incarnation) -> bool {
+        self.cluster.id.is_none() && !peer.is_passive()
     }
 
     /// Returns the statement that this node makes in all requests.

@@ -153,9 +153,7 @@ impl<P: PeerId> Swim<P> {
             }
             Err(at) => {
                 self.vouched += usize::from(self.takes_over);
-                // A node whose cluster has no id yet knows only nodes that operators have put together. If the network is
-                // divided then, each side draws an id, and the peers through which the two met may be gone afterwards.
-                let merge = self.cluster.id.is_none() && !incarnation.is_passive();
+                let merge = self.may_draw_another_id(incarnation);
                 self.members.insert(at, Member { merge, ..Member::reported(peer, incarnation, claim) });
                 (None, None, incarnation.life, at)
             }

@@ -143,7 +143,7 @@ impl<P: PeerId> Swim<P> {
         match input {
             Input::Start => self.start(now, chance),
             Input::Leave => self.leave(),
-            Input::Know(peer, incarnation) => self.know(peer, incarnation),
+            Input::Know(peer, incarnation) => self.know(peer, incarnation, self.may_draw_another_id(incarnation)),
             Input::Add(peer) => self.add(peer),
             Input::Remove(peer) => self.expel(now, peer),
             Input::Timer(timer) if self.running => match timer {
@@ -376,12 +376,13 @@ impl<P: PeerId> Swim<P> {
         let room = (self.config.members as usize).min(self.members.len() + peers.len());
         self.members.reserve_exact(room.saturating_sub(self.members.len()));
         for peer in peers {
-            self.know(peer, incarnation);
+            self.know(peer, incarnation, false);
         }
     }
 
-    /// Adds a peer that was a member when this node's state was created, and that this node had heard from.
-    fn know(&mut self, peer: P, incarnation: Incarnation) {
+    /// Adds a peer that was a member when this node's state was created, and that this node had heard from. `merge` is
+    /// [`Member::merge`].
+    fn know(&mut self, peer: P, incarnation: Incarnation, merge: bool) {
         if peer == self.me {
             return;
         }
@@ -390,7 +391,7 @@ impl<P: PeerId> Swim<P> {
         if let Err(at) = place
             && self.members.len() < self.config.members as usize
         {
-            let member = Member { answered: true, ..Member::reported(peer, incarnation, Claim::Alive) };
+            let member = Member { answered: true, merge, ..Member::reported(peer, incarnation, Claim::Alive) };
             self.members.insert(at, member);
             self.count(None, at);
         }

@@ -139,3 +139,14 @@ fn a_node_that_returns_to_a_group_that_it_had_not_stored_learns_of_it() {
         "node": 0}, {"at": 610, "do": "stop", "node": 0}, {"at": 2242, "do": "restart", "node": 0}]}"#,
     );
 }
+
+#[test]
+fn a_node_that_was_away_while_its_peers_drew_ids_for_the_cluster_unites_them() {
+    // node 5 is the only link between two halves, and stops before the cluster has an id
+    holds(
+        r#"{"seed": 14845, "nodes": 10, "overlay": "line", "beside": [7], "latency": "constant:1", "loss": 0.3560413833997531,
+        "duplication": 0.0, "watch": 200, "early": true, "clocks": [{"node": 4, "rate": 1.17, "offset": -7307}, {"node": 5,
+        "rate": 1.12, "offset": -6580}], "disks": [{"node": 5, "write": "constant:1"}], "events": [{"at": 22, "do": "stop",
+        "node": 5}, {"at": 1379, "do": "restart", "node": 5}]}"#,
+    );
+}
