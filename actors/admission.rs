@@ -38,6 +38,7 @@ use send_wrapper::SendWrapper;
 use tokio::sync::mpsc::error::TrySendError;
 
 use crate::{
+    clock::Clock,
     doors::{Answers, Doors, stopping},
     messages::{Incoming, MAX_INCOMING, PerformMessage},
     near::Near,
@@ -246,13 +247,13 @@ pub(crate) struct Admission {
 impl Admission {
     /// Nothing is under way yet. The settings bound the calls from outside, the calls that other calls make, and the spawned
     /// nodes.
-    pub(crate) fn new(settings: &Settings) -> Admission {
+    pub(crate) fn new(settings: &Settings, clock: Clock) -> Admission {
         let pool = |most| Rc::new(RefCell::new(Pool::new(most)));
         Admission {
             outside: pool(settings.calls_in_flight),
             relayed: pool(settings.relayed_calls_in_flight),
             children: pool(settings.children),
-            answered: Rc::new(Answered::new(settings.calls_in_flight)),
+            answered: Rc::new(Answered::new(settings.calls_in_flight, clock)),
         }
     }
 
@@ -323,7 +324,8 @@ impl Admission {
         self.children.borrow().held()
     }
 
-    /// The calls under way: those from outside, and those that other calls made.
+    /// The places that calls take: those from outside, and those that other calls made. A call takes one while it is under way. On an
+    /// overloaded node, it takes several for the rest of the pass in which it was answered.
     pub(crate) fn under_way(&self) -> (usize, usize) {
         (self.outside.borrow().held(), self.relayed.borrow().held())
     }
@@ -359,7 +361,7 @@ mod tests {
     fn admission(outside: usize, relayed: usize) -> Admission {
         let mut settings = Settings::default();
         (settings.calls_in_flight, settings.relayed_calls_in_flight, settings.children) = (outside, relayed, 4);
-        Admission::new(&settings)
+        Admission::new(&settings, Clock::default())
     }
 
     /// The context of a call that a client makes.
@@ -458,7 +460,7 @@ mod tests {
         drop(running);
         assert_eq!(admission.children(), 0);
         let settings = Settings { children: 0, ..Settings::default() };
-        let none = Admission::new(&settings).admit_child(&CallContext::default());
+        let none = Admission::new(&settings, Clock::default()).admit_child(&CallContext::default());
         assert_eq!(none.unwrap_err().kind, ErrorKind::Unsupported);
     }
 

@@ -5,6 +5,7 @@ use std::{
     future::poll_fn,
     rc::Rc,
     task::{Poll, Waker},
+    time::Duration,
 };
 
 use chinwag_protocol::{
@@ -14,7 +15,7 @@ use chinwag_protocol::{
 };
 use tokio::time::Instant;
 
-use crate::task::spawn;
+use crate::{clock::Clock, task::spawn};
 
 /// The place of a client in a pool: of a call among those under way, for example. Dropping it gives the place back.
 #[derive(Debug)]
@@ -59,6 +60,7 @@ pub(crate) struct Answered {
     shedding: RefCell<Shedding>,
     /// The times of `shedding` count from here.
     created: Instant,
+    clock: Clock,
     places: RefCell<Vec<Permit>>,
     /// Whether there is a task that gives the places back.
     has_task: Cell<bool>,
@@ -67,21 +69,26 @@ pub(crate) struct Answered {
 }
 
 impl Answered {
-    pub(crate) fn new(places: usize) -> Answered {
+    pub(crate) fn new(places: usize, clock: Clock) -> Answered {
         Answered {
             shedding: RefCell::new(Shedding::new(places)),
             created: Instant::now(),
+            clock,
             places: RefCell::default(),
             has_task: Cell::new(false),
             waker: RefCell::default(),
         }
     }
 
+    fn now(&self) -> Duration {
+        self.clock.since(self.created)
+    }
+
     /// Keeps a place until the thread has turned to everything that is ready now: tasks run in the order in which they are woken.
     fn keep(&self, pool: &Rc<RefCell<Pool>>, place: Place) {
         let (mut places, mut shedding) = (self.places.borrow_mut(), self.shedding.borrow_mut());
         if places.is_empty() {
-            shedding.begin_pass(self.created.elapsed());
+            shedding.begin_pass(self.now());
         }
         pool.borrow_mut().enlarge(&place, shedding.weight() - 1);
         places.push(Permit::new(pool, place));
@@ -110,7 +117,7 @@ impl Answered {
         spawn(poll_fn(move |task| {
             let Some(answered) = answered.upgrade() else { return Poll::Ready(()) };
             let mut places = answered.places.borrow_mut();
-            answered.shedding.borrow_mut().end_pass(places.len(), answered.created.elapsed());
+            answered.shedding.borrow_mut().end_pass(places.len(), answered.now());
             places.clear();
             // a burst leaves no memory behind
             places.shrink_to(64);

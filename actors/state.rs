@@ -104,7 +104,7 @@ impl NodeState {
             heap,
             about,
             load,
-            admission: Admission::new(&settings),
+            admission: Admission::new(&settings, clock),
             performs: Performs::new(settings.messages_in_flight),
             group_services,
             counts: Cell::new(0),

@@ -13,8 +13,7 @@ pub(crate) fn about() -> Object {
         ("process", std::process::id().into()),
         ("time", (milliseconds() as f64).into()),
     ]);
-    #[cfg(unix)]
-    if let Ok(files) = rlimit::Resource::NOFILE.get_soft() {
+    if let Some(files) = crate::files::most_open() {
         about.insert("files", files as f64);
     }
     about

@@ -57,6 +57,7 @@ mod data;
 mod ending;
 mod engine;
 mod faults;
+mod files;
 mod guest;
 mod heap;
 mod http;

@@ -276,11 +276,9 @@ async fn unused_connections_give_way_to_new_ones() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_burst_of_connections_waits_and_leaves_the_node_some_files() {
-    use std::process::{Command, Stdio};
+    use std::process::Stdio;
 
-    let command = node_command(&["--port", "0"]);
-    let mut limited = Command::new("sh");
-    limited.args(["-c", "ulimit -n 384; exec \"$0\" \"$@\""]).arg(command.get_program()).args(command.get_args());
+    let mut limited = process::limited("ulimit -n 384", &["--port", "0"]);
     let mut child = limited.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let log = process::StreamReader::start(child.stderr.take().unwrap());
     let process = Process::listening(child);

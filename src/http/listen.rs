@@ -96,7 +96,7 @@ where
     let address = listener.local_addr()?;
     // At the limit on open files, nobody can connect, and the node can neither call others nor store its state. So the connections that it
     // keeps leave a quarter of the files. Another thread accepts new ones while the node is busy, and may take half of that quarter.
-    let files = most_files();
+    let files = crate::files::most_open().unwrap_or(usize::MAX);
     let most = state.connections.1.min(files - files / 4);
     let accepted = most.saturating_add(ARRIVING).min(files - files / 8);
     let builder = Server::build().workers(1).max_concurrent_connections(accepted).shutdown_timeout(1).disable_signals();
@@ -129,13 +129,4 @@ where
         .and_then(http)
     };
     Ok(builder.listen("chinwag", listener, worker)?.run())
-}
-
-/// Returns how many files this process may open. An unknown limit counts as no limit.
-fn most_files() -> usize {
-    #[cfg(unix)]
-    if let Ok(files) = rlimit::Resource::NOFILE.get_soft() {
-        return usize::try_from(files).unwrap_or(usize::MAX);
-    }
-    usize::MAX
 }

@@ -10,7 +10,7 @@ use std::{
 use crate::{
     support::{
         free,
-        process::{Process, is_unshared, node_command, run, text, unshared},
+        process::{Process, is_unshared, limited, node_command, run, text, unshared},
         wait_for,
     },
     verbs::typed,
@@ -45,14 +45,6 @@ fn pair(arguments: &[&str], second: impl FnOnce(&str) -> Command) -> [Process; 2
     let mut command = second(&first.node.to_string());
     let second = Process::up(&mut command);
     [first, second]
-}
-
-/// A node that a shell starts after this line, which limits what it may do.
-fn limited(line: &str, arguments: &[&str]) -> Command {
-    let node = node_command(arguments);
-    let mut command = Command::new("sh");
-    command.args(["-c", &format!("{line}; exec \"$0\" \"$@\"")]).arg(node.get_program()).args(node.get_args());
-    command
 }
 
 #[test]

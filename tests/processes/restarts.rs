@@ -8,7 +8,7 @@ use std::{
     fs,
     os::unix::process::ExitStatusExt as _,
     path::PathBuf,
-    process::{Command, Stdio},
+    process::Stdio,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::support::{
     folder::Folder,
     members::{self, Member, Plan},
-    process::{Process, StreamReader, node_command, run, text},
+    process::{Process, StreamReader, limited, run, text},
     *,
 };
 
@@ -63,13 +63,8 @@ fn a_folder_that_a_node_cannot_use_is_an_error_that_names_it() {
 #[test]
 fn a_node_whose_disk_takes_no_changes_says_so_and_works() {
     let folder = Folder::new("full");
-    let command = node_command(&["--port", "0", "--data-dir", folder.path()]);
     // no file may become longer than one block of this size, as on a disk that is full
-    let mut limited = Command::new("sh");
-    limited
-        .args(["-c", "trap '' XFSZ; ulimit -f 8; exec \"$0\" \"$@\""])
-        .arg(command.get_program())
-        .args(command.get_args());
+    let mut limited = limited("trap '' XFSZ; ulimit -f 8", &["--port", "0", "--data-dir", folder.path()]);
     let mut child = limited.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let log = StreamReader::start(child.stderr.take().unwrap());
     let process = Process::listening(child);

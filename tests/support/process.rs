@@ -30,6 +30,14 @@ pub struct Process {
     pub node: NodeAddr,
 }
 
+/// A node that a shell starts after this line, which limits what it may do.
+pub fn limited(line: &str, arguments: &[&str]) -> Command {
+    let node = node_command(arguments);
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("{line}; exec \"$0\" \"$@\"")]).arg(node.get_program()).args(node.get_args());
+    command
+}
+
 impl Process {
     /// Starts the program with these arguments, and waits until its node listens.
     pub fn start(arguments: &[&str]) -> Process {
