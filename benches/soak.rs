@@ -53,6 +53,9 @@ const CORRECTION: f64 = 0.9;
 const OVERLOAD: Duration = Duration::from_secs(10);
 const AFTERMATH: Duration = Duration::from_secs(10);
 
+/// The recovery that fails the run. The target is a second, and a shared machine can pause for longer.
+const TOO_SLOW: Duration = Duration::from_secs(5);
+
 /// The parts of the aftermath whose calls are compared with normal ones.
 const WINDOW: Duration = Duration::from_millis(50);
 
@@ -250,7 +253,7 @@ async fn measure(common: Common, soak: Soak) -> Report {
         recoveries.push(vec![words(name), count(accepts.as_millis() as u64), count(recovery.as_millis() as u64)]);
         report.check(twice.count(Outcome::Busy) > 0, "twice the rate was no overload");
         report.check(twice.count(Outcome::Answered) >= twice.calls.len() / 4, "the node has collapsed");
-        report.check(recovery < AFTERMATH || lower >= rate, "the node has not recovered");
+        report.check(recovery < TOO_SLOW || lower >= rate, "the node has not recovered");
     }
     let columns = [
         "phase",
