@@ -15,7 +15,7 @@ use crate::{
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr, Sid},
     member_list::MemberList,
-    rumor::{Gossip, SeenChange},
+    rumor::{Content, Gossip, SeenChange},
     swim::{ClusterId, Status, Swim},
     value::Value,
     wire::EncodeError,
@@ -223,7 +223,7 @@ impl Recorder {
     }
 
     /// Records what a node has seen of the gossip in a group.
-    pub fn gossip<M: Clone>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>) {
+    pub fn gossip<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>) {
         let before = self.gossip.get(gid).copied();
         let mut state = before.unwrap_or(InGroup { entered: false, numbered: i64::MIN, opaque: i64::MIN });
         for change in machine.take_changes(self.epoch) {

@@ -6,7 +6,7 @@
 //!                                         error: AlreadyReceived, Busy, Stale, or the method's own
 //! offer({ids, gid, from, life, turn})     null, error: Stale
 //! pull({ids, gid, from, life, turn})      {rumors: [{message, remote, …}], more}
-//! compare({hash[, after], gid, from, life, turn})   true, or {after, held, next}
+//! compare({hash[, after], gid, from, life, turn})   true, or {after, held, hashes, next}
 //! enter({[after, ]gid, from, life, turn})           {entered, ids, more[, known]}
 //! ```
 //!
@@ -17,10 +17,14 @@
 //!
 //! A message and its `mid` are values of any kind. They bypass serde, which would write them as text.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::digest::digest;
 use super::fields::{self, Hex, is_false};
 use super::method::Method;
 use super::parts::{object, part, part_of_object, written};
@@ -29,13 +33,13 @@ use crate::{
     call::{CallError, ErrorKind, Remote, Rights},
     identity::{Gid, Nid, NodeAddr},
     life::MOST,
-    rumor::{Answer, GossipConfig, History, Id, MAX_OPAQUE_ID, Request, Rumor, Size, Urgency},
+    rumor::{Answer, Content, GossipConfig, History, Id, MAX_OPAQUE_ID, Request, Rumor, Size, Urgency},
     value::{ConversionError, Object, Value},
     wire::{self, Limits},
 };
 
 /// The content of a rumor: a call of `remote` with these arguments.
-#[derive(Debug, PartialEq)]
+#[derive(Debug)]
 pub struct Message {
     /// The array of arguments, as it was sent.
     pub arguments: Value,
@@ -45,15 +49,36 @@ pub struct Message {
     pub mid: Option<Value>,
     /// The rights of the caller that sent the message. No member performs it with more.
     pub rights: Rights,
+    /// Computed once the message is [`Shared`].
+    pub(super) digest: OnceLock<Option<u64>>,
+}
+
+impl PartialEq for Message {
+    fn eq(&self, other: &Message) -> bool {
+        let Message { arguments, remote, mid, rights, digest: _ } = self;
+        (arguments, remote, mid, rights) == (&other.arguments, &other.remote, &other.mid, &other.rights)
+    }
 }
 
 /// A message that is cheap to clone, because every request that carries it clones it.
 pub type Shared = Arc<Message>;
 
+impl Content for Shared {
+    fn digest(&self) -> Option<u64> {
+        *self.digest.get_or_init(|| digest(&self.remote, &self.arguments))
+    }
+}
+
 impl Message {
     /// Creates a message of a caller with all rights.
     pub const fn new(arguments: Value, remote: Remote) -> Message {
-        Message { arguments, remote, mid: None, rights: Rights::ALL }
+        Message { arguments, remote, mid: None, rights: Rights::ALL, digest: OnceLock::new() }
+    }
+
+    /// Returns the message of a caller with these rights.
+    #[must_use]
+    pub fn with_rights(self, rights: Rights) -> Message {
+        Message { rights, ..self }
     }
 
     /// The size of the longest message, in bytes on the wire. A request and an answer that carry one message are no longer
@@ -327,7 +352,8 @@ fn rumor(value: &Value, ours: Ours) -> Result<Rumor<Nid, Shared>, CallError> {
     if arguments.as_array().is_none() {
         return Err(bad("its message is not an array of arguments"));
     }
-    let message = Message { arguments, remote, mid, rights: ours.rights.map_or(Rights::ALL, Rights::from_bits) };
+    let rights = ours.rights.map_or(Rights::ALL, Rights::from_bits);
+    let message = Message { mid, rights, ..Message::new(arguments, remote) };
     let size = message.size()?;
     Ok(Rumor {
         id,

@@ -16,6 +16,7 @@
 //! field says which. Payloads ([`Message`], the options of groups, facts) stay values, and so does news, which is the payload of
 //! a rumor.
 
+mod digest;
 mod facts;
 mod fields;
 mod gossip;

@@ -264,10 +264,8 @@ fn requests_of_gossip_match_the_vectors() {
 #[test]
 fn a_message_that_no_answer_could_carry_is_refused() {
     let message = |argument: Value, mid: Option<Value>| Message {
-        rights: call::Rights::ALL,
-        arguments: vec![argument].into(),
-        remote: Remote::new("s", "m"),
         mid,
+        ..Message::new(vec![argument].into(), Remote::new("s", "m"))
     };
     let text = |bytes: usize| Value::from("x".repeat(bytes));
     // the largest message, and one that is a byte longer, also by its mid
@@ -334,8 +332,12 @@ fn answers_of_gossip_match_the_vectors() {
     answer("rumors", Method::Pull, Answer::Rumors { rumors, more: true });
     let stretch = Stretch::Numbered { origin: at(1).nid(), incarnation: 7, first: 3, last: 9 };
     let held = vec![stretch, Stretch::Opaque("m1".into())];
-    answer("differs full", Method::Compare, Answer::Differs(Page { after: Some(numbered), held, next: Some(opaque) }));
-    answer("differs bare", Method::Compare, Answer::Differs(Page { after: None, held: Vec::new(), next: None }));
+    answer(
+        "differs full",
+        Method::Compare,
+        Answer::Differs(Page { after: Some(numbered), held, hashes: vec![1, u64::MAX], next: Some(opaque) }),
+    );
+    answer("differs bare", Method::Compare, Answer::Differs(Page::default()));
 
     let fresh = super::Answer::Gossip(Answer::Fresh).to_call_answer(&Gid::all(), &at(2));
     assert_eq!(wire::encode(&fresh.clone().into_value()), golden("fresh"));

@@ -4,7 +4,7 @@ use rand::RngExt;
 
 use super::choice::choose;
 use super::gossip::Gossip;
-use super::message::{Answer, Id, Page, Request, Stretch};
+use super::message::{Answer, Content, Id, Page, Request, Stretch};
 use super::seen::Birth;
 use super::stage::Stage;
 use super::traffic::Sending;
@@ -20,7 +20,7 @@ const REFERENCE_YOUNGEST: usize = 5;
 /// each of them about once per tick.
 const REFERENCE_TICKS: u32 = 10;
 
-impl<P: PeerId, M: Clone> Gossip<P, M> {
+impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn tick(&mut self, turn: &mut Turn<'_, P, M>) {
         let members = turn.view.len();
         let stretch = self.pace.stretch(members, &self.config);
@@ -29,6 +29,9 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
         self.pace.set(micros(turn.now + after));
         turn.out.push(Output::Timer { after, timer: Timer::Tick });
         self.expire(turn.now);
+        if let Some(doubts) = self.doubts() {
+            doubts.tick(micros(turn.now));
+        }
         match self.stage {
             Stage::Outside => self.enter(turn, None),
             Stage::Entering(_) => return,
@@ -108,7 +111,9 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
 
     /// Handles a page of what a peer holds: pulls what this node lacks, and offers what the peer lacks.
     fn compare(&mut self, turn: &mut Turn<'_, P, M>, from: P, page: Page<P>) {
-        let Page { after, held, next } = page;
+        self.compare_messages(turn, &page);
+        self.report_used_number(turn, &page);
+        let Page { after, held, next, .. } = page;
         let own = |stretch: &&Stretch<P>| matches!(stretch, Stretch::Numbered { origin, .. } if *origin == self.me);
         // the last one is of the latest life
         if let Some(Stretch::Numbered { incarnation, last, .. }) = held.iter().rev().find(own) {

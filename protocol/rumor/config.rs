@@ -127,7 +127,7 @@ pub struct GossipConfig {
     /// The number of stretches in one page of a comparison. From 1; default 512. Guessed.
     pub page: usize,
     /// The number of offered rumors that are remembered until they are received. From 1; default 8,192, two pages of
-    /// everything. Comparison finds further ones again. Guessed.
+    /// everything. Comparison finds further ones again. Guessed. As many rumors can be [doubted](super::Load::doubted).
     pub wanted: usize,
     /// Whether newcomers perform every rumor that is still held, and not only those started after they entered. Default
     /// `false`.
@@ -181,6 +181,13 @@ impl Default for GossipConfig {
 }
 
 impl GossipConfig {
+    /// Returns whether a rumor of this age may be dropped before comparisons have brought it to all members. A guess: that is
+    /// so in its last 30 s by default.
+    pub(super) fn expires_soon(&self, urgency: Urgency, age: Duration) -> bool {
+        let limit = self.age_limit(urgency);
+        limit.saturating_sub(age) < (self.retained_age / 20).min(limit / 2)
+    }
+
     /// Returns the age up to which a rumor is accepted.
     pub(super) fn age_limit(&self, urgency: Urgency) -> Duration {
         match urgency {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::choice::following;
 use super::gossip::Gossip;
-use super::message::{Answer, History, Id, Request};
+use super::message::{Answer, Content, History, Id, Request};
 use super::stage::{Candidate, Earlier, Entering, Open, Stage};
 use super::turn::Turn;
 use super::{Output, Timer, Token, micros};
@@ -27,7 +27,7 @@ const ROUNDS: u32 = 3;
 /// entry.
 const PAGES: usize = 4;
 
-impl<P: PeerId, M: Clone> Gossip<P, M> {
+impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether this node has entered, so that it performs, pulls and compares rumors.
     pub fn has_entered(&self) -> bool {
         matches!(self.stage, Stage::Inside)

@@ -6,12 +6,13 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::config::GossipConfig;
+use super::doubts::Doubts;
 use super::former::Former;
-use super::message::{Answer, Disbelief, Id, Request, Size, Urgency};
+use super::message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency};
 use super::pace::Pace;
 use super::seen::{Birth, Seen};
 use super::stage::{Earlier, Stage};
-use super::store::{Held, Store};
+use super::store::{Held, Source, Store};
 use super::traffic::{Queue, QueuedRumor, Traffic};
 use super::turn::Turn;
 use super::{BroadcastError, Context, Input, Load, Manner, Output, Timer, View, micros};
@@ -74,7 +75,7 @@ impl<P: Copy + Ord> Memory<P> {
     }
 }
 
-impl<P: PeerId, M: Clone> Gossip<P, M> {
+impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Creates the gossip of node `me` in the life `incarnation`, a number that has to be higher after every restart.
     ///
     /// The node is in the group from its beginning, so it performs every rumor that it receives.
@@ -295,9 +296,8 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
         let born = micros(turn.now);
         self.traffic_mut().own.insert((incarnation, sequence), 0);
         let Manner { urgency, replay } = manner;
-        let (former, pushed_to) = (None, Vec::new());
-        let held = Held { message, hop: 0, born, urgency, replay, former, own: true, size, waiting: true, pushed_to };
-        self.hold(&id, held);
+        let rumor = Rumor { id: id.clone(), hop: 0, age: Duration::ZERO, urgency, replay, former: None, size, message };
+        self.hold(&id, Held { waiting: true, ..Held::new(rumor, born, Source::Own) });
         self.enqueue(Queue::Main, QueuedRumor { id: id.clone(), size, from: None });
         if !urgency.is_calm() {
             self.wake(turn);
@@ -329,7 +329,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
         let answer = match request {
             Request::Push(rumor) => self.accept(turn, from, rumor),
             Request::Offer(ids) => self.offered(turn, from, &ids),
-            Request::Pull(ids) => self.supply(&ids, turn.now),
+            Request::Pull(ids) => self.supply(turn, &ids),
             Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
             Request::Compare { after, .. } => Answer::Differs(self.store.page(after, self.config.page)),
             Request::Enter { after } => Answer::Seen(self.history(from, after.as_ref(), turn.now)),
@@ -399,6 +399,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
             earlier_lives,
             earlier_opaque,
             wanted: traffic.map_or(0, |traffic| traffic.wants.len()),
+            doubted: traffic.and_then(|traffic| traffic.doubts.as_deref()).map_or(0, Doubts::len),
             queued: traffic.map_or(0, Traffic::queued),
             queued_bytes: traffic.map_or(0, |traffic| traffic.queue_bytes),
             requests: traffic.map_or(0, |traffic| traffic.sent.len()),
@@ -431,6 +432,10 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
 
     pub(super) fn traffic_mut(&mut self) -> &mut Traffic<P> {
         self.traffic.get_or_insert_default()
+    }
+
+    pub(super) fn doubts(&mut self) -> Option<&mut Doubts<P>> {
+        self.traffic.as_deref_mut()?.doubts.as_deref_mut()
     }
 
     pub(super) fn tick_length(&self) -> Duration {

@@ -1,6 +1,7 @@
 //! The requests between nodes, each with its answer.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +27,16 @@ pub enum Id<P> {
     Opaque(Arc<str>),
 }
 
+impl<P: Copy> Id<P> {
+    /// Returns the node that started the rumor, if the id names it.
+    pub fn origin(&self) -> Option<P> {
+        match self {
+            Id::Numbered { origin, .. } => Some(*origin),
+            Id::Opaque(_) => None,
+        }
+    }
+}
+
 impl<P: fmt::Display> fmt::Display for Id<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -34,6 +45,33 @@ impl<P: fmt::Display> fmt::Display for Id<P> {
             }
             Id::Opaque(text) => f.write_str(text),
         }
+    }
+}
+
+/// What a rumor can carry.
+///
+/// ```
+/// use chinwag_protocol::rumor::Content;
+///
+/// assert_ne!("real".digest(), "forged".digest());
+/// ```
+pub trait Content: Clone {
+    /// Returns a hash that is the same on every node, and for which nobody can find another message. A node that was sent a
+    /// forgery first recognizes the real message by it.
+    ///
+    /// Returns `None` if an honest relay can change the message. A forgery can displace such a message.
+    fn digest(&self) -> Option<u64>;
+}
+
+impl Content for u32 {
+    fn digest(&self) -> Option<u64> {
+        Some(u64::from(*self))
+    }
+}
+
+impl Content for &str {
+    fn digest(&self) -> Option<u64> {
+        Some(first_bytes(Sha256::new_with_prefix(self)))
     }
 }
 
@@ -113,7 +151,7 @@ pub enum Request<P, M> {
     Pull(Arc<[Id<P>]>),
     /// Compares what both nodes hold. The answer is [`Answer::Same`], wherever the page begins, or [`Answer::Differs`].
     Compare {
-        /// The hash of the ids of all rumors that the sender holds. It does not depend on their order.
+        /// The hash of all rumors that the sender holds. It does not depend on their order.
         hash: u64,
         /// The id after which the requested page begins, or `None` for the first page.
         after: Option<Id<P>>,
@@ -218,9 +256,36 @@ pub struct Page<P> {
     pub after: Option<Id<P>>,
     /// What the node holds, ascending.
     pub held: Vec<Stretch<P>>,
+    /// The hashes of the rumors: one for each third of each numbered stretch, in their order. Nodes of version 1 send none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "hexadecimal")]
+    pub hashes: Vec<u64>,
     /// The last id of the page, if the list continues after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<Id<P>>,
+}
+
+/// The page of a node that holds nothing.
+impl<P> Default for Page<P> {
+    fn default() -> Self {
+        Page { after: None, held: Vec::new(), hashes: Vec::new(), next: None }
+    }
+}
+
+/// Hashes as one text, with 16 hexadecimal digits for each. An array would take three times as many bytes on the wire.
+mod hexadecimal {
+    use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
+
+    pub(super) fn serialize<S: Serializer>(hashes: &[u64], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&hex::encode(hashes.iter().flat_map(|hash| hash.to_be_bytes()).collect::<Vec<_>>()))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u64>, D::Error> {
+        let bytes = hex::decode(String::deserialize(deserializer)?).map_err(D::Error::custom)?;
+        match bytes.as_chunks() {
+            (hashes, []) => Ok(hashes.iter().copied().map(u64::from_be_bytes).collect()),
+            _ => Err(D::Error::custom("not 16 hexadecimal digits for each hash")),
+        }
+    }
 }
 
 /// Consecutive rumors.
@@ -241,18 +306,38 @@ pub enum Stretch<P> {
     Opaque(Arc<str>),
 }
 
-/// Hashes an id: the first bytes of the SHA-256 of an encoding of it, so that it is the same on every machine and for
-/// every version of Rust. Sums of these are compared, so a weaker hash could let differences cancel out.
+impl<P: Copy> Stretch<P> {
+    /// Divides a numbered stretch into up to three parts, and returns the ids of each and their number. While an origin
+    /// keeps sending, nodes differ in the oldest and the youngest rumors, and can still compare the middle.
+    pub(super) fn thirds(&self) -> impl Iterator<Item = (RangeInclusive<Id<P>>, u64)> {
+        (0..3).map_while(move |third| {
+            let Stretch::Numbered { origin, incarnation, first, last } = *self else { return None };
+            let length = last.checked_sub(first)? / 3 + 1;
+            let start = first.checked_add(third * length).filter(|start| *start <= last)?;
+            let end = start.saturating_add(length - 1).min(last);
+            let id = |sequence| Id::Numbered { origin, incarnation, sequence };
+            Some((id(start)..=id(end), end - start + 1))
+        })
+    }
+}
+
+/// Hashes a rumor: the first bytes of the SHA-256 of an encoding of it, so that it is the same on every machine and for
+/// every version of Rust. Sums of these are compared, so a weaker hash could let differences cancel out. The message of an
+/// opaque id does not count, because no origin could say which of two is real.
 ///
-/// Were the hash of a peer to differ, equal nodes would read each other's pages in vain; nothing would be lost.
-pub(super) fn stable_hash<P: PeerId>(id: &Id<P>) -> u64 {
-    let hasher = match id {
+/// If a peer hashes in another way, equal nodes read each other's pages in vain, and nothing is lost.
+pub(super) fn stable_hash<P: PeerId>(id: &Id<P>, message: &impl Content) -> u64 {
+    first_bytes(match id {
         Id::Numbered { origin, incarnation, sequence } => Sha256::new()
             .chain_update([0])
             .chain_update(origin.bytes())
             .chain_update(incarnation.to_le_bytes())
-            .chain_update(sequence.to_le_bytes()),
+            .chain_update(sequence.to_le_bytes())
+            .chain_update(message.digest().unwrap_or(u64::MAX).to_le_bytes()),
         Id::Opaque(text) => Sha256::new().chain_update([1]).chain_update(text.as_bytes()),
-    };
+    })
+}
+
+fn first_bytes(hasher: Sha256) -> u64 {
     hasher.finalize().first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
 }

@@ -32,7 +32,7 @@
 //! sends no more than a few requests a second for calm rumors, however many there are.
 //!
 //! *Comparison heals the rest*: rumors that pushes and pulls missed, and the sides of a partition. It begins with a
-//! hash of the ids that a node holds, and ends there if nothing differs: eight bytes per node and tick. Otherwise the
+//! hash of the rumors that a node holds, and ends there if nothing differs: eight bytes per node and tick. Otherwise the
 //! answer lists what the peer holds, as stretches of sequences per origin and in pages, and the node pulls what it
 //! lacks and offers what the peer lacks. Nodes compare the rumors that they *hold* with those that they have *seen*:
 //! held rumors can be sent, and nodes that have forgotten at different times still agree on them.
@@ -69,7 +69,8 @@
 //! *An id belongs to its origin.* Any node can send a rumor with the id of another, and so use up ids that the other node
 //! has not used yet. Therefore a life may not be later than the clock allows ([`life`](crate::life)), and a number not far
 //! above those that are known. The life that a node states itself ([`View::life`]) is never forgotten in favour of later ones.
-//! An origin that receives a rumor of its own that it has not started continues after that number.
+//! An origin that receives a rumor of its own that it has not started continues after that number. If it has used the
+//! number meanwhile, nodes notice that their [messages differ](Content::digest), and ask the origin for the real one.
 //!
 //! *Reference nodes* ([`View::is_reference`]) accept whole messages alone. Otherwise they are equal members: they are
 //! drawn like others, and receive pushes in place of offers, each rumor at most once from each node. They cannot
@@ -142,6 +143,7 @@ use crate::{Chance, life::LifeLimits};
 mod choice;
 mod comparing;
 mod config;
+mod doubts;
 mod entering;
 mod former;
 mod gossip;
@@ -159,11 +161,12 @@ mod stored;
 mod tests;
 mod traffic;
 mod turn;
+mod verifying;
 mod wants;
 
 pub use config::GossipConfig;
 pub use gossip::{Gossip, Memory};
-pub use message::{Answer, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};
+pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};
 pub use receiving::MAX_OPAQUE_ID;
 pub use stored::{Remembered, SeenChange, SeenLife, SeenStretch};
 
@@ -297,7 +300,8 @@ pub enum Input<P, M> {
 /// What the driver has to do, in this order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output<P, M> {
-    /// Perform this message. It is new here, and already marked as seen.
+    /// Perform this message. It is new here, and already marked as seen. An id occurs a second time only if its first message
+    /// was forged.
     Perform {
         /// The id of the rumor.
         id: Id<P>,
@@ -398,6 +402,8 @@ pub struct Load {
     pub earlier_opaque: usize,
     /// The number of rumors that were offered and have not been received.
     pub wanted: usize,
+    /// The number of rumors that may be forged, and about which their origins have to be asked.
+    pub doubted: usize,
     /// The number of rumors that wait to be spread.
     pub queued: usize,
     /// The bytes of memory that these take.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::choice::choose;
 use super::gossip::Gossip;
-use super::message::{Answer, Id, Rumor, Size};
+use super::message::{Answer, Content, Id, Rumor, Size, stable_hash};
 use super::seen::{Birth, Mark};
 use super::spreading::{REPLACEMENTS, rumor};
-use super::store::Held;
+use super::store::{Held, Source};
 use super::traffic::{Queue, QueuedRumor, Sending, Sent};
 use super::turn::Turn;
 use super::wants::Unanswered;
@@ -24,9 +24,9 @@ pub const MAX_OPAQUE_ID: usize = 256;
 /// requests, and after a partition to many within a few ticks.
 const FRESH_TICKS: u32 = 5;
 
-impl<P: PeerId, M: Clone> Gossip<P, M> {
+impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn accept(&mut self, turn: &mut Turn<'_, P, M>, from: Option<P>, rumor: Rumor<P, M>) -> Answer<P, M> {
-        let Rumor { id, hop, age, urgency, replay, former, size, message } = rumor;
+        let (id, &Rumor { hop, age, urgency, replay, former, size, .. }) = (rumor.id.clone(), &rumor);
         let now = micros(turn.now);
         let born = now - micros(age);
         if let Id::Numbered { origin, incarnation, sequence } = id {
@@ -50,9 +50,12 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
             return Answer::Stale { incarnation };
         }
         if self.lacks_again(&id) {
-            return self.regain(turn, Rumor { id, hop, age, urgency, replay, former, size, message });
+            return self.regain(turn, rumor);
         }
         if self.has_seen(&id) {
+            if self.store.get(&id).is_some_and(|held| held.message.digest() != rumor.message.digest()) {
+                self.doubt_held(turn, &id);
+            }
             return Answer::Had;
         }
         if age > self.config.age_limit(urgency) {
@@ -72,14 +75,14 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
             }
         }
         let compared = self.arrived(&id, turn.out);
-        let known = self.known_as(&id, former, born, now);
-        let earlier = self.earlier.as_ref().is_some_and(|earlier| {
-            // Births are known to within the time of transit, and a member that tells the history can lie.
-            born <= earlier.entered.saturating_add(2 * micros(self.config.transit)) && earlier.covers(&id, former)
-        });
+        let known = self.known_as(turn, &rumor, born);
+        let earlier = self.is_from_before_entry(&rumor, born);
+        if !earlier && self.config.expires_soon(urgency, age) {
+            self.doubt(turn, &id, Some(stable_hash(&id, &rumor.message)));
+        }
         // a rumor from before this node entered is also held for others
         if !known && (!earlier || replay || self.config.replay) {
-            turn.out.push(Output::Perform { id: id.clone(), message: message.clone() });
+            turn.out.push(Output::Perform { id: id.clone(), message: rumor.message.clone() });
         }
         if !urgency.is_calm() {
             self.wake(turn);
@@ -89,14 +92,22 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
             // look young to another newcomer.
             let spread = !earlier && (!compared || age < self.tick_length() * FRESH_TICKS);
             let pushed_to = from.filter(|from| turn.view.is_reference(*from)).into_iter().collect();
-            let own = false;
-            self.hold(&id, Held { message, hop, born, urgency, replay, former, own, size, waiting: spread, pushed_to });
+            self.hold(&id, Held { waiting: spread, pushed_to, ..Held::new(rumor, born, Source::Relay) });
             if spread {
                 let queue = if urgency.is_calm() { Queue::Calm } else { Queue::Main };
                 self.enqueue(queue, QueuedRumor { id, size, from });
             }
         }
         Answer::Fresh
+    }
+
+    /// Returns whether a rumor was started before this node entered the group.
+    pub(super) fn is_from_before_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
+        self.earlier.as_ref().is_some_and(|earlier| {
+            // Births are known to within the time of transit, and a member that tells the history can lie.
+            born <= earlier.entered.saturating_add(2 * micros(self.config.transit))
+                && earlier.covers(&rumor.id, rumor.former)
+        })
     }
 
     /// Ends the pull for a rumor that has arrived. Returns whether a comparison found it first.
@@ -119,11 +130,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
     /// Notes that a peer holds a rumor, if this node lacks it. Returns whether it does. A node that has not entered
     /// wants only what is pushed: comparison brings the rest later.
     pub(super) fn note(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, from: P, compared: bool) -> bool {
-        if let Id::Numbered { origin, incarnation, sequence } = *id
-            && origin == self.me
-        {
-            self.note_own(turn, incarnation, sequence);
-        }
+        self.note_if_own(turn, id);
         let lacking = self.has_entered()
             && from != self.me
             && (!self.has_seen(id) || self.lacks_again(id))
@@ -133,6 +140,15 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
             self.traffic_mut().wants.note(id, from, compared, limit);
         }
         lacking
+    }
+
+    /// Handles an id that a peer knows, if this node is its origin. See [`note_own`](Self::note_own).
+    fn note_if_own(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
+        if let Id::Numbered { origin, incarnation, sequence } = *id
+            && origin == self.me
+        {
+            self.note_own(turn, incarnation, sequence);
+        }
     }
 
     pub(super) fn offered(&mut self, turn: &Turn<'_, P, M>, from: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
@@ -154,17 +170,19 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
 
     /// Returns whether a rumor that its origin started again was performed here under its former id. From now on the
     /// former id is not performed either.
-    fn known_as(&mut self, id: &Id<P>, former: Option<(u64, u64)>, born: Birth, now: Birth) -> bool {
-        let (Some((incarnation, sequence)), Id::Numbered { origin, .. }) = (former, id) else { return false };
-        let former = Id::Numbered { origin: *origin, incarnation, sequence };
-        let known =
-            former != *id && (self.is_own(&former) || self.started_formerly(&former) || self.seen.is_marked(&former));
-        // all nodes receive the new id instead
-        if self.store.get(&former).is_some_and(|held| !held.waiting) {
+    pub(super) fn known_as(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, born: Birth) -> bool {
+        let (Some((incarnation, sequence)), Some(origin)) = (rumor.former, rumor.id.origin()) else { return false };
+        let former = Id::Numbered { origin, incarnation, sequence };
+        let known = former != rumor.id
+            && (self.is_own(&former) || self.started_formerly(&former) || self.seen.is_marked(&former));
+        let hash = stable_hash(&former, &rumor.message);
+        if self.store.get(&former).is_some_and(|held| !held.waiting && held.hash == hash) {
+            // All nodes receive the new id instead, so that no comparison would show a forgery any more.
+            self.doubt_held(turn, &former);
             self.store.remove(&former);
         }
-        if !known {
-            self.seen.mark(&former, born, now, &self.config);
+        if !known && self.seen.mark(&former, born, micros(turn.now), &self.config) == Mark::New {
+            self.doubt(turn, &former, Some(hash));
         }
         known
     }
@@ -173,7 +191,9 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
     pub(super) fn refused_as_stale(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, known: u64) {
         let Id::Numbered { incarnation: life, sequence, .. } = *id else { return };
         // it may have been sent again already; without room, it waits until it is next offered
-        let Some(size) = self.store.get(id).filter(|held| held.own && !held.waiting).map(|held| held.size) else {
+        let Some(size) =
+            self.store.get(id).filter(|held| held.source == Source::Own && !held.waiting).map(|held| held.size)
+        else {
             return;
         };
         if known < life || !self.has_room(size) {
@@ -190,7 +210,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
         let to = Id::Numbered { origin, incarnation, sequence: sequence_now };
         self.traffic_mut().own.insert((incarnation, sequence_now), 0);
         let former = held.former.or(Some((life, sequence)));
-        self.hold(&to, Held { former, waiting: true, ..held });
+        self.hold(&to, Held { former, hash: stable_hash(&to, &held.message), waiting: true, ..held });
         self.enqueue(Queue::Main, QueuedRumor { id: to.clone(), size, from: None });
         turn.out.push(Output::Reissued { from: id.clone(), to });
         self.wake(turn);
@@ -220,12 +240,13 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
         }
     }
 
-    pub(super) fn supply(&self, ids: &[Id<P>], now: Duration) -> Answer<P, M> {
+    pub(super) fn supply(&mut self, turn: &Turn<'_, P, M>, ids: &[Id<P>]) -> Answer<P, M> {
         let mut rumors = Vec::new();
         let mut total = 0usize;
         let mut more = false;
         for id in ids {
             let Some(held) = self.store.get(id) else {
+                self.note_if_own(turn, id);
                 continue;
             };
             if !rumors.is_empty() && total.saturating_add(held.size.wire) > self.config.transfer_bytes {
@@ -233,7 +254,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
                 break;
             }
             total = total.saturating_add(held.size.wire);
-            rumors.push(rumor(id, held, micros(now)));
+            rumors.push(rumor(id, held, micros(turn.now)));
         }
         Answer::Rumors { rumors, more }
     }
@@ -252,6 +273,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
     pub(super) fn answered(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: Sent<P>, answer: Answer<P, M>) {
         let ids = match &sent.what {
             Sending::Pull(ids) => ids,
+            Sending::Verify(ids) => return self.origin_answered(turn, ids, Some(answer)),
             Sending::Push { id, .. } => {
                 if let Answer::Stale { incarnation } = answer {
                     self.refused_as_stale(turn, id, incarnation);
@@ -292,6 +314,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
                 // there may be no other peer to ask
                 self.wake(turn);
             }
+            Sending::Verify(ids) => self.origin_answered(turn, &ids, None),
             Sending::Push { id, .. } => self.replace(turn, sent.to, Arc::new([*id]), REPLACEMENTS),
             Sending::Offer { ids, replacements } => self.replace(turn, sent.to, ids, replacements),
         }

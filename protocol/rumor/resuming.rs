@@ -15,16 +15,16 @@ use std::sync::Arc;
 use super::config::GossipConfig;
 use super::former::Former;
 use super::gossip::Gossip;
-use super::message::{Answer, Id, Rumor};
+use super::message::{Answer, Content, Id, Rumor};
 use super::micros;
 use super::seen::{Mark, Seen};
 use super::stage::Stage;
-use super::store::Held;
+use super::store::{Held, Source};
 use super::stored::{Remembered, SeenChange};
 use super::turn::Turn;
 use crate::peer_id::PeerId;
 
-impl<P: PeerId, M: Clone> Gossip<P, M> {
+impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Creates the gossip of a node that was restarted, in a life after every earlier one. `epoch` is the start of this
     /// process on the clock of the stored times, in microseconds.
     ///
@@ -105,15 +105,14 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
 
     /// Holds a rumor for others that the former process has performed.
     pub(super) fn regain(&mut self, turn: &mut Turn<'_, P, M>, rumor: Rumor<P, M>) -> Answer<P, M> {
-        let Rumor { id, hop, age, urgency, replay, former, size, message } = rumor;
+        let (id, &Rumor { hop, age, urgency, .. }) = (rumor.id.clone(), &rumor);
         self.arrived(&id, turn.out);
         let now = micros(turn.now);
         let born = now - micros(age);
         let is_useful = age <= self.config.age_limit(urgency) && self.config.hop_limit.is_none_or(|limit| hop < limit);
         let Some(before) = self.former.as_deref_mut().filter(|_| is_useful) else { return Answer::Had };
         if before.regained.mark(&id, born, now, &self.config) == Mark::New {
-            let (own, waiting, pushed_to) = (false, false, Vec::new());
-            self.hold(&id, Held { message, hop, born, urgency, replay, former, own, size, waiting, pushed_to });
+            self.hold(&id, Held::new(rumor, born, Source::Regained));
         }
         Answer::Had
     }

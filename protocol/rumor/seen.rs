@@ -90,8 +90,9 @@ struct Life {
 struct Stretch {
     first: u64,
     last: u64,
-    /// The birth of the rumor `first`. Rumors that are missing below it are older.
-    born: Birth,
+    /// When the rumor `first` arrived. Rumors that are missing below it are older. Its birth would be a closer bound, but a peer
+    /// could then close the gap at once by a made-up age.
+    arrived: Birth,
 }
 
 impl<P> Default for Seen<P> {
@@ -474,7 +475,11 @@ impl Life {
     fn unmark(&mut self, sequence: u64) {
         let at = self.stretches.partition_point(|stretch| stretch.last < sequence);
         let split = if (1..=self.watermark).contains(&sequence) {
-            Stretch { first: sequence, last: std::mem::replace(&mut self.watermark, sequence - 1), born: self.youngest }
+            Stretch {
+                first: sequence,
+                last: std::mem::replace(&mut self.watermark, sequence - 1),
+                arrived: self.youngest,
+            }
         } else if self.stretches.get(at).is_some_and(|stretch| stretch.first <= sequence) {
             self.stretches.remove(at)
         } else {
@@ -486,7 +491,7 @@ impl Life {
 
     fn stored(self, epoch: i64) -> SeenLife {
         let Life { watermark, stretches, youngest, horizon } = self;
-        let stored = |Stretch { first, last, born }| SeenStretch { first, last, born: shifted(born, epoch) };
+        let stored = |Stretch { first, last, arrived }| SeenStretch { first, last, born: shifted(arrived, epoch) };
         SeenLife {
             watermark,
             stretches: stretches.into_iter().map(stored).collect(),
@@ -496,7 +501,7 @@ impl Life {
     }
 
     fn restored(SeenLife { watermark, stretches, youngest, horizon }: SeenLife, since: i64) -> Life {
-        let stretch = |SeenStretch { first, last, .. }| Stretch { first, last, born: 0 };
+        let stretch = |SeenStretch { first, last, .. }| Stretch { first, last, arrived: 0 };
         Life {
             watermark,
             stretches: stretches.into_iter().map(stretch).collect(),
@@ -526,7 +531,7 @@ impl Life {
             let joins_above = self.stretches.get(at).is_some_and(|above| above.first == sequence.wrapping_add(1));
             if !joins_below && !joins_above && self.stretches.len() >= config.gaps.max(1) {
                 // Make room by giving up the lowest gap, unless it is recent.
-                if self.stretches[0].born >= now - micros(config.transit) {
+                if self.stretches[0].arrived >= now - micros(config.transit) {
                     return Mark::Full;
                 }
                 self.close_lowest_gap();
@@ -534,11 +539,11 @@ impl Life {
             }
             match (joins_below, joins_above) {
                 (false, false) => {
-                    self.stretches.insert(at, Stretch { first: sequence, last: sequence, born });
+                    self.stretches.insert(at, Stretch { first: sequence, last: sequence, arrived: now });
                 }
                 (false, true) => {
                     self.stretches[at].first = sequence;
-                    self.stretches[at].born = born;
+                    self.stretches[at].arrived = now;
                 }
                 (true, joins_above) => {
                     let last = if joins_above { self.stretches.remove(at).last } else { sequence };
@@ -555,7 +560,7 @@ impl Life {
     }
 
     fn close_gaps_before(&mut self, limit: Birth) {
-        while self.stretches.first().is_some_and(|lowest| lowest.born < limit) {
+        while self.stretches.first().is_some_and(|lowest| lowest.arrived < limit) {
             self.close_lowest_gap();
         }
     }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::choice::{choose_around, push_depth};
 use super::gossip::Gossip;
-use super::message::{Id, Request, Rumor, Size};
+use super::message::{Content, Id, Request, Rumor, Size};
 use super::seen::Birth;
-use super::store::Held;
+use super::store::{Held, Source};
 use super::traffic::{QueuedRumor, Sending, Sent, Traffic};
 use super::turn::Turn;
 use super::{Output, Timer, Token, micros};
@@ -23,7 +23,7 @@ pub(super) const REPLACEMENTS: u8 = 1;
 /// The number of neighbours on the ring of all members.
 pub(super) const AROUND: usize = 2;
 
-impl<P: PeerId, M: Clone> Gossip<P, M> {
+impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Starts as many of the waiting requests as the bounds allow. Pulls come first, because other nodes wait for what
     /// they bring.
     pub(super) fn work(&mut self, turn: &mut Turn<'_, P, M>) {
@@ -44,10 +44,11 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
                 self.send(to, Sending::Pull(ids.into()), turn.out);
                 continue;
             }
-            let Some(waiting) = traffic.next_waiting() else {
+            if let Some(waiting) = traffic.next_waiting() {
+                self.spread(turn, waiting);
+            } else if !self.ask_origin(turn) {
                 break;
-            };
-            self.spread(turn, waiting);
+            }
         }
         self.spread_calm(turn);
         if self.traffic.as_deref().is_some_and(Traffic::is_empty) {
@@ -147,7 +148,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
         let young = held.hop < depth;
         // A young rumor goes to as many peers as the group's fan-out. For an older one that would be wasteful, as most
         // peers have it.
-        let (own, calm) = (held.own, held.urgency.is_calm());
+        let (own, calm) = (held.source == Source::Own, held.urgency.is_calm());
         let count = if calm {
             self.calm_count(turn.fanout)
         } else if young {
@@ -226,7 +227,7 @@ impl<P: PeerId, M: Clone> Gossip<P, M> {
     pub(super) fn send(&mut self, to: P, what: Sending<P>, out: &mut Vec<Output<P, M>>) {
         let request = match &what {
             Sending::Offer { ids, .. } => Request::Offer(ids.clone()),
-            Sending::Pull(ids) => Request::Pull(ids.clone()),
+            Sending::Pull(ids) | Sending::Verify(ids) => Request::Pull(ids.clone()),
             Sending::Push { .. } => return,
         };
         let token = self.sending(to, what);

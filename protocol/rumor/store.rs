@@ -5,7 +5,7 @@ use std::ops::{Bound, RangeInclusive};
 use std::time::Duration;
 
 use super::config::GossipConfig;
-use super::message::{Id, Page, Size, Stretch, Urgency, stable_hash};
+use super::message::{Content, Id, Page, Rumor, Size, Stretch, Urgency, stable_hash};
 use super::seen::Birth;
 use crate::peer_id::PeerId;
 
@@ -17,13 +17,27 @@ pub(super) struct Held<P, M> {
     pub(super) urgency: Urgency,
     pub(super) replay: bool,
     pub(super) former: Option<(u64, u64)>,
-    /// Whether this node started the rumor since its own start.
-    pub(super) own: bool,
+    pub(super) source: Source,
+    /// The hash of the id and the message.
+    pub(super) hash: u64,
     pub(super) size: Size,
     /// Whether the rumor still has to be spread, so that it must not be dropped.
     pub(super) waiting: bool,
     /// The reference nodes that have received the rumor from here, or sent it.
     pub(super) pushed_to: Vec<P>,
+}
+
+/// Where a held rumor comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// This node started it since its own start.
+    Own,
+    /// A peer sent it, and its id was marked as seen for it.
+    Relay,
+    /// A peer sent it, and the former process of this node had marked its id.
+    Regained,
+    /// Its origin was asked, and has no other rumor with this id.
+    Verified,
 }
 
 #[derive(Clone, Debug)]
@@ -35,7 +49,7 @@ pub(super) struct Store<P, M> {
     bytes: usize,
     /// The number of calm rumors.
     calm: usize,
-    /// The sum of the hashes of the ids, which is the same for equal sets and takes one step per change.
+    /// The sum of the hashes of the rumors, which is the same for equal sets and takes one step per change.
     hash: u64,
 }
 
@@ -70,7 +84,7 @@ impl<P: PeerId, M> Store<P, M> {
         self.remove(&id);
         self.bytes += held.size.memory;
         self.calm += usize::from(held.urgency.is_calm());
-        self.hash = self.hash.wrapping_add(stable_hash(&id));
+        self.hash = self.hash.wrapping_add(held.hash);
         self.by_birth.insert((held.born, id.clone()));
         self.held.insert(id, Box::new(held));
     }
@@ -79,7 +93,7 @@ impl<P: PeerId, M> Store<P, M> {
         let held = self.held.remove(id)?;
         self.bytes -= held.size.memory;
         self.calm -= usize::from(held.urgency.is_calm());
-        self.hash = self.hash.wrapping_sub(stable_hash(id));
+        self.hash = self.hash.wrapping_sub(held.hash);
         self.by_birth.remove(&(held.born, id.clone()));
         Some(*held)
     }
@@ -157,7 +171,30 @@ impl<P: PeerId, M> Store<P, M> {
             }
             end = Some(id);
         }
-        Page { after, held, next }
+        let hashes = held.iter().flat_map(Stretch::thirds).map(|(ids, _)| self.sum(ids).0).collect();
+        Page { after, held, hashes, next }
+    }
+
+    /// Returns the ids in those parts of a peer's page that are held here completely, and with another hash.
+    pub(super) fn differing(&self, page: &Page<P>) -> Vec<Id<P>> {
+        let (mut differing, mut visited) = (Vec::new(), 0);
+        for ((ids, length), theirs) in page.held.iter().flat_map(Stretch::thirds).zip(&page.hashes) {
+            let (hash, count) = self.sum(ids.clone());
+            visited += count;
+            // the stretches of a page from outside can overlap
+            if visited > self.len() as u64 {
+                break;
+            }
+            if count == length && hash != *theirs {
+                differing.extend(self.held.range(ids).map(|(id, _)| id.clone()));
+            }
+        }
+        differing
+    }
+
+    /// Returns the sum of the hashes of the held rumors with these ids, and their number.
+    fn sum(&self, ids: RangeInclusive<Id<P>>) -> (u64, u64) {
+        self.held.range(ids).fold((0, 0), |(sum, count), (_, held)| (sum.wrapping_add(held.hash), count + 1))
     }
 
     /// Iterates over the ids after one and up to another, ascending.
@@ -168,6 +205,15 @@ impl<P: PeerId, M> Store<P, M> {
         let empty = matches!((after, up_to), (Some(after), Some(up_to)) if after >= up_to);
         let range = if empty { None } else { Some(self.held.range::<Id<P>, _>((lower, upper))) };
         range.into_iter().flatten().map(|(id, _)| id)
+    }
+}
+
+impl<P: PeerId, M: Content> Held<P, M> {
+    /// Holds a rumor that does not have to be spread.
+    pub(super) fn new(rumor: Rumor<P, M>, born: Birth, source: Source) -> Self {
+        let Rumor { id, hop, age: _, urgency, replay, former, size, message } = rumor;
+        let hash = stable_hash(&id, &message);
+        Held { message, hop, born, urgency, replay, former, source, hash, size, waiting: false, pushed_to: Vec::new() }
     }
 }
 

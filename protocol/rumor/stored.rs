@@ -23,7 +23,7 @@ pub struct SeenStretch {
     pub first: u64,
     /// The highest sequence.
     pub last: u64,
-    /// The birth of the rumor `first`. A process that resumes does not use it, because the clock may have been set since. Version 1
+    /// When the rumor `first` arrived. A process that resumes does not use it, because the clock may have been set since. Version 1
     /// of the file has it, so that an earlier build can also read the file.
     pub born: i64,
 }
@@ -44,7 +44,7 @@ pub enum SeenChange<P> {
     Opaque {
         /// The id.
         id: Arc<str>,
-        /// The birth, which a process that resumes does not use, like that of a [stretch](SeenStretch::born).
+        /// The birth, which a process that resumes does not use, like the time of a [stretch](SeenStretch::born).
         born: Option<i64>,
     },
     /// Rumors of unknown origins, and unknown opaque ids, are rejected if they are not younger than this.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::*;
 
 mod entering;
+mod forgeries;
 mod holding;
 mod lives;
 mod memory;
@@ -370,13 +371,14 @@ fn malformed_input_does_not_panic() {
     driver.tell(&mut node, Input::Timer(Timer::Tick));
     let endless = Page {
         after: None,
+        hashes: vec![1; 9],
         held: vec![Stretch::Numbered { origin: 7, incarnation: 1, first: 0, last: u64::MAX }],
         next: Some(numbered(0, 0, 0)),
     };
     let token = Token { number: node.comparison };
     driver.tell(&mut node, Input::Answer { token, from: 3, answer: Answer::Differs(endless) });
     assert!(node.load().wanted <= 8192);
-    let backwards = Page { after: Some(numbered(9, 9, 9)), held: vec![], next: Some(numbered(1, 1, 1)) };
+    let backwards = Page { after: Some(numbered(9, 9, 9)), next: Some(numbered(1, 1, 1)), ..Page::default() };
     let token = Token { number: node.comparison };
     driver.tell(&mut node, Input::Answer { token, from: 3, answer: Answer::Differs(backwards) });
     for answer in [Answer::Same, Answer::Fresh, Answer::Busy, Answer::Rumors { rumors: vec![], more: true }] {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Output;
+use super::doubts::Doubts;
 use super::message::{Id, Size};
 use super::wants::Wants;
 
@@ -13,6 +14,8 @@ use super::wants::Wants;
 #[derive(Clone, Debug)]
 pub(super) struct Traffic<P> {
     pub(super) wants: Wants<P>,
+    /// Boxed, because a node rarely has any.
+    pub(super) doubts: Option<Box<Doubts<P>>>,
     pub(super) queue: VecDeque<QueuedRumor<P>>,
     /// The calm rumors of others, which wait to be spread together.
     pub(super) calm: VecDeque<QueuedRumor<P>>,
@@ -68,12 +71,15 @@ pub(super) enum Sending<P> {
         replacements: u8,
     },
     Pull(Arc<[Id<P>]>),
+    /// A pull of doubted rumors from their origin.
+    Verify(Arc<[Id<P>]>),
 }
 
 impl<P> Default for Traffic<P> {
     fn default() -> Self {
         Traffic {
             wants: Wants::default(),
+            doubts: None,
             queue: VecDeque::new(),
             calm: VecDeque::new(),
             queue_bytes: 0,
@@ -87,7 +93,11 @@ impl<P> Default for Traffic<P> {
 
 impl<P: Copy + Ord> Traffic<P> {
     pub(super) fn is_empty(&self) -> bool {
-        self.wants.is_empty() && self.queued() == 0 && self.sent.is_empty() && self.own.is_empty()
+        self.wants.is_empty()
+            && self.queued() == 0
+            && self.sent.is_empty()
+            && self.own.is_empty()
+            && self.doubts.as_deref().is_none_or(Doubts::is_empty)
     }
 
     /// Returns the number of rumors that wait to be spread.

@@ -127,6 +127,29 @@ async fn messages_in_the_name_of_another_node_do_not_silence_it() {
 }
 
 #[tokio::test]
+async fn a_forged_message_that_arrives_first_does_not_displace_the_real_one() {
+    let nodes = town(1_024).await;
+    let [victim, other, liar] = &nodes[..] else { panic!("three nodes") };
+    let life = incarnation(victim, other).await.life;
+    // the two enter the group without each other, with a member that does not exist
+    for node in [victim, other] {
+        node.groups().put("h", [node.addr().clone(), free()]).await.unwrap();
+    }
+    for (number, age) in [(1, 0), (2, 600_000)] {
+        let _ = victim.group("h").gossip().send((1,), &Remote::new("counter", "add")).await.unwrap();
+        let forgery = json!({
+            "message": [100], "remote": {"service": "counter", "method": "add"}, "gid": "h",
+            "mid": format!("{}/{life}/{number}@h", victim.nid()), "chinwag": {"age": age, "numbered": true},
+        });
+        tell(liar, other.addr(), "recv", forgery).await.unwrap();
+    }
+    other.groups().add("h", victim.addr().clone()).await.unwrap();
+    let read = async || other.call(Gid::local(), "counter", "read", ()).await.unwrap().into_value();
+    until("the real messages are performed, too", async || read().await == Value::from(202)).await;
+    stop(nodes).await;
+}
+
+#[tokio::test]
 async fn messages_of_made_up_origins_leave_places_to_those_of_members() {
     let nodes = town(8).await;
     let [victim, other, liar] = &nodes[..] else { panic!("three nodes") };

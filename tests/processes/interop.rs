@@ -233,6 +233,48 @@ async fn a_gossiped_message_reaches_all_members_of_a_mixed_group() {
     stop(ours).await;
 }
 
+/// A node that got a changed copy first would take it for a forgery, and perform the message a second time.
+#[tokio::test]
+async fn a_message_that_the_reference_relays_keeps_its_digest_and_is_performed_once() {
+    if !available() {
+        return;
+    }
+    let (ours, relay) = (nodes(2).await, reference());
+    let [origin, member] = &ours[..] else { panic!("two nodes") };
+    let [to_relay, to_member] = [&relay.node, member.addr()].map(|node| Group::from([node.clone()]));
+    // The relay is the only way from the origin to the member. In a group of one, it would send to nobody.
+    let twice = object(["a", "b"].map(|key| (key, member.addr().to_value())));
+    origin.comm().send(("g", twice), &Remote::new("groups", "put").on(relay.node.clone())).await.unwrap();
+    origin.groups().put("g", to_relay).await.unwrap();
+    member.groups().put("g", to_member).await.unwrap();
+    let heard = async || member.call(Gid::local(), "counter", "read", ()).await.unwrap().into_value();
+    let send = async |extra: Value, total: f64| {
+        let _ = origin.group("g").gossip().send((extra,), &Remote::new("counter", "count")).await.unwrap();
+        until("the member has performed it", async || heard().await.as_f64() >= Some(total)).await;
+    };
+    let hashes = async |node: &Node| {
+        let compare = Object::from_iter([("hash", "0"), ("gid", "g"), ("from", "127.0.0.1:1")]);
+        let page = origin
+            .comm()
+            .send((Value::from(compare),), &Remote::new("gossip", "compare").on(node.addr().clone()))
+            .await;
+        page.unwrap().get("hashes").cloned().unwrap()
+    };
+    let json = serde_json::json!({"b": [null, true, 0.1, 1e21, "\"\u{1f600}\0"], "10": {}, "4294967295": [], "2": "{}", "": 1});
+    let plain =
+        vec![Value::from_json(json), Value::Undefined, (-0.0).into(), f64::NAN.into(), value::Date::new(-1).into()];
+    send(plain.into(), 1.0).await;
+    assert_eq!(hashes(member).await, hashes(origin).await);
+
+    // the reference drops this key
+    send(Object::from_iter([("__proto__", Object::new())]).into(), 2.0).await;
+    assert_ne!(hashes(member).await, hashes(origin).await);
+    member.groups().add("g", origin.addr().clone()).await.unwrap();
+    until("the member has asked the origin", async || hashes(member).await == hashes(origin).await).await;
+    assert_eq!(heard().await, Value::from(2));
+    stop(ours).await;
+}
+
 #[tokio::test]
 async fn a_sender_of_the_reference_receives_the_answers_of_its_first_peers() {
     if !available() {

@@ -220,3 +220,14 @@ fn clusters_need_not_merge_if_the_node_that_was_to_merge_them_ends_in_a_partitio
         {"at": 17394, "do": "join", "node": 2, "through": [3]}]}"#,
     );
 }
+
+#[test]
+fn a_forged_message_does_not_displace_the_real_one_with_its_number() {
+    // node 9 guesses the number of a message of node 0, and is faster
+    holds(
+        r#"{"seed": 10652, "nodes": 18, "overlay": "line", "latency": "constant:1", "watch": 200,
+        "events": [{"at": 444, "do": "partition", "sides": [[0, 1, 3, 4, 5, 7, 9, 10, 12, 13, 14, 15, 16], [11]]}, {"at":
+        496, "do": "tell", "node": 0}, {"at": 580, "do": "lie", "node": 9, "seed": 12463839746209356234}, {"at": 613, "do":
+        "tell", "node": 0}, {"at": 1191, "do": "tell", "node": 9}]}"#,
+    );
+}

@@ -40,7 +40,7 @@ impl Gossip {
     ) -> Result<impl Future<Output = Result<GroupReply, CallError>> + use<>, CallError> {
         let Broadcast { gid, arguments, remote, origin, urgency, replay } = message;
         let rights = origin.sender().rights;
-        let message = Shared::new(peer::Message { rights, ..peer::Message::new(arguments, remote) });
+        let message = Shared::new(peer::Message::new(arguments, remote).with_rights(rights));
         let call = to_call(&message, rights)?;
         // Otherwise every member would reject an invalid name, or a call that the sender may not make.
         call.check_names()?;

@@ -414,7 +414,7 @@ impl GroupGossip {
     }
 
     /// Returns how full each bounded collection is.
-    pub(crate) fn load(&self, members: usize) -> [(&'static str, Fill); 15] {
+    pub(crate) fn load(&self, members: usize) -> [(&'static str, Fill); 16] {
         let (load, config) = (self.machine.load(), &*self.options.config);
         // The machine sends a rumor to all of its peers at once, which can exceed the bound on requests.
         let peers = self.fanout(members).max(config.offers.max(config.pushes).saturating_add(2));
@@ -431,6 +431,7 @@ impl GroupGossip {
             ("gossip.earlierLives", Fill::new(load.earlier_lives, config.origins.max(1))),
             ("gossip.earlierOpaqueIds", Fill::new(load.earlier_opaque, config.opaque_ids.max(1))),
             ("gossip.wanted", Fill::new(load.wanted, config.wanted.max(1))),
+            ("gossip.doubted", Fill::new(load.doubted, config.wanted.max(1))),
             ("gossip.queued", Fill::new(load.queued, config.queue_count.max(1))),
             ("gossip.queuedBytes", Fill::new(load.queued_bytes, 2 * largest)),
             ("gossip.requests", Fill::new(load.requests, requests)),

@@ -8,7 +8,7 @@ use std::{
 use actix::{ActorFuture, AsyncContext, Context, Handler};
 use chinwag_protocol::{
     group::Entry,
-    identity::{Gid, Nid},
+    identity::{Gid, Nid, NodeAddr},
     peer::{self, Method, Shared, Stated},
     rumor::{self, Input, Output},
 };
@@ -52,6 +52,7 @@ impl Gossip {
                     let own_push = group.own_push(self.state.nid, &to, &request, &entry.members);
                     let address = entry.members.by_nid(&to).map(|member| member.node.clone());
                     let address = address.or_else(|| group.external_address(&to));
+                    let address = address.or_else(|| self.origin_address(to, &request));
                     let message = writer.message(gid, request, own_push.is_none());
                     let method = message.request().method();
                     let reply = match address {
@@ -80,6 +81,14 @@ impl Gossip {
             }
         }
         performed
+    }
+
+    /// Returns the address of a node of the cluster, if the request asks it for its own rumors. An origin need not be in this
+    /// node's view of the group.
+    fn origin_address(&self, to: Nid, request: &rumor::Request<Nid, Shared>) -> Option<NodeAddr> {
+        let rumor::Request::Pull(ids) = request else { return None };
+        let all = self.state.groups.borrow().get(&Gid::all()).ok()?;
+        all.by_nid(&to).filter(|_| ids.iter().all(|id| id.origin() == Some(to))).map(|member| member.node.clone())
     }
 
     /// Makes the actor poll the pending requests again.

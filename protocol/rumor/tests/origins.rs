@@ -90,13 +90,3 @@ fn a_made_up_history_does_not_cover_what_is_started_after_the_entry() {
     driver.now += Duration::from_secs(11);
     assert_eq!(started(&mut origin, &mut newcomer, &mut driver), 1);
 }
-
-/// Only signatures of origins would prevent this. SECURITY.md states it.
-#[test]
-fn a_forged_rumor_that_arrives_first_displaces_only_the_rumor_with_its_number() {
-    let (mut driver, mut origin, mut other) = (Driver::of(2), node(0), node(1));
-    assert_eq!(started(&mut origin, &mut other, &mut driver), 1);
-    assert_eq!(push(&mut other, &mut driver, numbered(0, 1, 2)), (Answer::Fresh, 1));
-    assert_eq!(started(&mut origin, &mut other, &mut driver), 0);
-    assert_eq!(started(&mut origin, &mut other, &mut driver), 1);
-}

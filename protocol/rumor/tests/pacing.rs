@@ -76,7 +76,7 @@ fn anything_new_resets_the_interval_to_one_tick_during_a_long_timer() {
         ("a peer that differs", |driver, node| driver.tell(node, Input::Differs { peer: 7 })),
         ("a comparison that differs", |driver, node| {
             let sent = sends(&driver.tell(node, Input::Timer(Timer::Tick))).remove(0);
-            driver.answer(node, &sent, Answer::Differs(Page { after: None, held: vec![], next: None }))
+            driver.answer(node, &sent, Answer::Differs(Page::default()))
         }),
     ];
     for (what, act) in news {

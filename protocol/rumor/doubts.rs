@@ -1,0 +1,79 @@
+//! [`Doubts`]: the rumors about which this node has to ask their origins.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::message::Id;
+use super::seen::Birth;
+
+/// The rumors that may be forged. One origin is asked at a time, and the origins take turns.
+#[derive(Clone, Debug)]
+pub(super) struct Doubts<P> {
+    open: BTreeMap<Id<P>, Doubt>,
+    /// The last id that was asked for.
+    last: Option<Id<P>>,
+    is_asking: bool,
+    /// Whether a request has settled nothing since the last tick.
+    is_paused: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Doubt {
+    /// The hash of the rumor for which this node marked the id as seen, or `None` if a former process did that.
+    pub(super) marked_for: Option<u64>,
+    /// The time after which the origin no longer holds the rumor.
+    pub(super) until: Birth,
+}
+
+impl<P> Default for Doubts<P> {
+    fn default() -> Self {
+        Doubts { open: BTreeMap::new(), last: None, is_asking: false, is_paused: false }
+    }
+}
+
+impl<P: Copy + Ord> Doubts<P> {
+    pub(super) fn len(&self) -> usize {
+        self.open.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Adds a doubt about a numbered id, unless it is in doubt already or `limit` ids are.
+    pub(super) fn add(&mut self, id: &Id<P>, doubt: Doubt, limit: usize) {
+        if self.open.len() < limit {
+            self.open.entry(id.clone()).or_insert(doubt);
+        }
+    }
+
+    pub(super) fn remove(&mut self, id: &Id<P>) -> Option<Doubt> {
+        self.open.remove(id)
+    }
+
+    /// Returns the origin to ask now, if any, and up to `batch` of its ids.
+    pub(super) fn begin_request(&mut self, batch: usize) -> Option<(P, Arc<[Id<P>]>)> {
+        if self.is_asking || self.is_paused {
+            return None;
+        }
+        let after = self.last.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        let (first, _) = self.open.range((after, Bound::Unbounded)).next().or_else(|| self.open.first_key_value())?;
+        let origin = first.origin()?;
+        let of_origin = self.open.range(first..).map(|(id, _)| id).take_while(|id| id.origin() == Some(origin));
+        let ids: Arc<[Id<P>]> = of_origin.take(batch.max(1)).cloned().collect();
+        (self.last, self.is_asking) = (ids.last().cloned(), true);
+        Some((origin, ids))
+    }
+
+    /// Notes the end of the request. If it has settled nothing, the next one waits for a tick.
+    pub(super) fn end_request(&mut self, has_settled: bool) {
+        (self.is_asking, self.is_paused) = (false, !has_settled);
+    }
+
+    /// Ends a pause, and drops the doubts that no origin can settle any more.
+    pub(super) fn tick(&mut self, now: Birth) {
+        self.is_paused = false;
+        self.open.retain(|_, doubt| doubt.until >= now);
+    }
+}

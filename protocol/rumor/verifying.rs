@@ -1,0 +1,120 @@
+//! Asking an origin whether a rumor is its own.
+//!
+//! Any member can send a rumor with an id that its origin is about to use. A node that marks that id as seen would ignore
+//! the real rumor. It therefore pulls a rumor again, from the origin itself, if:
+//!
+//! - a push or a comparison shows that a peer holds another message under the same id;
+//! - no comparison could show that, because the rumor is about to expire, or its id was only named as a former one.
+//!
+//! Nobody else can answer a request to the origin's address, so the answer decides. If it has another message, the node
+//! performs that one, too, and holds it instead. If the origin has not used the id yet, it skips the id.
+
+use super::doubts::Doubt;
+use super::gossip::{Gossip, SEQUENCES_AHEAD};
+use super::message::{Answer, Content, Id, Page, Rumor, Stretch, stable_hash};
+use super::store::{Held, Source};
+use super::traffic::Sending;
+use super::turn::Turn;
+use super::{Output, micros};
+use crate::peer_id::PeerId;
+
+impl<P: PeerId, M: Content> Gossip<P, M> {
+    /// Notes that the origin has to be asked about an id. `marked_for` is [`Doubt::marked_for`].
+    pub(super) fn doubt(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, marked_for: Option<u64>) {
+        if id.origin().is_some_and(|origin| origin != self.me) {
+            let (until, limit) = (micros(turn.now) + micros(self.config.retained_age), self.config.wanted.max(1));
+            self.traffic_mut().doubts.get_or_insert_default().add(id, Doubt { marked_for, until }, limit);
+        }
+    }
+
+    /// Doubts a rumor that is held, unless its origin has been asked already.
+    pub(super) fn doubt_held(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
+        let Some(held) = self.store.get(id) else { return };
+        match held.source {
+            Source::Relay => self.doubt(turn, id, Some(held.hash)),
+            Source::Regained => self.doubt(turn, id, None),
+            Source::Own | Source::Verified => {}
+        }
+    }
+
+    /// Doubts the rumors in those parts of a peer's page for which this node holds the same ids and other messages.
+    pub(super) fn compare_messages(&mut self, turn: &Turn<'_, P, M>, page: &Page<P>) {
+        for id in self.store.differing(page) {
+            self.doubt_held(turn, &id);
+        }
+    }
+
+    /// Tells an origin of a number that keeps this node from accepting its rumors, if a peer's page shows one.
+    ///
+    /// A node drops the rumors of an origin in their order. If it has dropped a later one than the last that a peer holds,
+    /// the later one may have been forged, and may have been dropped before the origin heard of it.
+    pub(super) fn report_used_number(&mut self, turn: &mut Turn<'_, P, M>, page: &Page<P>) {
+        let used = page.held.iter().find_map(|stretch| {
+            let Stretch::Numbered { origin, incarnation, last, .. } = *stretch else { return None };
+            let id = |sequence| Id::Numbered { origin, incarnation, sequence };
+            let is_dropped = |id| self.store.get(&id).is_none() && self.seen.is_marked(&id) && !self.lacks_again(&id);
+            if origin == self.me || !is_dropped(id(last)) {
+                return None;
+            }
+            let highest = self.seen.highest(origin, incarnation);
+            let is_current = turn.view.life(origin).is_none_or(|life| life == incarnation);
+            // the origin would not believe a number that is further ahead
+            let reported = id(highest.min(last.saturating_add(SEQUENCES_AHEAD)));
+            (is_current && highest > last && is_dropped(id(highest))).then_some(reported)
+        });
+        if let Some(id) = used {
+            self.doubt(turn, &id, None);
+        }
+    }
+
+    /// Asks the next origin, if it is time for that. Returns whether it was.
+    pub(super) fn ask_origin(&mut self, turn: &mut Turn<'_, P, M>) -> bool {
+        let batch = self.config.batch;
+        let Some((origin, ids)) = self.doubts().and_then(|doubts| doubts.begin_request(batch)) else { return false };
+        self.send(origin, Sending::Verify(ids), turn.out);
+        true
+    }
+
+    /// Handles the answer of an origin, or `None` if the request has failed.
+    pub(super) fn origin_answered(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], answer: Option<Answer<P, M>>) {
+        let mut has_settled = false;
+        if let Some(Answer::Rumors { rumors, more }) = answer {
+            for id in ids {
+                let real = rumors.iter().find(|rumor| rumor.id == *id);
+                let can_settle = real.map_or(!more, |real| self.has_room(real.size) && !turn.view.is_over_share(id));
+                if can_settle && let Some(doubt) = self.doubts().and_then(|doubts| doubts.remove(id)) {
+                    has_settled = true;
+                    if let Some(real) = real {
+                        self.correct(turn, real, doubt);
+                    }
+                    if let Some(held) = self.store.get_mut(id) {
+                        held.source = Source::Verified;
+                    }
+                }
+            }
+        }
+        if let Some(doubts) = self.doubts() {
+            doubts.end_request(has_settled);
+        }
+    }
+
+    /// Performs and holds the origin's own version of a rumor, if this node had another one.
+    fn correct(&mut self, turn: &mut Turn<'_, P, M>, real: &Rumor<P, M>, doubt: Doubt) {
+        let (id, born) = (&real.id, micros(turn.now) - micros(real.age));
+        let (hash, held) = (stable_hash(id, &real.message), self.store.get(id));
+        if doubt.marked_for.or(held.map(|held| held.hash)).is_none_or(|had| had == hash) {
+            return;
+        }
+        let waiting = held.is_some_and(|held| held.waiting);
+        // A message without a digest may have been changed by an honest relay, so it may have been performed.
+        if doubt.marked_for.is_some()
+            && real.message.digest().is_some()
+            && !self.known_as(turn, real, born)
+            && (real.replay || self.config.replay || !self.is_from_before_entry(real, born))
+        {
+            turn.out.push(Output::Perform { id: id.clone(), message: real.message.clone() });
+        }
+        self.hold(id, Held { waiting, ..Held::new(real.clone(), born, Source::Verified) });
+        self.wake(turn);
+    }
+}
