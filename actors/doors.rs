@@ -82,6 +82,9 @@ pub(crate) trait Answers {
 pub(crate) trait Calls {
     /// Sends a call. The reply can be awaited on any thread.
     fn begin(&self, message: SendCall) -> oneshot::Receiver<Reply>;
+
+    /// Returns the most calls that are under way to one peer, and the most that wait for one.
+    fn fullest(&self) -> (usize, usize);
 }
 
 /// Finds the actor of `comm` on the thread that asks.

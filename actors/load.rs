@@ -2,7 +2,10 @@
 //!
 //! | name | what is counted | bounded by |
 //! |---|---|---|
-//! | `calls`, `relayedCalls` | calls under way, from outside and made by calls | [`Settings`](crate::settings::Settings) |
+//! | `calls`, `relayedCalls` | calls under way, from outside and made by calls; on an overloaded node, a call that was just answered counts several times | [`Settings`](crate::settings::Settings) |
+//! | `peer.calls`, `peer.waitingCalls` | calls of the node's thread that are under way to one peer, and that wait for one; the fullest peer counts | [`Settings`](crate::settings::Settings) |
+//! | `scriptBytes` | the memory of shipped code after its last turn | [`ScriptSettings`](crate::scripts::ScriptSettings) |
+//! | `store.values`, `store.fileBytes` | the values in files, from the first call on `store` | 65,536 and 1 GiB |
 //! | `children` | nodes that this node has spawned and that run | [`Settings`](crate::settings::Settings) |
 //! | `services`, `callbacks` | services that were put, and functions that others may call | `MAX_SERVICES`, `MAX_CALLBACKS` of [`routes`](crate::local::routes) |
 //! | `serviceBytes` | the memory of the services that were put | [`Settings`](crate::settings::Settings) |

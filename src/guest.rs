@@ -105,7 +105,7 @@ struct End {
 
 /// Checks the configuration of a node that an application serves at this address.
 fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
-    setup.open_store()?;
+    let store = setup.open_store()?;
     let entry = setup.open_keys()?;
     let tls = setup.open_tls()?;
     let faults = setup.allow_faults();
@@ -145,6 +145,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
         offering,
         lost: None,
         server: state.clone(),
+        store,
     };
     let guest = Guest { prefix, open: config.is_open(), tls: tls.clone() };
     let mount = Mount::new(state.clone(), guest, served);

@@ -24,6 +24,7 @@ use crate::{
     http::{HttpTransport, state::ServerState},
     keys::Keys,
     launcher::Children,
+    store::StoreLoad,
     tls::Tls,
 };
 
@@ -57,6 +58,8 @@ pub(crate) struct Plan {
     pub lost: Option<oneshot::Sender<Arc<Group>>>,
     /// The state of the node's server, which knows how full the server is.
     pub server: Arc<ServerState>,
+    /// How full the store is, if the node has one.
+    pub store: Option<StoreLoad>,
 }
 
 impl Plan {
@@ -79,7 +82,8 @@ impl Plan {
         environment.engines = engine::starter(settings.scripts.enabled);
         environment.heap = heap;
         environment.about = about;
-        environment.load = Some(Box::new(move || server.load()));
+        let stored = move || self.store.as_ref().map(|load| load.borrow().clone()).unwrap_or_default();
+        environment.load = Some(Box::new(move || [server.load(), stored()].concat()));
         let life = durable.as_ref().map_or_else(incarnation, |(_, life)| *life);
         environment.incarnation = life;
         environment.durable = durable.map(|(durable, _)| durable);

@@ -74,14 +74,14 @@ pub(crate) struct Setup {
 
 impl Setup {
     /// Creates the folder for values, if the node keeps any, and adds the service that uses it.
-    pub(crate) fn open_store(&mut self) -> Result<(), StartError> {
-        if let Some(folder) = &self.config.store {
-            std::fs::create_dir_all(folder).map_err(|why| StartError::Store(folder.clone(), why))?;
-            // a service of the application can take its place
-            self.services.insert(0, store::service(folder));
-            self.children.store = Some(folder.clone());
-        }
-        Ok(())
+    pub(crate) fn open_store(&mut self) -> Result<Option<store::StoreLoad>, StartError> {
+        let Some(folder) = &self.config.store else { return Ok(None) };
+        std::fs::create_dir_all(folder).map_err(|why| StartError::Store(folder.clone(), why))?;
+        let (service, load) = store::service(folder);
+        // a service of the application can take its place
+        self.services.insert(0, service);
+        self.children.store = Some(folder.clone());
+        Ok(Some(load))
     }
 
     /// Reads the files for TLS, if the node has any, and makes the nodes that it spawns use them.
@@ -145,7 +145,7 @@ pub(crate) fn say_open(config: &Config) {
 
 /// Binds the socket, starts the actors, and waits until the node listens.
 pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
-    setup.open_store()?;
+    let store = setup.open_store()?;
     let entry = setup.open_keys()?;
     let tls = setup.open_tls()?;
     let faults = setup.allow_faults();
@@ -196,6 +196,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
         offering,
         lost: None,
         server: state.clone(),
+        store,
     };
     let guest = Guest { prefix: String::new(), open: config.is_open(), tls: tls.clone() };
     let mount = Mount::new(state.clone(), guest, watch::Sender::new(false));

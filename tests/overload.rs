@@ -338,6 +338,13 @@ async fn calls_to_a_peer_that_does_not_answer_wait_up_to_a_number() {
         refused += usize::from(error.kind == ErrorKind::Busy && error.message.contains("are waiting"));
     }
     assert_eq!(refused, 4);
+    let (patient, call) = (node.with_deadline(PATIENCE), || Call::new(Gid::local(), "counter", "read", Vec::new()));
+    let is_full =
+        async || (fill(&node, "peer.calls").await.held, fill(&node, "peer.waitingCalls").await.held) == (2, 3);
+    tokio::select! {
+        replies = futures_util::future::join_all((0..5).map(|_| patient.call_on(&peer, call()))) => panic!("{replies:?}"),
+        () = until("the load shows the calls", is_full) => {}
+    }
     node.stop().await;
 }
 
@@ -427,6 +434,25 @@ async fn answers_that_do_not_end_take_bounded_memory_and_leave_room_to_other_pee
     drop(hanging);
     until("the node holds none of them", async || fill(&node, "http.peerBytes").await.held == 0).await;
     stop(vec![node, other]).await;
+}
+
+#[tokio::test]
+async fn large_requests_of_gossip_that_a_peer_does_not_answer_take_bounded_memory() {
+    let mut limits = Limits::default();
+    (limits.bytes, limits.written) = (200_000, 200_000);
+    let node = Node::builder().port(0).limits(limits).start().await.unwrap();
+    let silent = peer(|mut stream| drop(stream.read_to_end(&mut Vec::new())));
+    let caller = node.with_deadline(PATIENCE);
+    let request = || Call::new(Gid::local(), "gossip", "recv", vec!["x".repeat(190_000).into()]);
+    let requests = (0..50).map(|_| Box::pin(caller.call_on(&silent, request())));
+    let (first, _, hanging) = futures_util::future::select_all(requests).await;
+    let error = first.unwrap_err();
+    assert!(error.kind == ErrorKind::Busy && error.message.contains("another large request"), "{error}");
+    let bytes = fill(&node, "http.peerBytes").await;
+    assert!((190_000..=bytes.most).contains(&bytes.held), "{bytes:?}");
+    drop(hanging);
+    until("the node holds none of them", async || fill(&node, "http.peerBytes").await.held == 0).await;
+    node.stop().await;
 }
 
 #[tokio::test]

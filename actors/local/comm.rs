@@ -112,6 +112,12 @@ impl Calls for Lanes {
         }
         answered
     }
+
+    fn fullest(&self) -> (usize, usize) {
+        self.lanes.borrow().values().fold((0, 0), |(under_way, waiting), lane| {
+            (under_way.max(lane.under_way.taken()), waiting.max(lane.waiting.borrow().held()))
+        })
+    }
 }
 
 impl Lanes {

@@ -11,6 +11,7 @@ use super::{gossip::GossipState, membership::SharedMembership, routes::Table};
 use crate::{
     doors::Doors,
     load::{Fill, Load},
+    near::Near,
     state::NodeState,
 };
 
@@ -36,6 +37,12 @@ impl LoadSources {
         };
         put("calls", Fill::new(edge, state.settings.calls_in_flight));
         put("relayedCalls", Fill::new(relayed, state.settings.relayed_calls_in_flight));
+        let (under_way, waiting) = self.doors.comm_near.get().and_then(Near::get).map_or((0, 0), |comm| comm.fullest());
+        put("peer.calls", Fill::new(under_way, state.settings.calls_to_a_peer));
+        put("peer.waitingCalls", Fill::new(waiting, state.settings.calls_waiting_for_a_peer));
+        if let Some(fill) = state.scripts.load() {
+            put("scriptBytes", fill);
+        }
         put("children", Fill::new(state.admission.children(), state.settings.children));
         put("groups", Fill::new(state.groups.borrow().names().count(), MAX_GROUPS));
         put("groupMembers", Fill::new(state.groups.borrow().total_members(), MAX_TOTAL_MEMBERS));

@@ -103,8 +103,8 @@ impl Engine {
             Input::Run(invocation) => self.run(invocation),
             Input::Reply { number, reply, .. } => self.deliver(number, reply),
         };
-        let keeps_state = self.state.keeps_state.take();
-        (self.state.emit)(Output::TurnEnded { used, pending: self.state.pending() as u64, keeps_state });
+        let (memory, keeps_state) = (self.state.meter.memory.used(), self.state.keeps_state.take());
+        (self.state.emit)(Output::TurnEnded { used, pending: self.state.pending() as u64, memory, keeps_state });
     }
 
     /// Runs the first timer that is due, and answers the tasks whose deadline has passed. Returns whether a timer was due.
@@ -119,7 +119,8 @@ impl Engine {
             }
             let used = self.enter(&task, realm, |prelude| prelude.function("fire")?.call((number as f64,)));
             let (pending, keeps_state) = (self.state.pending() as u64, self.state.keeps_state.take());
-            (self.state.emit)(Output::TimersFired { account: task.account, used, pending, keeps_state });
+            let memory = self.state.meter.memory.used();
+            (self.state.emit)(Output::TimersFired { account: task.account, used, pending, memory, keeps_state });
         }
         for task in self.state.overdue() {
             let message = "the function did not answer in time";

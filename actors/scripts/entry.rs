@@ -19,6 +19,7 @@ use super::{
 use crate::{
     clock::Clock,
     launcher::EngineStarter,
+    load::Fill,
     metrics::ScriptCounts,
     request::{Origin, ReplyFuture, ready},
     script::Script,
@@ -70,6 +71,15 @@ impl Scripts {
         if let Some(runner) = &self.runner {
             runner.attach(host);
         }
+    }
+
+    /// Returns how full the memory of the engine was after its last turn, if this node runs shipped code.
+    pub(crate) fn load(&self) -> Option<Fill> {
+        #[cfg(feature = "scripts")]
+        if let Some(runner) = &self.runner {
+            return Some(Fill::new(runner.memory.get(), self.settings.memory));
+        }
+        None
     }
 
     /// Returns the names that shipped code sees.

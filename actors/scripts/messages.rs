@@ -137,10 +137,10 @@ pub(super) enum Output {
     /// Reports that registered functions ended with what made them.
     Unregister(Vec<String>),
     /// The turn of an [`Input`] has ended. Reports the nanoseconds of processor time that it took, how many timers and
-    /// calls of shipped code are pending, and whether the code keeps state in the engine.
-    TurnEnded { used: u64, pending: u64, keeps_state: bool },
+    /// calls of shipped code are pending, how many bytes the engine holds, and whether the code keeps state in the engine.
+    TurnEnded { used: u64, pending: u64, memory: usize, keeps_state: bool },
     /// The same, after timers fired.
-    TimersFired { account: Account, used: u64, pending: u64, keeps_state: bool },
+    TimersFired { account: Account, used: u64, pending: u64, memory: usize, keeps_state: bool },
     /// Reports an error that no code caught, and that no caller waits for.
     Uncaught(Uncaught),
     /// Prints a line.

@@ -14,6 +14,7 @@ use std::{
     path::PathBuf,
 };
 
+use chinwag_actors::load::Fill;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::Nid,
@@ -59,6 +60,15 @@ struct Contents {
 impl Folder {
     pub(super) fn new(path: PathBuf) -> Folder {
         Folder { path, contents: None }
+    }
+
+    /// Returns how full the folder is, or nothing if it has not been read.
+    pub(super) fn load(&self) -> Vec<(&'static str, Fill)> {
+        let Some(Contents { values, bytes, .. }) = self.contents else { return Vec::new() };
+        vec![
+            ("store.values", Fill { held: values as u64, most: VALUES as u64 }),
+            ("store.fileBytes", Fill { held: bytes, most: TOTAL }),
+        ]
     }
 
     /// Returns the value at a place.

@@ -21,26 +21,38 @@ use std::{
     sync::Arc,
 };
 
-use chinwag_actors::service::{AnyService, Service};
+use chinwag_actors::{
+    load::Fill,
+    service::{AnyService, Service},
+};
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity,
     value::Value,
 };
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use self::folder::{Folder, Place};
 
 /// The state of the service. One operation after the other uses the folder, on a thread that may wait for the disk.
-type Shared = Arc<Mutex<Folder>>;
+#[derive(Clone)]
+struct Shared {
+    folder: Arc<Mutex<Folder>>,
+    load: watch::Sender<Vec<(&'static str, Fill)>>,
+}
 
-/// Returns the service. Each node has a folder of its own in `path`, which its address decides.
-pub(crate) fn service(path: &Path) -> AnyService {
+/// How full the store was after its last operation. Reading it does not wait for the disk.
+pub(crate) type StoreLoad = watch::Receiver<Vec<(&'static str, Fill)>>;
+
+/// Returns the service and its load. Each node has a folder of its own in `path`, which its address decides.
+pub(crate) fn service(path: &Path) -> (AnyService, StoreLoad) {
+    let (load, reported) = watch::channel(Vec::new());
     let path: PathBuf = path.to_owned();
     let open = move |scope: &chinwag_actors::service::Scope| -> Shared {
-        Arc::new(Mutex::new(Folder::new(path.join(scope.node().nid().to_string()))))
+        let folder = Folder::new(path.join(scope.node().nid().to_string()));
+        Shared { folder: Arc::new(Mutex::new(folder)), load: load.clone() }
     };
-    Service::new("store", open)
+    let service = Service::new("store", open)
         .async_method("put", |folder: &mut Shared, _, arguments: Vec<Value>| {
             with(folder.clone(), arguments, 2, |folder, value, place| {
                 folder.put(&place.or_id(&value), &value)?;
@@ -61,13 +73,13 @@ pub(crate) fn service(path: &Path) -> AnyService {
                 let unnamed = || CallError::argument("store.del", 1, "key", "expected a key");
                 folder.del(&Place { gid: place.gid, key: place.key.ok_or_else(unnamed)? })
             })
-        })
-        .into()
+        });
+    (service.into(), reported)
 }
 
 /// Uses the folder on another thread. `position` is that of the argument that names the place; a value may come before it.
 async fn with(
-    folder: Shared,
+    Shared { folder, load }: Shared,
     arguments: Vec<Value>,
     position: usize,
     act: impl FnOnce(&mut Folder, Value, Named) -> Result<Value, CallError> + Send + 'static,
@@ -76,8 +88,12 @@ async fn with(
     let value = if position == 2 { arguments.next().unwrap_or_default() } else { Value::Undefined };
     let named = Named::read(&arguments.next().unwrap_or_default(), position)?;
     let mut folder = folder.lock_owned().await;
-    let done = tokio::task::spawn_blocking(move || act(&mut folder, value, named)).await;
-    done.unwrap_or_else(|why| Err(CallError::new(ErrorKind::Crashed, format!("the store failed: {why}"))))
+    let done = tokio::task::spawn_blocking(move || {
+        let outcome = act(&mut folder, value, named);
+        load.send_replace(folder.load());
+        outcome
+    });
+    done.await.unwrap_or_else(|why| Err(CallError::new(ErrorKind::Crashed, format!("the store failed: {why}"))))
 }
 
 /// What a caller says about a place.

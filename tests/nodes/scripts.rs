@@ -26,6 +26,18 @@ use crate::support::{
 };
 
 #[tokio::test]
+async fn the_load_shows_the_memory_of_shipped_code() {
+    let node = node().await;
+    let held = async || node.status().load().await.unwrap()["scriptBytes"].held;
+    assert_eq!(held().await, 0);
+    run(&node, "() => { globalThis.kept = new ArrayBuffer(20 << 20); }", Vec::new()).await.unwrap();
+    until("the buffer counts", async || held().await > 20 << 20).await;
+    run(&node, "() => { globalThis.kept = null; }", Vec::new()).await.unwrap();
+    until("the buffer is gone", async || held().await < 20 << 20).await;
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn every_way_to_answer_returns_the_answer() {
     let node = node().await;
     let three = || vec![Value::from(1), Value::from(2)];

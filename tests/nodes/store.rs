@@ -35,6 +35,10 @@ async fn values_are_kept_by_key_and_group_and_outlive_their_node() {
 
     let again = node(&folder.0, port).await;
     assert_eq!(call(&again, "get", vec!["jcb".into()]).await, Ok(user));
+    let load = again.status().load().await.unwrap();
+    let files = std::fs::read_dir(folder.0.join(again.nid().to_string())).unwrap();
+    let bytes = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
+    assert_eq!((load["store.values"].held, load["store.fileBytes"].held), (4, bytes));
     assert_eq!(call(&again, "get", vec![place("jcb".into(), "g")]).await, Ok(7.into()));
     let keys = |keys: &[&str]| Ok(Value::from(keys.iter().map(|key| Value::from(*key)).collect::<Vec<_>>()));
     assert_eq!(call(&again, "get", vec![Value::Null]).await, keys(&[&id, "jcb", "list"]));

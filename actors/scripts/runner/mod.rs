@@ -75,6 +75,8 @@ pub(super) struct Runner {
     used: Cell<u64>,
     /// How many timers and calls of shipped code are pending.
     pending: Cell<usize>,
+    /// How many bytes the engine held after its last turn.
+    pub(super) memory: Cell<usize>,
     services: RefCell<Services>,
     /// The functions that the node no longer keeps.
     dropped: Ended,
@@ -175,6 +177,7 @@ impl Runner {
             starts: Cell::new(0),
             used: Cell::new(0),
             pending: Cell::new(0),
+            memory: Cell::new(0),
             services: RefCell::default(),
             dropped: Ended::default(),
             senders: RefCell::default(),

@@ -77,8 +77,9 @@ impl Runner {
                     host.unregister(&names);
                 }
             }
-            Output::TurnEnded { used, pending, keeps_state } => {
+            Output::TurnEnded { used, pending, memory, keeps_state } => {
                 self.pending.set(pending as usize);
+                self.memory.set(memory);
                 let turn = self.turn.borrow_mut().take();
                 if let Some(turn) = turn {
                     if keeps_state {
@@ -91,8 +92,9 @@ impl Runner {
                 }
                 self.advance();
             }
-            Output::TimersFired { account, used, pending, keeps_state } => {
+            Output::TimersFired { account, used, pending, memory, keeps_state } => {
                 self.pending.set(pending as usize);
+                self.memory.set(memory);
                 if keeps_state {
                     self.services.borrow_mut().keeps_state(account);
                 }

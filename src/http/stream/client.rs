@@ -212,21 +212,8 @@ impl CallStream {
         let (response, frames) = opened.map_err(refused).ok()?;
         let nonce =
             response.headers().get(&NONCE).and_then(|nonce| u128::from_str_radix(nonce.to_str().ok()?, 16).ok());
-        let shared = Rc::new(Shared {
-            queue: RefCell::default(),
-            messages: RefCell::new(Messages::new(authority.as_bytes(), nonce?.to_be_bytes())),
-            opened: Instant::now(),
-            keys: signer.map(|signer| signer.keys().clone()),
-            waiting: RefCell::default(),
-            last: Cell::new(0),
-            arrived: Cell::new(0),
-            partial: RefCell::default(),
-            peer: to,
-            bounds,
-            is_retired: Cell::new(false),
-            task: AtomicWaker::new(),
-            identity: exchange.identity(),
-        });
+        let keys = signer.map(|signer| signer.keys().clone());
+        let shared = Rc::new(Shared { keys, identity: exchange.identity(), ..Shared::new(to, nonce?, bounds) });
         let mut running = Running { shared: shared.clone(), frames, idle: Idle::new(IDLE) };
         actix_web::rt::spawn(async move { poll_fn(|task| running.poll(task)).await });
         Some(CallStream(Rc::new(Handle(shared))))
@@ -270,6 +257,25 @@ impl CallStream {
 }
 
 impl Shared {
+    /// A stream without calls, keys or a certificate.
+    fn new(peer: NodeAddr, nonce: u128, bounds: Rc<PeerBounds>) -> Shared {
+        Shared {
+            queue: RefCell::default(),
+            messages: RefCell::new(Messages::new(peer.authority().as_bytes(), nonce.to_be_bytes())),
+            opened: Instant::now(),
+            keys: None,
+            waiting: RefCell::default(),
+            last: Cell::new(0),
+            arrived: Cell::new(0),
+            partial: RefCell::default(),
+            peer,
+            bounds,
+            is_retired: Cell::new(false),
+            task: AtomicWaker::new(),
+            identity: None,
+        }
+    }
+
     /// Signs a message and leaves it to the task, which sends all that were left to it at once.
     fn send(&self, message: &[u8]) {
         let ring = self.keys.as_ref().map(|keys| keys.cluster());
@@ -379,5 +385,29 @@ where
     fn is_unused(&mut self, task: &mut Context<'_>) -> bool {
         let is_busy = !self.shared.waiting.borrow().is_empty();
         (self.shared.is_retired.get() && !is_busy) || self.idle.is_over(task, self.shared.last.get(), is_busy)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chinwag_protocol::{identity::Gid, wire::Limits};
+    use futures_util::FutureExt as _;
+
+    use super::*;
+    use crate::http::slow::SlowClients;
+
+    #[test]
+    fn calls_that_were_given_up_fill_a_stream_whose_peer_does_not_read() {
+        let limits = Limits::default();
+        let bounds = Rc::new(PeerBounds { memory: SlowClients::within(&limits), limits });
+        // no task empties the queue
+        let stream = CallStream(Rc::new(Handle(Rc::new(Shared::new(NodeAddr::new("127.0.0.1", 1), 0, bounds)))));
+        let call = Call::new(Gid::local(), "status", "get", Vec::new());
+        // each call leaves two messages: itself, and its cancellation
+        for _ in 0..MOST_UNDER_WAY / 2 {
+            assert!(!stream.is_full());
+            assert!(stream.call(&call, b"[]").now_or_never().is_none());
+        }
+        assert!(stream.0.0.waiting.borrow().is_empty() && stream.is_full());
     }
 }
