@@ -2,11 +2,14 @@
 
 use blake3::Hasher;
 
-use crate::{call::Remote, value::Value};
+use crate::{
+    call::Remote,
+    value::{Object, Value},
+};
 
 /// Returns a hash of a method and its arguments, or `None` if a reference node could change them when it passes them on.
 ///
-/// A reference node evaluates functions, drops the names and causes of errors and the key `__proto__`, fills holes, replaces
+/// A reference node evaluates functions, drops the names and causes of errors, interprets some keys, fills holes, replaces
 /// invalid dates, and moves the targets of references. It also sets the node of a remote, which therefore does not count.
 pub(super) fn digest(remote: &Remote, arguments: &Value) -> Option<u64> {
     let mut hasher = Hasher::new();
@@ -34,7 +37,7 @@ fn add_value(hasher: &mut Hasher, value: &Value) -> Option<()> {
                 add_value(hasher, element?)?;
             }
         }
-        Value::Object(object) if object.contains_key("__proto__") => return None,
+        Value::Object(object) if has_special_key(object) => return None,
         Value::Object(object) => {
             add_number(hasher, object.len() as u64);
             for (key, member) in object.iter() {
@@ -45,6 +48,13 @@ fn add_value(hasher: &mut Hasher, value: &Value) -> Option<()> {
         Value::Error(_) | Value::Function(_) | Value::Native(_) | Value::Reference(_) => return None,
     }
     Some(())
+}
+
+/// Returns whether a reference node would take a key for the prototype of the object, or the object for a reference.
+fn has_special_key(object: &Object) -> bool {
+    object.contains_key("__proto__")
+        || object.contains_key("$reference")
+        || object.get("type").and_then(Value::as_str) == Some("reference")
 }
 
 fn add_text(hasher: &mut Hasher, text: &str) {
@@ -65,7 +75,7 @@ mod tests {
     use super::*;
     use crate::{
         identity::{Gid, NodeAddr},
-        value::{Array, Date, ErrorValue, Function, Object, Reference},
+        value::{Array, Date, ErrorValue, Function, Reference},
     };
 
     fn of(argument: impl Into<Value>) -> Option<u64> {
@@ -89,7 +99,9 @@ mod tests {
         let mut sparse = Array::new();
         sparse.push_hole();
         assert_eq!(of(sparse), None);
-        assert_eq!(of(Object::from_iter([("__proto__", 1)])), None);
+        for key in ["__proto__", "$reference", "type"] {
+            assert_eq!(of(Object::from_iter([(key, "reference")])), None);
+        }
         assert_eq!(of(Date::new(i64::MAX)), None);
         assert_eq!(of(ErrorValue::new("no")), None);
         assert_eq!(of(Function::new("(x => x)")), None);

@@ -20,10 +20,20 @@ pub(super) struct Doubts<P> {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Doubt {
-    /// The hash of the rumor for which this node marked the id as seen, or `None` if a former process did that.
-    pub(super) marked_for: Option<u64>,
+    pub(super) marked_for: MarkedFor,
     /// The time after which the origin no longer holds the rumor.
     pub(super) until: Birth,
+}
+
+/// Why this node marked an id as seen.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum MarkedFor {
+    /// A message, which has this hash under the id.
+    Message(u64),
+    /// A rumor that was not performed, because it stated this former life and sequence.
+    Former((u64, u64)),
+    /// The node no longer knows it.
+    Unknown,
 }
 
 impl<P> Default for Doubts<P> {

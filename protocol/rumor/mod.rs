@@ -192,6 +192,12 @@ pub trait View<P> {
         false
     }
 
+    /// Returns whether the driver knows the address of an origin, which need not be a member of the group. The rumors of other
+    /// origins are never doubted, so that made-up origins leave room for real ones.
+    fn can_ask(&self, _origin: P) -> bool {
+        true
+    }
+
     /// Returns the life that a peer states, or `None` if it is not known.
     fn life(&self, _peer: P) -> Option<u64> {
         None
@@ -236,6 +242,9 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn is_reference(&self, peer: P) -> bool {
         (**self).is_reference(peer)
+    }
+    fn can_ask(&self, origin: P) -> bool {
+        (**self).can_ask(origin)
     }
     fn life(&self, peer: P) -> Option<u64> {
         (**self).life(peer)

@@ -1,9 +1,11 @@
 //! Receiving rumors, answering pulls, and handling the ends of requests.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::choice::choose;
+use super::doubts::MarkedFor;
 use super::gossip::Gossip;
 use super::message::{Answer, Content, Id, Rumor, Size, stable_hash};
 use super::seen::{Birth, Mark};
@@ -77,8 +79,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let compared = self.arrived(&id, turn.out);
         let known = self.known_as(turn, &rumor, born);
         let earlier = self.is_from_before_entry(&rumor, born);
-        if !earlier && self.config.expires_soon(urgency, age) {
-            self.doubt(turn, &id, Some(stable_hash(&id, &rumor.message)));
+        if let Some(former) = former.filter(|_| known) {
+            self.doubt(turn, &id, MarkedFor::Former(former));
+        } else if !earlier && self.config.expires_soon(urgency, age) {
+            self.doubt(turn, &id, MarkedFor::Message(stable_hash(&id, &rumor.message)));
         }
         // a rumor from before this node entered is also held for others
         if !known && (!earlier || replay || self.config.replay) {
@@ -176,13 +180,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let known = former != rumor.id
             && (self.is_own(&former) || self.started_formerly(&former) || self.seen.is_marked(&former));
         let hash = stable_hash(&former, &rumor.message);
-        if self.store.get(&former).is_some_and(|held| !held.waiting && held.hash == hash) {
-            // All nodes receive the new id instead, so that no comparison would show a forgery any more.
-            self.doubt_held(turn, &former);
+        // All nodes receive the new id instead, so that no comparison would show a forgery under the former one.
+        self.doubt_held(turn, &former);
+        if self.store.get(&former).is_some_and(|held| !held.waiting && held.source != Source::Own && held.hash == hash)
+        {
             self.store.remove(&former);
         }
         if !known && self.seen.mark(&former, born, micros(turn.now), &self.config) == Mark::New {
-            self.doubt(turn, &former, Some(hash));
+            self.doubt(turn, &former, MarkedFor::Message(hash));
         }
         known
     }
@@ -241,22 +246,35 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     pub(super) fn supply(&mut self, turn: &Turn<'_, P, M>, ids: &[Id<P>]) -> Answer<P, M> {
+        ids.iter().for_each(|id| self.note_if_own(turn, id));
+        let mut reissued = None;
         let mut rumors = Vec::new();
         let mut total = 0usize;
         let mut more = false;
         for id in ids {
-            let Some(held) = self.store.get(id) else {
-                self.note_if_own(turn, id);
-                continue;
+            let supplied = match self.store.get(id) {
+                Some(held) => rumor(id, held, micros(turn.now)),
+                None if id.origin() != Some(self.me) => continue,
+                // a node that doubts the former id of a rumor has to learn its message
+                None => match reissued.get_or_insert_with(|| self.reissued()).get(id) {
+                    Some(held) => Rumor { former: None, ..rumor(id, held, micros(turn.now)) },
+                    None => continue,
+                },
             };
-            if !rumors.is_empty() && total.saturating_add(held.size.wire) > self.config.transfer_bytes {
+            if !rumors.is_empty() && total.saturating_add(supplied.size.wire) > self.config.transfer_bytes {
                 more = true;
                 break;
             }
-            total = total.saturating_add(held.size.wire);
-            rumors.push(rumor(id, held, micros(turn.now)));
+            total = total.saturating_add(supplied.size.wire);
+            rumors.push(supplied);
         }
         Answer::Rumors { rumors, more }
+    }
+
+    /// Returns the own rumors that were sent again, by their former ids.
+    fn reissued(&self) -> BTreeMap<Id<P>, &Held<P, M>> {
+        let id = |(incarnation, sequence)| Id::Numbered { origin: self.me, incarnation, sequence };
+        self.store.own().filter_map(|held| Some((id(held.former?), held))).collect()
     }
 
     pub(super) fn finish(&mut self, token: Token, now: Duration, out: &mut Vec<Output<P, M>>) -> Option<Sent<P>> {

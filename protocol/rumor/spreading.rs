@@ -46,7 +46,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             if let Some(waiting) = traffic.next_waiting() {
                 self.spread(turn, waiting);
-            } else if !self.ask_origin(turn) {
+            } else if !room || !self.ask_origin(turn) {
                 break;
             }
         }

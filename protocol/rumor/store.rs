@@ -133,6 +133,11 @@ impl<P: PeerId, M> Store<P, M> {
         self.held.get(id).is_some_and(|held| held.waiting)
     }
 
+    /// Iterates over the rumors that this node has started.
+    pub(super) fn own(&self) -> impl Iterator<Item = &Held<P, M>> {
+        self.held.values().map(|held| &**held).filter(|held| held.source == Source::Own)
+    }
+
     /// Iterates over the ids, the youngest first.
     pub(super) fn youngest(&self) -> impl Iterator<Item = &Id<P>> {
         self.by_birth.iter().rev().map(|(_, id)| id)

@@ -4,12 +4,12 @@
 //! the real rumor. It therefore pulls a rumor again, from the origin itself, if:
 //!
 //! - a push or a comparison shows that a peer holds another message under the same id;
-//! - no comparison could show that, because the rumor is about to expire, or its id was only named as a former one.
+//! - no comparison could show that, because the rumor is about to expire, or states a former id.
 //!
 //! Nobody else can answer a request to the origin's address, so the answer decides. If it has another message, the node
 //! performs that one, too, and holds it instead. If the origin has not used the id yet, it skips the id.
 
-use super::doubts::Doubt;
+use super::doubts::{Doubt, MarkedFor};
 use super::gossip::{Gossip, SEQUENCES_AHEAD};
 use super::message::{Answer, Content, Id, Page, Rumor, Stretch, stable_hash};
 use super::store::{Held, Source};
@@ -19,9 +19,9 @@ use super::{Output, micros};
 use crate::peer_id::PeerId;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
-    /// Notes that the origin has to be asked about an id. `marked_for` is [`Doubt::marked_for`].
-    pub(super) fn doubt(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, marked_for: Option<u64>) {
-        if id.origin().is_some_and(|origin| origin != self.me) {
+    /// Notes that the origin has to be asked about an id.
+    pub(super) fn doubt(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, marked_for: MarkedFor) {
+        if id.origin().is_some_and(|origin| origin != self.me && turn.view.can_ask(origin)) {
             let (until, limit) = (micros(turn.now) + micros(self.config.retained_age), self.config.wanted.max(1));
             self.traffic_mut().doubts.get_or_insert_default().add(id, Doubt { marked_for, until }, limit);
         }
@@ -31,8 +31,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn doubt_held(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
         let Some(held) = self.store.get(id) else { return };
         match held.source {
-            Source::Relay => self.doubt(turn, id, Some(held.hash)),
-            Source::Regained => self.doubt(turn, id, None),
+            Source::Relay => self.doubt(turn, id, MarkedFor::Message(held.hash)),
+            Source::Regained => self.doubt(turn, id, MarkedFor::Unknown),
             Source::Own | Source::Verified => {}
         }
     }
@@ -46,7 +46,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Tells an origin of a number that keeps this node from accepting its rumors, if a peer's page shows one.
     ///
-    /// A node drops the rumors of an origin in their order. If it has dropped a later one than the last that a peer holds,
+    /// A node drops the oldest rumors first. If it has dropped a later one than the last that a peer holds,
     /// the later one may have been forged, and may have been dropped before the origin heard of it.
     pub(super) fn report_used_number(&mut self, turn: &mut Turn<'_, P, M>, page: &Page<P>) {
         let used = page.held.iter().find_map(|stretch| {
@@ -63,7 +63,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             (is_current && highest > last && is_dropped(id(highest))).then_some(reported)
         });
         if let Some(id) = used {
-            self.doubt(turn, &id, None);
+            self.doubt(turn, &id, MarkedFor::Unknown);
         }
     }
 
@@ -80,8 +80,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let mut has_settled = false;
         if let Some(Answer::Rumors { rumors, more }) = answer {
             for id in ids {
-                let real = rumors.iter().find(|rumor| rumor.id == *id);
-                let can_settle = real.map_or(!more, |real| self.has_room(real.size) && !turn.view.is_over_share(id));
+                let supplied = rumors.iter().find(|rumor| rumor.id == *id);
+                // an origin that was restarted holds only what relays have sent it
+                let real = supplied.filter(|rumor| rumor.hop == 1);
+                let can_settle = real.map_or(supplied.is_some() || !more, |real| {
+                    self.has_room(real.size) && !turn.view.is_over_share(id)
+                });
                 if can_settle && let Some(doubt) = self.doubts().and_then(|doubts| doubts.remove(id)) {
                     has_settled = true;
                     if let Some(real) = real {
@@ -102,13 +106,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn correct(&mut self, turn: &mut Turn<'_, P, M>, real: &Rumor<P, M>, doubt: Doubt) {
         let (id, born) = (&real.id, micros(turn.now) - micros(real.age));
         let (hash, held) = (stable_hash(id, &real.message), self.store.get(id));
-        if doubt.marked_for.or(held.map(|held| held.hash)).is_none_or(|had| had == hash) {
+        let is_missed = match doubt.marked_for {
+            // A message without a digest may have been changed by an honest relay, so it may have been performed.
+            MarkedFor::Message(had) => had != hash && real.message.digest().is_some(),
+            MarkedFor::Former(stated) => real.former != Some(stated),
+            MarkedFor::Unknown => false,
+        };
+        if !is_missed && held.is_none_or(|held| held.hash == hash) {
             return;
         }
         let waiting = held.is_some_and(|held| held.waiting);
-        // A message without a digest may have been changed by an honest relay, so it may have been performed.
-        if doubt.marked_for.is_some()
-            && real.message.digest().is_some()
+        if is_missed
             && !self.known_as(turn, real, born)
             && (real.replay || self.config.replay || !self.is_from_before_entry(real, born))
         {

@@ -98,6 +98,11 @@ impl View<Nid> for GroupView<'_> {
         self.reference_nodes.contains(&peer)
     }
 
+    fn can_ask(&self, origin: Nid) -> bool {
+        self.group.contains(&origin)
+            || self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&origin))
+    }
+
     fn life(&self, peer: Nid) -> Option<u64> {
         self.lives.of(&peer)
     }

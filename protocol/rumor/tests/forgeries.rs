@@ -192,7 +192,7 @@ fn a_busy_node_performs_the_real_rumor_later() {
     pair.start();
     pair.nodes[1].set_full(true);
     pair.heal();
-    assert_eq!(pair.real(), 0);
+    assert_eq!((pair.real(), pair.pulls), (0, 0));
     pair.nodes[1].set_full(false);
     pair.wait(1);
     assert_eq!(pair.real(), 1);
@@ -208,4 +208,51 @@ fn doubts_are_bounded_and_a_silent_origin_does_not_hold_up_others() {
     pair.start();
     pair.heal();
     assert_eq!((pair.real(), pair.nodes[1].load().doubted), (1, 7));
+}
+
+#[test]
+fn a_made_up_former_id_does_not_suppress_the_real_rumor() {
+    let mut pair = Pair::divided();
+    pair.heal();
+    pair.start();
+    pair.is_divided = true;
+    pair.start();
+    pair.lie(Rumor { former: Some((1, 1)), ..rumor(numbered(ORIGIN, 1, 2), 1) });
+    assert_eq!(pair.real(), 1);
+    pair.heal();
+    assert_eq!(pair.real(), 2);
+}
+
+#[test]
+fn a_rumor_that_its_origin_is_made_to_send_again_is_performed_once() {
+    for first in [forgery(1), rumor(numbered(ORIGIN, 1, 1), 1)] {
+        let mut pair = Pair::divided();
+        pair.lie(first);
+        let push = sends(&pair.driver.broadcast(&mut pair.nodes[0], LARGE)).remove(0);
+        let out = pair.driver.answer(&mut pair.nodes[0], &push, Answer::Stale { incarnation: 1 });
+        assert_eq!(pair.nodes[0].incarnation(), 2);
+        pair.carry(ORIGIN, out);
+        pair.heal();
+        assert_eq!(pair.real(), 1);
+    }
+}
+
+#[test]
+fn an_origin_keeps_a_rumor_that_another_node_claims_to_have_renamed() {
+    let mut pair = Pair::divided();
+    pair.start();
+    let renamed = Rumor { former: Some((1, 1)), ..rumor(numbered(ORIGIN, 0, 1), 1) };
+    pair.driver.ask(&mut pair.nodes[0], LIAR, Request::Push(renamed));
+    assert_eq!(pair.nodes[0].store.own().count(), 1);
+}
+
+#[test]
+fn a_restarted_origin_does_not_vouch_for_what_it_was_sent() {
+    let mut pair = Pair::divided();
+    pair.heal();
+    pair.start();
+    pair.nodes[0] = Gossip::new(ORIGIN, 2, Arc::default());
+    pair.driver.ask(&mut pair.nodes[0], LIAR, Request::Push(forgery(1)));
+    pair.wait(10);
+    assert_eq!((pair.performed, pair.pulls), (vec!["news"], 1));
 }
