@@ -35,6 +35,12 @@ impl<P: Copy> Id<P> {
             Id::Opaque(_) => None,
         }
     }
+
+    /// Returns the id under which the rumor was first started, given its [`Rumor::former`].
+    pub(super) fn formerly(&self, former: Option<(u64, u64)>) -> Option<Id<P>> {
+        let (incarnation, sequence) = former?;
+        Some(Id::Numbered { origin: self.origin()?, incarnation, sequence })
+    }
 }
 
 impl<P: fmt::Display> fmt::Display for Id<P> {
@@ -325,7 +331,7 @@ impl<P: Copy> Stretch<P> {
 /// every version of Rust. Sums of these are compared, so a weaker hash could let differences cancel out. The message of an
 /// opaque id does not count, because no origin could say which of two is real.
 ///
-/// If a peer hashes in another way, equal nodes read each other's pages in vain, and nothing is lost.
+/// If a peer hashes in another way, equal nodes read each other's pages unnecessarily, but nothing is lost.
 pub(super) fn stable_hash<P: PeerId>(id: &Id<P>, message: &impl Content) -> u64 {
     first_bytes(match id {
         Id::Numbered { origin, incarnation, sequence } => Sha256::new()

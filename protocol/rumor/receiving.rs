@@ -32,7 +32,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = micros(turn.now);
         let born = now - micros(age);
         if let Id::Numbered { origin, incarnation, sequence } = id {
-            let formerly = former.map(|(life, sequence)| Id::Numbered { origin, incarnation: life, sequence });
+            let formerly = id.formerly(former);
             let disbelief = [Some(&id), formerly.as_ref()].into_iter().flatten();
             if let Some(why) = disbelief.filter_map(|id| self.disbelieves(turn.view, id)).next() {
                 return Answer::Disbelieved(why);
@@ -55,7 +55,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return self.regain(turn, rumor);
         }
         if self.has_seen(&id) {
-            if self.store.get(&id).is_some_and(|held| held.message.digest() != rumor.message.digest()) {
+            // An opaque id has no origin to ask, so its messages are not hashed.
+            if id.origin().is_some()
+                && self.store.get(&id).is_some_and(|held| held.message.digest() != rumor.message.digest())
+            {
                 self.doubt_held(turn, &id);
             }
             return Answer::Had;
@@ -160,7 +163,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let mut stale = None;
         for id in ids {
             self.note(turn, id, from, false);
-            if matches!(id, Id::Numbered { origin, .. } if *origin == from) {
+            if id.origin() == Some(from) {
                 stale = stale.max(self.superseding(id));
             }
         }
@@ -175,8 +178,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether a rumor that its origin started again was performed here under its former id. From now on the
     /// former id is not performed either.
     pub(super) fn known_as(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, born: Birth) -> bool {
-        let (Some((incarnation, sequence)), Some(origin)) = (rumor.former, rumor.id.origin()) else { return false };
-        let former = Id::Numbered { origin, incarnation, sequence };
+        let Some(former) = rumor.id.formerly(rumor.former) else { return false };
         let known = former != rumor.id
             && (self.is_own(&former) || self.started_formerly(&former) || self.seen.is_marked(&former));
         let hash = stable_hash(&former, &rumor.message);

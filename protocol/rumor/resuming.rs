@@ -71,12 +71,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that the driver cannot perform a rumor yet that it was just told to perform. The rumor is not stored as seen until it is
     /// [reserved](Self::reserve), so that the next process obtains and performs it if this one ends first.
     pub fn postpone(&mut self, id: &Id<P>) {
-        let former = match (id, self.store.get(id).and_then(|held| held.former)) {
-            (&Id::Numbered { origin, .. }, Some((incarnation, sequence))) => {
-                Some(Id::Numbered { origin, incarnation, sequence })
-            }
-            _ => None,
-        };
+        let former = self.store.get(id).and_then(|held| id.formerly(held.former));
         self.seen.postpone(id, former);
     }
 

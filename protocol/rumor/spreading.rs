@@ -138,7 +138,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let depth = push_depth(members, turn.fanout);
         let Some(held) = self.store.get_mut(&id) else {
             // It became too old while it waited, or was reissued.
-            if matches!(&id, Id::Numbered { origin, .. } if *origin == self.me) {
+            if id.origin() == Some(self.me) {
                 self.traffic_mut().settle(&id, turn.out);
             }
             return;

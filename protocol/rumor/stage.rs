@@ -88,13 +88,7 @@ impl<P: Copy + Ord> Earlier<P> {
 
     /// Returns whether a rumor is part of the history, under its present or its former id.
     pub(super) fn covers(&self, id: &Id<P>, former: Option<(u64, u64)>) -> bool {
-        let formerly = match (id, former) {
-            (Id::Numbered { origin, .. }, Some((incarnation, sequence))) => {
-                self.contains(&Id::Numbered { origin: *origin, incarnation, sequence })
-            }
-            _ => false,
-        };
-        formerly || self.contains(id)
+        id.formerly(former).is_some_and(|former| self.contains(&former)) || self.contains(id)
     }
 
     /// Returns the number of lives and of opaque ids.

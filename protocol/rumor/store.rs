@@ -183,14 +183,14 @@ impl<P: PeerId, M> Store<P, M> {
     /// Returns the ids in those parts of a peer's page that are held here completely, and with another hash.
     pub(super) fn differing(&self, page: &Page<P>) -> Vec<Id<P>> {
         let (mut differing, mut visited) = (Vec::new(), 0);
-        for ((ids, length), theirs) in page.held.iter().flat_map(Stretch::thirds).zip(&page.hashes) {
+        for ((ids, length), peer_hash) in page.held.iter().flat_map(Stretch::thirds).zip(&page.hashes) {
             let (hash, count) = self.sum(ids.clone());
             visited += count;
             // the stretches of a page from outside can overlap
             if visited > self.len() as u64 {
                 break;
             }
-            if count == length && hash != *theirs {
+            if count == length && hash != *peer_hash {
                 differing.extend(self.held.range(ids).map(|(id, _)| id.clone()));
             }
         }

@@ -370,8 +370,8 @@ impl<P: PeerId> Swim<P> {
         self.outbox.push(Output::Broadcast(Update { peer, incarnation, claim: Claim::Left, by: peer }));
     }
 
-    /// Adds members that this node has heard from, all in the same life, like [`Input::Know`] for each. This is fast
-    /// and saves memory for many peers in order.
+    /// Adds members that this node has heard from, all in the same life, like [`Input::Know`] for each, but without
+    /// asking any of them for a merge. This is fast and saves memory for many peers in order.
     pub fn acquaint(&mut self, peers: impl ExactSizeIterator<Item = P>, incarnation: Incarnation) {
         let room = (self.config.members as usize).min(self.members.len() + peers.len());
         self.members.reserve_exact(room.saturating_sub(self.members.len()));
