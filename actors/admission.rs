@@ -262,7 +262,9 @@ impl Admission {
     /// # Errors
     /// [`ErrorKind::Unsupported`] if this node spawns none, and [`ErrorKind::Busy`] if too many run, or too many of this client.
     pub(crate) fn admit_child(&self, context: &CallContext) -> Result<Permit, CallError> {
-        match Permit::take(&self.children, context.client()) {
+        // a share would not hold for a program of this machine, which is another client with each connection
+        let is_here = context.peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback());
+        match Permit::take(&self.children, if is_here { Client::NODE } else { context.client() }) {
             Ok(permit) => Ok(permit),
             Err(Refused::Full { most: 0 }) => {
                 let message = "this node spawns no nodes: it was spawned itself, or its settings say so";

@@ -272,8 +272,10 @@ pub(crate) struct GroupChanged {
 pub(crate) enum Change {
     /// The group was put, with these members.
     Put(Arc<Group>),
-    /// A node was added, or met. Holds whether the node was new in the group.
+    /// A node was added. Holds whether the node was new in the group.
     Added(bool),
+    /// This node has spawned a node, which is in the group now.
+    Spawned(Nid),
     /// The node under this key was removed. Holds whether there was one.
     Removed(String, bool),
     /// The group was deleted.

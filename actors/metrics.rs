@@ -31,6 +31,9 @@ pub struct Metrics {
     pub calls: Metered,
     /// The messages of gossip.
     pub gossip: Traffic,
+    /// The requests that gossip and membership have made on other nodes, by method.
+    #[serde(default)]
+    pub requests: BTreeMap<String, u64>,
     /// How many nodes have each status, this node included. Statuses have the names that `membership.list` returns.
     pub members: BTreeMap<String, u64>,
     /// What happened to members.

@@ -72,6 +72,8 @@ pub(crate) struct NodeState {
     pub counts: Cell<u64>,
     /// The same calls by method.
     pub meters: Meters,
+    /// The number of requests of gossip and membership that the node has made, by method.
+    pub requests: RefCell<BTreeMap<&'static str, u64>>,
     pub admission: Admission,
     /// The messages of gossip that the node performs.
     pub performs: Performs,
@@ -109,6 +111,7 @@ impl NodeState {
             group_services,
             counts: Cell::new(0),
             meters: Meters::default(),
+            requests: RefCell::default(),
             unheard: Arc::default(),
             joined: Arc::new(AtomicBool::new(!settings.membership.on || settings.membership.seeds.is_empty())),
             incarnation,
@@ -172,6 +175,7 @@ impl NodeState {
         request: Outgoing,
         time_left: Duration,
     ) -> LocalBoxFuture<'static, peer::Reply> {
+        *self.requests.borrow_mut().entry(request.request().method().name()).or_default() += 1;
         self.transport.ask(to, request, time_left)
     }
 

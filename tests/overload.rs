@@ -472,7 +472,7 @@ async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
 #[test]
 fn a_thousand_connections_that_stall_delay_no_other_caller() {
     let most = Duration::from_millis(number("CHINWAG_WAIT_MS", 30_000));
-    rlimit::increase_nofile_limit(u64::MAX).unwrap();
+    chinwag::raise_file_limit();
     let process = Process::start(&["--port", "0"]);
     let address: SocketAddr = process.node.authority().parse().unwrap();
     let silent = peer(|mut stream| while stream.read(&mut [0; 4_096]).is_ok_and(|read| read > 0) {});
@@ -553,7 +553,6 @@ async fn a_node_spawns_a_bounded_number_of_nodes_and_these_fewer() {
     let process = Process::start(&["--port", "0", "--children", "2"]);
     let ports = [free().port(), free().port(), free().port()];
     assert!(spawn(&process.node, ports[0]).contains(&ports[0].to_string()));
-    // a client leaves a place to others, and each connection is a client here
     assert!(spawn(&process.node, ports[1]).contains(&ports[1].to_string()));
     let refused = spawn(&process.node, ports[2]);
     assert!(refused.contains("Busy") && refused.contains("all 2 are in use"), "{refused}");

@@ -123,8 +123,16 @@ pub(crate) async fn every_node(scope: &Scope, remote: &Remote, arguments: Vec<Va
 async fn each_node(scope: &Scope, members: &Group, remote: &Remote, arguments: Vec<Value>) -> GroupReply {
     let (mut answers, _) = call_members(scope.caller(), (scope.gid(), members), remote, arguments).await;
     let mut replies = GroupReply::default();
-    let mut held = Vec::new();
+    let (mut held, mut last_large) = (Vec::new(), None);
     while let Some((sid, mut reply)) = answers.next().await {
+        // Members often give the same large answer, such as the set of their group. Clones of an object share its memory.
+        if let (Ok(Answer::Value(value)), Some(last)) = (&mut reply, &last_large)
+            && is_identical(value, last)
+        {
+            value.clone_from(last);
+            replies.record(sid, reply);
+            continue;
+        }
         let bytes = memory_bytes(&reply);
         if bytes > LARGE_ANSWER
             && let Some(member) = members.get(sid.as_str())
@@ -133,10 +141,27 @@ async fn each_node(scope: &Scope, members: &Group, remote: &Remote, arguments: V
                 Ok(spent) => held.push(spent),
                 Err(_) => reply = Err(CallError::no_room_for_answer(&member.node)),
             }
+            if let Ok(Answer::Value(object @ Value::Object(_))) = &reply {
+                last_large = Some(object.clone());
+            }
         }
         replies.record(sid, reply);
     }
     replies
+}
+
+/// Returns whether two values are equal, with the keys of their objects in the same order.
+fn is_identical(one: &Value, other: &Value) -> bool {
+    match (one, other) {
+        (Value::Object(one), Value::Object(other)) => {
+            one.len() == other.len() && one.iter().zip(other.iter()).all(|(a, b)| a.0 == b.0 && is_identical(a.1, b.1))
+        }
+        (Value::Array(one), Value::Array(other)) => {
+            let same = |(a, b): (Option<&Value>, Option<&Value>)| a.zip(b).map_or(a == b, |(a, b)| is_identical(a, b));
+            one.len() == other.len() && one.iter().zip(other.iter()).all(same)
+        }
+        _ => one == other,
+    }
 }
 
 /// Returns about how many bytes of memory a reply takes.

@@ -19,7 +19,6 @@ use chinwag_protocol::{
     call::{CallError, Reply, Rights},
     group::{Entry, Group, GroupConfig, Groups as GroupMap},
     identity::{Gid, NodeAddr},
-    swim::Input,
     value::Value,
 };
 
@@ -27,9 +26,7 @@ use super::gossip::Options;
 use crate::{
     admission::is_code,
     caller::Caller,
-    messages::{
-        Change, Configuration, Enroll, Enter, GroupChanged, Inputs, Meet, Members, Merge, OwnGroups, Reconcile,
-    },
+    messages::{Change, Configuration, Enroll, Enter, GroupChanged, Meet, Members, Merge, OwnGroups, Reconcile},
     request::{Request, Response, unknown_method, value},
     scripts::keep,
     state::NodeState,
@@ -154,7 +151,7 @@ impl Handler<Request> for Groups {
                 let changed = changed(&request, &set, before);
                 let entered = changed.as_ref().filter(|changed| match &changed.change {
                     Change::Put(_) | Change::Added(_) => set.contains(&self.state.nid),
-                    Change::Removed(..) | Change::Deleted => false,
+                    Change::Spawned(_) | Change::Removed(..) | Change::Deleted => false,
                 });
                 let entered = entered.map(|changed| changed.gid.clone());
                 Response::Later(Box::pin(async move {
@@ -276,9 +273,7 @@ impl Handler<Meet> for Groups {
         self.state.groups.borrow_mut().meet([met]);
         let caller = self.caller.clone();
         Box::pin(async move {
-            notify_membership(&caller, Some(GroupChanged { gid: Gid::all(), change: Change::Added(true) })).await;
-            // A node with membership off returns an error, which is ignored.
-            let _ = caller.doors().ask_membership(Inputs::of([Input::Answered(key)])).await;
+            notify_membership(&caller, Some(GroupChanged { gid: Gid::all(), change: Change::Spawned(key) })).await;
         })
     }
 }

@@ -38,6 +38,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         started: state.incarnation,
         calls: state.meters.read(),
         gossip: sources.gossip.heard.borrow().traffic(),
+        requests: state.requests.borrow().iter().map(|(method, count)| ((*method).to_owned(), *count)).collect(),
         members,
         changes,
         scripts: state.scripts.counts(),

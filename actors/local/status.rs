@@ -25,7 +25,10 @@ use chinwag_protocol::{
     identity::NodeAddr,
     value::{Function, Object, Value},
 };
-use tokio::{sync::oneshot, time::timeout};
+use tokio::{
+    sync::{Semaphore, oneshot},
+    time::timeout,
+};
 
 use super::{load_sources::LoadSources, overview};
 use crate::{
@@ -41,16 +44,21 @@ use crate::{
 /// How long a node that failed to start may take to exit, so that its standard error output is complete.
 const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How many nodes boot at a time; the others wait within their deadlines. A guess: enough to use all cores, and few enough that
+/// this node answers the first ones before it starts the last.
+const BOOTING: usize = 16;
+
 /// The actor that answers for the node as a whole.
 pub(crate) struct Status {
     state: Rc<NodeState>,
     caller: Caller,
     load_sources: LoadSources,
+    booting: Rc<Semaphore>,
 }
 
 impl Status {
     pub(crate) fn new(state: Rc<NodeState>, caller: Caller, load_sources: LoadSources) -> Status {
-        Status { state, caller, load_sources }
+        Status { state, caller, load_sources, booting: Rc::new(Semaphore::new(BOOTING)) }
     }
 
     fn get(&self, key: &Value, argument: Option<&Value>) -> Reply {
@@ -95,7 +103,7 @@ impl Status {
     }
 
     fn spawn(&self, request: Request) -> ReplyFuture {
-        let (state, caller) = (self.state.clone(), self.caller.clone());
+        let (state, caller, booting) = (self.state.clone(), self.caller.clone(), self.booting.clone());
         Box::pin(async move {
             let config = request.call.arguments.first().unwrap_or(&Value::Undefined);
             let rejected = |why: &dyn std::fmt::Display| CallError::argument("status.spawn", 1, "config", why);
@@ -107,8 +115,12 @@ impl Status {
             let permit = state.admission.admit_child(&request.call.context)?;
             let config = config.as_object().cloned().unwrap_or_default();
             let left = request.origin().time_left();
+            let in_turn = async {
+                let _turn = booting.acquire().await;
+                boot(&state, &caller, config, permit).await
+            };
             // The time is a sixteenth shorter than the caller waits, so that the caller gets the error.
-            let booted = timeout(state.clock.to_real(left - left / 16), boot(&state, &caller, config, permit)).await;
+            let booted = timeout(state.clock.to_real(left - left / 16), in_turn).await;
             let late =
                 |_| CallError::new(ErrorKind::DeadlineExceeded, "the new node did not start within the deadline");
             let booted = booted.map_err(late)??;

@@ -9,6 +9,9 @@ use chinwag_protocol::call::Rights;
 pub use self::membership::{MembershipSettings, Seed};
 use crate::scripts::ScriptSettings;
 
+/// The default of [`Settings::children`].
+const CHILDREN: usize = 1_024;
+
 /// The bounds of one node, and how it runs shipped functions and takes part in membership. Past a bound the node refuses with
 /// `Busy`, so that no queue grows without limit.
 ///
@@ -37,8 +40,8 @@ pub struct Settings {
     /// that never happens keeps its place among the calls under way for this long. Range: up to 10 minutes. Default: 60 s, a
     /// guess.
     pub longest_deadline: Duration,
-    /// The number of nodes that this node has spawned with `status.spawn` and that run. A spawned node may have a sixteenth as many, so
-    /// that by default nodes are spawned two generations deep. Range: from 0, which spawns none. Default: 64, a guess.
+    /// The number of nodes that this node has spawned with `status.spawn` and that run. These may spawn
+    /// [fewer](Settings::grandchildren). Range: from 0, which spawns none. Default: 1,024, about as many as a small machine holds.
     pub children: usize,
     /// The number of connections that clients have open to the node. Past it, connections without a call under way are closed. The
     /// limit on open files can be lower. Range: from 1. Default: 8,192; an idle connection takes about 20 kB.
@@ -62,6 +65,22 @@ pub struct Settings {
     pub membership: MembershipSettings,
 }
 
+impl Settings {
+    /// Returns how many nodes each node may spawn that this node spawns: 4 by default, and a sixteenth of any other number of
+    /// [`children`](Settings::children). The number falls with each generation, so code that spawns nodes that run the same code
+    /// ends soon.
+    ///
+    /// ```
+    /// let mut settings = chinwag_actors::settings::Settings::default();
+    /// assert_eq!(settings.grandchildren(), 4);
+    /// settings.children = 4;
+    /// assert_eq!(settings.grandchildren(), 0);
+    /// ```
+    pub fn grandchildren(&self) -> usize {
+        if self.children == CHILDREN { 4 } else { self.children / 16 }
+    }
+}
+
 impl Default for Settings {
     fn default() -> Settings {
         Settings {
@@ -69,7 +88,7 @@ impl Default for Settings {
             relayed_calls_in_flight: 4_096,
             messages_in_flight: 1_024,
             longest_deadline: Duration::from_secs(60),
-            children: 64,
+            children: CHILDREN,
             connections: 8_192,
             calls_to_a_peer: 256,
             calls_waiting_for_a_peer: 4_096,

@@ -3,6 +3,7 @@
 //! ```text
 //! set        A: "tag/zone" = "b"                            change 17 of A's facts, in A's present life
 //! spread     A -- changes(A, life, 17, since 12) -----> all the changes of a short time are one rumor
+//! introduce  C -- news(A is alive, with all its facts) -> all   C has asked A, or A has joined through C
 //! miss       B has A's facts as of change 9                 it cannot apply what begins after 12, and ignores it
 //! compare    B -- compare(hash of each part) ---------> C   every ping and its answer state a hash of all facts
 //!            B <-- compared(life and change of each) -- C   for the parts that differ, page by page

@@ -3,6 +3,7 @@
 //! ```text
 //! at rest          the first change waits for LINGER, so that changes that belong together are sent together
 //! after a message  changes are collected until INTERVAL after it
+//! a newcomer       sends nothing if the news that introduces it to the members has its facts
 //! ```
 //!
 //! A message has every key that changed since `OVERLAP` ago and not only since the last message. So a member that missed
@@ -63,6 +64,8 @@ pub(super) struct Own {
     sent: VecDeque<(Duration, u64)>,
     pending: bool,
     due: Option<Duration>,
+    /// The time until which the node waits for news that introduces it.
+    pub(super) awaited: Option<Duration>,
 }
 
 impl Own {
@@ -77,6 +80,7 @@ impl Own {
             sent: VecDeque::new(),
             pending: false,
             due: None,
+            awaited: None,
         }
     }
 
@@ -152,10 +156,14 @@ impl Own {
 
     /// Returns the changes to send now, if they are due.
     pub(super) fn take(&mut self, now: Duration) -> Option<Changes> {
+        if self.awaited.take_if(|until| *until <= now).is_some() {
+            self.send_all();
+        }
         if self.due(now).is_none_or(|due| now < due) {
             return None;
         }
-        (self.pending, self.due) = (false, None);
+        // The first message has all facts, so the node needs no introduction after it.
+        (self.pending, self.due, self.awaited) = (false, None, None);
         while let Some((at, change)) = self.sent.front()
             && now.saturating_sub(*at) >= OVERLAP
         {
@@ -175,6 +183,6 @@ impl Own {
     /// Drops the message that would be sent, because there is nobody to send it to. The next message has all facts.
     pub(super) fn keep_to_itself(&mut self) {
         self.forget_changes();
-        (self.pending, self.due) = (false, None);
+        (self.pending, self.due, self.awaited) = (false, None, None);
     }
 }

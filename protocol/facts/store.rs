@@ -158,6 +158,34 @@ impl FactStore {
         self.own.send_all();
     }
 
+    /// Like [`announce`](Self::announce), but not before `until`, and not at all if this node is [introduced](Self::introduced)
+    /// with its facts by then. Many newcomers then cost one rumor instead of one each.
+    pub fn await_introduction(&mut self, until: Duration) {
+        self.own.awaited = Some(until);
+    }
+
+    /// Returns whether this node [waits](Self::await_introduction) for news that introduces it.
+    pub fn awaits_introduction(&self) -> bool {
+        self.own.awaited.is_some()
+    }
+
+    /// Handles news that introduces this node to all members, with this version of its facts or without them.
+    pub fn introduced(&mut self, version: Option<Version>) {
+        if self.own.awaited.take().is_some() && version != Some(self.own.version) {
+            self.own.send_all();
+        }
+    }
+
+    /// Returns all facts of a node in this life, for the news that introduces it. The node need not be a member yet.
+    pub fn introduction_of(&self, nid: &Nid, life: u64) -> Option<Changes> {
+        let (facts, version) = match self.others.get(nid) {
+            Some(held) if !held.omitted => (&held.facts, held.version),
+            None if *nid == self.me && self.awaits_introduction() => (&self.own.facts, self.own.version),
+            _ => return None,
+        };
+        (version.life == life && version.change > 0).then(|| Changes::all(facts, version))
+    }
+
     /// Returns when the next message to all members is due, if there is one to send.
     pub fn due(&mut self, now: Duration) -> Option<Duration> {
         self.own.due(now)

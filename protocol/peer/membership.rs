@@ -7,7 +7,7 @@
 //! sync({STATED, parts, first, news[, merge, joining, groups,   {STATED, parts, differing, entries[, next]}
 //!       remembered]})
 //! listing({STATED[, after: {gid, place}]})                     {groups: [{config, nodes[, gone, left]}][, next: {gid, place}]}
-//! news([entry, ...])                                           null; spread by gossip in the group `all`
+//! news([entry, ...][, roster])                                 null; spread by gossip in the group `all`
 //!
 //! STATED: from: {ip, port}, life, turn[, name, cluster, formerly, view, facts, calls]
 //! entry:  {peer: {ip, port}, life, turn, claim: alive | suspect | dead | left, by[, groups, remembered]}
@@ -19,7 +19,8 @@
 //! two nodes. The source of an entry, `by`, is a NID, because no node connects to it. `groups` are the groups that
 //! the peer was started in. A peer that continues an earlier life, whose state it has stored, has `remembered`: those of `groups` that
 //! it only remembers. Hashes (`view`, `facts`) and the ids of clusters are hexadecimal text. A message of news has at most
-//! [`MOST_NEWS`] entries.
+//! [`MOST_NEWS`] entries, and can have a [roster](super::write_roster) of further members. A node that does not read the roster
+//! obtains these by comparisons.
 
 use std::time::Duration;
 

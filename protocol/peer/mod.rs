@@ -24,6 +24,7 @@ mod membership;
 mod method;
 mod parts;
 mod request;
+mod roster;
 mod sender;
 mod stated;
 
@@ -38,5 +39,6 @@ pub use membership::{
 };
 pub use method::Method;
 pub use request::{Answer, Body, Outgoing, Reply, Request};
+pub use roster::{MAX_ROSTER, read_roster, write_roster};
 pub use sender::{answerer, sender};
 pub use stated::Stated;

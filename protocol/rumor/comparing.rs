@@ -1,5 +1,7 @@
 //! Comparing with a random peer once per tick.
 
+use std::time::Duration;
+
 use rand::RngExt;
 
 use super::choice::choose;
@@ -26,8 +28,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let stretch = self.pace.stretch(members, &self.config);
         let ticks = self.pace.ticks(members, &self.config).saturating_mul(stretch);
         let after = (self.tick_length() * ticks).mul_f64(turn.chance.random_range(0.9..1.1));
-        self.pace.set(micros(turn.now + after));
-        turn.out.push(Output::Timer { after, timer: Timer::Tick });
+        self.set_tick(turn, after);
         self.expire(turn.now);
         if let Some(doubts) = self.doubts() {
             doubts.tick(micros(turn.now));
@@ -71,7 +72,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let since = micros(turn.now).saturating_sub(self.pace.compared);
         let usable = peer != self.me && !turn.view.is_reference(peer) && self.has_entered();
         if usable && since >= micros(self.tick_length()) {
-            self.wake(turn);
+            self.tick_soon(turn);
             self.compare_with(turn, peer);
         }
     }
@@ -79,13 +80,30 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that something is new, so that the node compares once per tick again.
     pub(super) fn wake(&mut self, turn: &mut Turn<'_, P, M>) {
         self.pace.quicken();
+        self.tick_soon(turn);
+    }
+
+    /// Notes that the group has had no rumor, so that there is nothing to compare.
+    pub(super) fn rest(&mut self, turn: &mut Turn<'_, P, M>) {
+        self.pace.rest();
+        let longest = self.tick_length() * self.pace.ticks(turn.view.len(), &self.config);
+        let after = longest.mul_f64(turn.chance.random_range(0.5..1.0));
+        self.set_tick(turn, after);
+    }
+
+    pub(super) fn set_tick(&mut self, turn: &mut Turn<'_, P, M>, after: Duration) {
+        self.pace.set(micros(turn.now + after));
+        turn.out.push(Output::Timer { after, timer: Timer::Tick });
+    }
+
+    /// Makes the next comparison begin within a tick.
+    fn tick_soon(&mut self, turn: &mut Turn<'_, P, M>) {
         let (now, tick) = (micros(turn.now), self.tick_length());
         if self.pace.is_late(now + micros(tick.mul_f64(1.1))) {
             // a random time within a tick, because all nodes that receive the same rumor are woken at about the same
             // time
             let after = tick.mul_f64(turn.chance.random_range(0.0..1.0));
-            self.pace.set(micros(turn.now + after));
-            turn.out.push(Output::Timer { after, timer: Timer::Tick });
+            self.set_tick(turn, after);
         }
     }
 
@@ -98,7 +116,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.comparison = 0;
         match answer {
             Answer::Differs(page) => {
-                self.wake(turn);
+                self.tick_soon(turn);
                 self.compare(turn, from, page);
             }
             Answer::Same => {
@@ -129,6 +147,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     lacking.push(id.clone());
                 }
             }
+        }
+        // A calm rumor is worth one more comparison. One that this node lacks wakes it when it arrives, unless it is calm.
+        if lacking.iter().any(|id| self.store.get(id).is_some_and(|held| !held.urgency.is_calm())) {
+            self.pace.quicken();
         }
         for stretch in held {
             match stretch {

@@ -187,7 +187,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.earlier = Some(Box::new(earlier));
         }
         turn.out.push(Output::Entered);
-        self.wake(turn);
+        // A node that asks for replay has not asked for the history.
+        if self.earlier.is_none() && self.store.len() == 0 && !self.config.replay {
+            self.rest(turn);
+        } else {
+            self.wake(turn);
+        }
     }
 
     /// Returns a page of the history for a newcomer.

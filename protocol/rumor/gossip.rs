@@ -353,8 +353,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Input::Start => {
                 // A random time within the first tick, so that nodes that start together do not tick together.
                 let after = self.tick_length().mul_f64(turn.chance.random_range(0.0..1.0));
-                self.pace.set(micros(turn.now + after));
-                turn.out.push(Output::Timer { after, timer: Timer::Tick });
+                self.set_tick(turn, after);
                 self.forget_calm_timer();
             }
             Input::Enter { through } => self.enter(turn, through),

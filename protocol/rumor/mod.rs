@@ -43,9 +43,10 @@
 //! nothing, and comparison brings the rumor again.
 //!
 //! *Comparisons become rare while they find nothing.* Two in a row without a difference double the interval, up to
-//! [`GossipConfig::idle_ticks`] ticks. Anything new (a rumor sent or received that is not calm, a pull that failed, a
-//! difference that a comparison found or that was [reported](Input::Differs)) resets it to one tick at once, even if a
-//! long timer is running. If peers exchange their hashes with other requests, such as the probes of a failure detector
+//! [`GossipConfig::idle_ticks`] ticks. Anything new (a rumor that is not calm and was sent, received or found missing at
+//! a peer; a pull that failed) resets it to one tick at once, even if a long timer is running. Any other difference, found
+//! or [reported](Input::Differs), costs one more comparison within a tick. A node that enters a group without a history
+//! begins at rest. If peers exchange their hashes with other requests, such as the probes of a failure detector
 //! ([`Gossip::same`]), a node at rest makes no comparisons of its own.
 //!
 //! *A newcomer performs rumors that are started after it has entered.* Before it compares, a node that may be new in

@@ -77,6 +77,11 @@ impl Pace {
         self.stretch = 1;
     }
 
+    /// Makes comparisons as rare as they get.
+    pub(super) fn rest(&mut self) {
+        self.quiet = u8::MAX;
+    }
+
     /// Notes that a comparison found no difference, or that there was no peer to compare with.
     pub(super) fn same(&mut self) {
         self.quiet = self.quiet.saturating_add(SAME);

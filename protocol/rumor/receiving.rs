@@ -100,6 +100,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let spread = !earlier && (!compared || age < self.tick_length() * FRESH_TICKS);
             let pushed_to = from.filter(|from| turn.view.is_reference(*from)).into_iter().collect();
             self.hold(&id, Held { waiting: spread, pushed_to, ..Held::new(rumor, born, Source::Relay) });
+            if spread && urgency.is_calm() && turn.view.len() < 2 {
+                // This node has nobody to pass it to, unless the rumor itself names members.
+                self.calm_due = self.calm_due.max(now + micros(self.config.calm_interval));
+            }
             if spread {
                 let queue = if urgency.is_calm() { Queue::Calm } else { Queue::Main };
                 self.enqueue(queue, QueuedRumor { id, size, from });

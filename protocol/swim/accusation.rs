@@ -68,7 +68,7 @@ impl<P: PeerId> Swim<P> {
         self.set_timer(at, Timer::Retry { peer });
     }
 
-    fn arm_retry(&mut self, now: Duration, peer: P) {
+    pub(super) fn arm_retry(&mut self, now: Duration, peer: P) {
         let at = now + self.config.probe_interval / 2 * (1 + self.health);
         if let Some(suspicion) = self.suspicions.get_mut(&peer)
             && suspicion.retry_due.is_none()

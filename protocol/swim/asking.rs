@@ -2,109 +2,185 @@
 //!
 //! Until a member has an answer from it, a peer that was put is neither probed in turn nor accused, because a group can
 //! list nodes that were never started. But it must be asked soon: otherwise the failure of a node soon after it was put
-//! would never be noticed. All members that list the peer share this work without messages about it. Each computes,
-//! from a hash of itself and the peer's block, when it would ask, so that usually one node asks all peers of a block at
-//! once, tells the others what it learned, and saves them the requests.
+//! would never be noticed.
 //!
-//! A node asks at most [`SwimConfig::asks`](super::SwimConfig::asks) peers per period. A peer that does not answer is
-//! reported as unreachable, and asked again after a pause that grows with the number of members that share the work.
+//! ```text
+//! put        every node that lists the peers waits for its turn, the node with the lowest id for the shortest time
+//! ask        A -- ping ------------------> each peer    the first node whose turn comes
+//! introduce  A -- alive(P, Q, R, ...) ---> all          once the peers have answered, see `introducing.rs`
+//! ```
+//!
+//! The news ends the wait of all other nodes, so a group of any size costs one request per member and one rumor. No node
+//! knows whether the others list the same peers, so each has a turn. The number of nodes whose turn has come grows fourfold
+//! with each step: few nodes ask if the first is slow, and a node that lists the peers alone waits for a few steps.
+//!
+//! A node has at most [`SwimConfig::asks`](super::SwimConfig::asks) requests per period without an answer. A peer that does
+//! not answer is reported as unreachable, and asked again after a pause that grows with the number of members that share
+//! the work.
 
 use std::time::Duration;
 
 use rand::RngExt;
 
+use super::flight::Flight;
 use super::interface::{MemberEvent, Output, Timer};
 use super::machine::{Swim, second};
 use super::standing::{Member, Status};
 use crate::Chance;
-use crate::peer_id::{PeerId, mix};
+use crate::peer_id::PeerId;
 
-/// The number of peers in a block, which one node usually asks at once.
-const BLOCK: usize = 64;
-
-/// The number of periods after which a node asks in any case.
-const PATIENCE: u32 = 2;
-
-/// The average number of nodes that ask a peer in the first period, if it does not answer. A guess: with 5, the first
-/// node asks after a fifth of a period.
-const ASKERS: f64 = 5.0;
-
-/// The longest time, in periods, that a node waits before it asks a peer that is known to be alive. A guess: this node
-/// has learned by then what another has learned meanwhile. With a period of one second, it is one gossip tick.
+/// The least time, in periods, that the first node waits before it asks. A guess: with a period of one second, it is one gossip
+/// tick.
 const SOON: f64 = 0.2;
 
+/// The size of a group whose put reaches all members within a period. The time grows with the square of the size, because one node
+/// sends the whole group to each member. A guess, with room to spare if all nodes share two cores.
+const PUT_IN_A_PERIOD: f64 = 200.0;
+
+/// The most periods that a node waits for a put to reach the others.
+const LONGEST_PUT: f64 = 20.0;
+
+/// The number of peers for which a step between turns lasts one period. A guess: if all nodes share two cores, news of
+/// this many peers is everywhere in less than half of that time.
+const PEERS_PER_PERIOD: f64 = 128.0;
+
+/// The shortest step between turns, in periods. A guess: longer than a rumor takes.
+const LEAST_STEP: f64 = 0.25;
+
+/// The average number of nodes that ask an unreachable peer in one period. A guess.
+const ASKERS: f64 = 5.0;
+
 impl<P: PeerId> Swim<P> {
-    /// Decides when to ask a peer that was put. This waits until all peers are known that were put with it, because it
-    /// depends on their number.
-    fn plan_ask(&mut self, now: Duration, peer: P, chance: &mut Chance) {
-        let interval = self.config.probe_interval;
-        let listed = self.known + self.unheard + 1;
-        let blocks = listed.div_ceil(BLOCK) as u64;
-        let block = mix(peer.bits()) % blocks;
-        // A number from 0 to 1 that is the same for all peers of a block, and differs between nodes.
-        let place = mix(self.me.bits() ^ mix(block.wrapping_add(1))) as f64 / u64::MAX as f64;
-        let turn = interval.mul_f64(place * listed as f64 / ASKERS).min(interval * PATIENCE);
-        // A small random delay, so that nodes that are put everywhere at once are not asked before they are put here,
-        // too.
-        let jitter = interval.mul_f64(chance.random_range(0.0..0.05));
-        self.asks.insert((now + turn + jitter, peer));
+    /// Returns whether the members may lack news of a peer that an operator put, so that its answer to a probe is news.
+    pub fn is_unannounced(&self, peer: &P) -> bool {
+        self.find(peer).is_some_and(|member| member.unannounced)
+    }
+
+    /// Makes a peer that was just put wait for this node's turn.
+    pub(super) fn await_turn(&mut self, now: Duration, at: usize) {
+        if self.asking.waiting == 0 {
+            (self.asking.quiet_since, self.asking.most) = (now, 0);
+        }
+        self.members[at].unannounced = true;
+        self.asking.waiting += usize::from(!std::mem::replace(&mut self.members[at].waits, true));
+        self.asking.most = self.asking.most.max(self.asking.waiting);
+    }
+
+    /// Notes that the members have news of a peer, or that it was removed, so that this node need not ask it.
+    pub(super) fn note_announced(&mut self, now: Duration, peer: &P) {
+        // a peer stays unheard if this node does not believe the news
+        if let Ok(at) = self.position(peer)
+            && !matches!(self.members[at].status(), Status::Pending | Status::Unreachable)
+        {
+            self.members[at].unannounced = false;
+            if self.end_wait(at) {
+                // another node is at work
+                self.asking.quiet_since = now;
+            }
+        }
+    }
+
+    /// Returns whether the member waited for this node's turn.
+    pub(super) fn end_wait(&mut self, at: usize) -> bool {
+        let waited = std::mem::take(&mut self.members[at].waits);
+        self.asking.waiting -= usize::from(waited);
+        waited
+    }
+
+    /// Returns the time between two steps of turns.
+    pub(super) fn step(&self) -> Duration {
+        let periods = (self.asking.most as f64 / PEERS_PER_PERIOD).max(LEAST_STEP);
+        self.config.probe_interval.mul_f64(periods)
+    }
+
+    /// Returns when this node asks the peers that wait for its turn.
+    fn turn(&self) -> Option<Duration> {
+        if self.asking.waiting == 0 {
+            return None;
+        }
+        let rank = self.position(&self.me).unwrap_or_else(|at| at);
+        let put = (self.asking.most as f64 / PUT_IN_A_PERIOD).powi(2).min(LONGEST_PUT);
+        let steps = libm::log2(1.0 + rank as f64) / 2.0;
+        Some(self.asking.quiet_since + self.config.probe_interval.mul_f64(SOON + put) + self.step().mul_f64(steps))
     }
 
     /// Asks a peer soon that no member has heard from, because it has answered a call without a statement and so is
-    /// alive. When a group is put everywhere, every member sees this of several others at once. Each waits for a random
-    /// time, in which another member may ask and tell it.
+    /// alive. Several nodes may see this at once. Each waits for a random time, in which another may ask and tell it.
     pub(super) fn ask_soon(&mut self, now: Duration, peer: P, chance: &mut Chance) {
-        self.put.retain(|other| *other != peer);
-        self.asks.retain(|(_, other)| *other != peer);
-        let pause = self.config.probe_interval.mul_f64(chance.random_range(0.0..SOON));
-        self.asks.insert((now + pause, peer));
+        let Ok(at) = self.position(&peer) else { return };
+        self.end_wait(at);
+        // the peers that answer until then are asked together
+        if self.asking.soon <= now {
+            self.asking.soon = now + self.config.probe_interval.mul_f64(chance.random_range(0.0..SOON));
+        }
+        let soon = self.asking.soon;
+        let planned = self.asking.due.iter().find(|(_, other)| *other == peer).copied();
+        let at = planned.map_or(soon, |planned| {
+            self.asking.due.remove(&planned);
+            soon.min(planned.0)
+        });
+        self.asking.due.insert((at, peer));
     }
 
-    /// Sets the timer for the next ask, unless it is set.
-    pub(super) fn arm_ask(&mut self, now: Duration) {
-        let spent = self.ask_budget.1 >= self.config.asks;
-        let budget = if spent { self.ask_budget.0 + self.config.probe_interval } else { Duration::ZERO };
-        let at = match self.asks.first() {
-            // at once, to decide when the peers that were just put are asked
-            _ if !self.put.is_empty() => now,
-            Some((at, _)) => now.max(*at).max(budget),
-            None => return,
-        };
-        if self.running && self.ask_due.is_none_or(|due| at < due) {
-            self.ask_due = Some(at);
+    /// Sets the timer for the next ask, or for the end of the time for which newcomers are `held`, unless it is set.
+    pub(super) fn arm_ask(&mut self, now: Duration, held: Option<Duration>) {
+        let spent = self.asking.budget.1 >= self.config.asks;
+        let budget = if spent { self.asking.budget.0 + self.config.probe_interval } else { Duration::ZERO };
+        let next = self.asking.due.first().map(|(at, _)| *at).into_iter().chain(self.turn()).min();
+        let next = next.map(|at| at.max(budget)).into_iter().chain(held).min().map(|at| at.max(now));
+        if let Some(at) = next.filter(|at| self.running && self.asking.timer.is_none_or(|due| *at < due)) {
+            self.asking.timer = Some(at);
             self.set_timer(at, Timer::Ask);
         }
     }
 
     /// Asks the peers that are due, within the budget of this period.
     pub(super) fn ask_unheard(&mut self, now: Duration, chance: &mut Chance) {
-        if self.ask_due.is_none_or(|due| now < due) {
+        if self.asking.timer.is_none_or(|due| now < due) {
             // An earlier timer has replaced this one.
             return;
         }
-        self.ask_due = None;
-        for peer in std::mem::take(&mut self.put) {
-            self.plan_ask(now, peer, chance);
+        self.asking.timer = None;
+        if self.turn().is_some_and(|turn| turn <= now) {
+            for at in 0..self.members.len() {
+                if self.end_wait(at) {
+                    self.asking.due.insert((now, self.members[at].peer));
+                }
+            }
         }
         let interval = self.config.probe_interval;
-        if now >= self.ask_budget.0 + interval {
-            self.ask_budget = (now, 0);
+        if now >= self.asking.budget.0 + interval {
+            self.asking.budget = (now, 0);
         }
-        while let Some((at, peer)) = self.asks.first().copied()
+        while let Some((at, peer)) = self.asking.due.first().copied()
             && at <= now
-            && self.ask_budget.1 < self.config.asks
+            && self.asking.budget.1 < self.config.asks
         {
-            self.asks.pop_first();
-            if !matches!(self.status(&peer), Some(Status::Pending | Status::Unreachable)) {
-                // A member heard from it, or it was removed.
+            self.asking.due.pop_first();
+            let is_unheard = matches!(self.status(&peer), Some(Status::Pending | Status::Unreachable));
+            // A peer that this node knows from its requests alone is asked, too, because the others lack news of it.
+            if !is_unheard && !self.find(&peer).is_some_and(|member| member.unannounced && member.status().is_known()) {
                 continue;
             }
-            self.ask_budget.1 += 1;
+            self.asking.budget.1 += 1;
             self.probe(now, peer, false);
-            // Ask again after a while. All nodes that list the peer take turns.
-            let listed = (self.known + self.unheard + 1) as f64;
-            let pause = self.config.reconnect_interval.max(interval.mul_f64(listed / ASKERS));
-            self.asks.insert((now + pause.mul_f64(chance.random_range(0.75..1.25)), peer));
+            self.flights.values_mut().filter(|flight| flight.peer == peer).for_each(|flight| flight.introduces = true);
+            if is_unheard {
+                // Ask again after a while. All nodes that list the peer take turns.
+                let listed = (self.known + self.unheard + 1) as f64;
+                let pause = self.config.reconnect_interval.max(interval.mul_f64(listed / ASKERS));
+                self.asking.due.insert((now + pause.mul_f64(chance.random_range(0.75..1.25)), peer));
+            }
+        }
+    }
+
+    /// Handles the answer of a peer that this node has asked in its turn.
+    pub(super) fn ask_answered(&mut self, now: Duration, flight: &Flight<P>) {
+        self.asking.budget.1 = self.asking.budget.1.saturating_sub(1);
+        self.hold_newcomer(now, flight.peer, self.me);
+        if flight.asked && flight.health == self.health {
+            // The machine is busy, and the next peers get more time.
+            self.worsen(1);
         }
     }
 

@@ -167,7 +167,8 @@ impl<P: PeerId> Swim<P> {
         }
         let takes_part = |member: &&Member<P>| member.status().is_known() && !member.incarnation.is_passive();
         let mut company = self.members.iter().filter(takes_part).peekable();
-        if company.peek().is_none() {
+        // While a group forms, a node knows a few members, and many nodes are the first of those.
+        if company.peek().is_none() || self.awaits_introduction() {
             self.cluster.since = None;
             return;
         }

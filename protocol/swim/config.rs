@@ -75,8 +75,8 @@ pub struct SwimConfig {
     /// How late one of its own timers or requests may be before the node concludes that *it* was stopped. Time, default
     /// 500 ms (a guess: above any scheduling delay of a healthy process, below the least suspicion time).
     ///
-    /// Smaller distrusts itself sooner, and accuses nobody for a while. A timer that is late by a fifth of this worsens
-    /// the node's local health.
+    /// Smaller distrusts itself sooner, and accuses nobody for a while. A timer worsens the node's local health by one for each
+    /// fifth of this that it is late, and a probe that began in better health than that accuses nobody.
     pub stall_tolerance: Duration,
     /// The time between two probes of peers that a verdict removed. Time, at least 10 ms, default 5 s (a guess; Serf
     /// reconnects every 30 s).
@@ -88,8 +88,8 @@ pub struct SwimConfig {
     /// Each member is watched by as many. More notice a closed connection, fewer cost less memory; a failure of one
     /// node and all that watch it is found by the probes of any member in turn. 3 is a guess.
     pub neighbours: u32,
-    /// How many peers that were put and never heard from a node asks in one period, at most. Count, 1 to 1,024, default
-    /// 64 (a guess: a group of a hundred is asked within two periods by two nodes).
+    /// How many peers that were put and never heard from a node asks at a time. A peer that does not answer counts for the
+    /// rest of the period. Count, 1 to 1,024, default 64 (a guess).
     pub asks: u32,
     /// How many peers are kept, removed ones included. Count, 1 to 1,000,000, default 65,536 (a guess; some 64 bytes
     /// each with a 32-byte id).

@@ -31,6 +31,12 @@ pub(super) struct Flight<P> {
     pub(super) inquire: bool,
     /// The incarnation whose farewell, which others report, the peer is asked about.
     pub(super) farewell: Option<Incarnation>,
+    /// Whether this node asks a peer that was put, in order to tell the others of it.
+    pub(super) introduces: bool,
+    /// The local health when the probe began.
+    pub(super) health: u32,
+    /// Whether its timeout was too short for the load of this machine, so that silence proves nothing.
+    pub(super) hasty: bool,
     /// Whether this node stood still meanwhile, so that only success counts.
     pub(super) void: bool,
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::interface::{MemberEvent, Output};
 use super::machine::{Swim, second};
-use super::standing::{Claim, Incarnation, Member, Status, Update, supersedes};
+use super::standing::{Claim, Incarnation, Member, Status, Update};
 use super::statement::Statement;
 use super::sync::entry_hash;
 use crate::Chance;
@@ -18,6 +18,7 @@ impl<P: PeerId> Swim<P> {
     /// Merges a piece of news into the view. Returns whether it was new.
     pub(super) fn learn(&mut self, now: Duration, update: Update<P>, chance: &mut Chance) -> bool {
         if update.peer == self.me {
+            self.is_introduced = true;
             return self.learn_of_self(now, update);
         }
         if !self.believes(now, &update) {
@@ -87,34 +88,6 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Handles a farewell that others report. Only a member itself says farewell, so this node asks it first. If the member
-    /// is alive, it learns of the claim from the request, and contradicts it. Returns whether there is something to ask.
-    fn doubts_farewell(&mut self, now: Duration, update: Update<P>) -> bool {
-        let Some(member) = self.find(&update.peer).filter(|_| self.running) else {
-            return false;
-        };
-        let is_news = supersedes((update.incarnation, update.claim), (member.incarnation, member.claim));
-        let can_answer = member.status().is_present() || member.status() == Status::Failed;
-        if !is_news || !can_answer {
-            return false;
-        }
-        let farewell = self.farewells.entry(update.peer).or_insert(update);
-        *farewell = update.max(*farewell);
-        self.probe(now, update.peer, false);
-        true
-    }
-
-    /// Accepts the farewell of a peer that cannot be asked any more. Returns whether others have reported one.
-    pub(super) fn accept_farewell(&mut self, now: Duration, peer: &P) -> bool {
-        let Some(update) = self.farewells.remove(peer) else {
-            return false;
-        };
-        // An operator put the peer here, and no member has heard from it, so nobody can have heard its farewell.
-        let unheard = self.status(peer).is_some_and(|status| status.is_present() && !status.is_known());
-        self.merge(now, if unheard { Update { claim: Claim::Dead, ..update } } else { update });
-        true
-    }
-
     /// Merges what others claim of a peer, and counts the turns that the peer itself has not stated.
     fn merge_claim(&mut self, now: Duration, update: Update<P>) -> bool {
         let before = self.find(&update.peer).map(|member| member.incarnation);
@@ -170,6 +143,9 @@ impl<P: PeerId> Swim<P> {
         let (after, incarnation, claim) = (member.status(), member.incarnation, member.claim);
         self.changed = now;
         self.count(standing, at);
+        if after.is_known() && matches!(before, None | Some(Status::Pending)) {
+            self.note_arrival();
+        }
         self.tell_application(peer, incarnation, by, before, after, incarnation.life != life);
         if self
             .suspicions
@@ -180,6 +156,7 @@ impl<P: PeerId> Swim<P> {
         }
         if matches!(after, Status::Failed | Status::Left) {
             self.members[at].second = second(now);
+            self.note_announced(now, &peer);
             self.forget_some();
             self.keep_reconnecting(now);
         }
@@ -201,15 +178,17 @@ impl<P: PeerId> Swim<P> {
         let update = Update { peer, incarnation, claim: Claim::Alive, by: peer };
         match self.position(&peer) {
             Err(at) if self.members.len() < self.config.members as usize => {
-                let member = Member { answered: true, ..Member::reported(peer, incarnation, Claim::Alive) };
+                let member =
+                    Member { answered: true, unannounced: true, ..Member::reported(peer, incarnation, Claim::Alive) };
                 self.members.insert(at, member);
                 self.changed = now;
                 self.count(None, at);
                 self.outbox.push(Output::Event(MemberEvent::Joined { peer, incarnation }));
-                self.broadcast(update);
+                self.hold_newcomer(now, peer, peer);
             }
             _ => {
                 if self.merge(now, update) {
+                    self.note_announced(now, &peer);
                     self.broadcast(update);
                 }
                 self.count_answer(now, peer);
@@ -359,10 +338,10 @@ impl<P: PeerId> Swim<P> {
                 // Every node has to ask the peer itself.
                 _ if incarnation.life > limits.claimed => {}
                 // The others learn from this node what it is the first to hear: that a peer that was put is alive, has
-                // returned, or was restarted. A request is no news, because another node will ask its sender: otherwise
-                // a peer that sends many requests would cause as many rumors.
+                // returned, or was restarted. A request is no news, because the node whose turn it is will ask its sender:
+                // otherwise a peer that sends many requests would cause as many rumors.
                 (Status::Pending | Status::Unreachable, Some(Status::Alive)) if news && answers => {
-                    self.broadcast(update);
+                    self.hold_newcomer(now, peer, self.me);
                 }
                 (Status::Failed | Status::Left, Some(Status::Alive)) if news => self.broadcast(update),
                 (Status::Alive | Status::Suspect, Some(Status::Alive)) if restarted => self.broadcast(update),
@@ -388,6 +367,7 @@ impl<P: PeerId> Swim<P> {
         let member = &mut self.members[at];
         if member.status().is_known() && !std::mem::replace(&mut member.answered, true) {
             self.reported -= 1;
+            self.note_verified(&peer);
             self.admit_votes(now, peer);
         }
     }
@@ -402,8 +382,11 @@ impl<P: PeerId> Swim<P> {
         let incarnation = if contradict { member.incarnation.next() } else { member.incarnation };
         let update = Update { peer, incarnation, claim: Claim::Alive, by: self.me };
         let first = matches!(before, Status::Pending | Status::Unreachable);
-        if before != Status::Left && self.merge(now, update) && (contradict || first) {
+        let news = before != Status::Left && self.merge(now, update);
+        if news && contradict {
             self.broadcast(update);
+        } else if news && first {
+            self.hold_newcomer(now, peer, self.me);
         }
     }
 

@@ -16,13 +16,6 @@ use crate::Chance;
 use crate::life::{LifeLimits, Lives};
 use crate::peer_id::PeerId;
 
-/// How many members a node accepts from others before any has answered it. A guess: this many can start at once and know each
-/// other at once.
-const REPORTED: usize = 512;
-
-/// How many more a node accepts for each member that has answered it. A guess.
-const REPORTED_PER_MEMBER: usize = 4;
-
 /// The view of a node of which peers are alive, and the machine that keeps it up to date.
 ///
 /// At rest it holds about 32 bytes per peer besides the peer's id, and has one timer. A node without membership has no
@@ -58,20 +51,23 @@ pub struct Swim<P> {
     pub(super) seed: Option<P>,
     /// Whether the page of a view that is being taken in comes from that seed.
     pub(super) takes_over: bool,
-    /// How many members a seed has reported.
+    /// How many members this node accepts from others because of a seed, an operator or a sample.
     pub(super) vouched: usize,
+    /// The members of the last sample that have not answered, and the number from which it was drawn.
+    pub(super) sample: (Vec<P>, usize),
     pub(super) suspicions: BTreeMap<P, Suspicion<P>>,
     pub(super) flights: BTreeMap<u64, Flight<P>>,
     /// The farewells that others report, until their members have been asked.
     pub(super) farewells: BTreeMap<P, Update<P>>,
-    /// The peers that were just put.
-    pub(super) put: Vec<P>,
-    /// The peers that no member has heard from, with the times at which to ask them.
-    pub(super) asks: BTreeSet<(Duration, P)>,
-    /// The time for which the timer for the next of them is set.
-    pub(super) ask_due: Option<Duration>,
-    /// The beginning of the present budget of asks, and the number that are spent.
-    pub(super) ask_budget: (Duration, u32),
+    /// How many members in a row have confirmed their farewells, and when the last one did.
+    pub(super) confirmed: (usize, Duration),
+    pub(super) asking: Asking<P>,
+    /// Whether the members have had news that this node is alive.
+    pub(super) is_introduced: bool,
+    /// The newcomers of which this node has yet to tell the others, each with the source of that news.
+    pub(super) newcomers: BTreeMap<P, P>,
+    /// When the first and the last of them came.
+    pub(super) newcomers_came: (Duration, Duration),
     pub(super) probes: u64,
     /// The number of neighbours that refused connections in the present period.
     pub(super) walked: u32,
@@ -85,6 +81,25 @@ pub struct Swim<P> {
     /// The number of peers that were rejected because the view is full.
     pub(super) turned_away: u64,
     pub(super) outbox: Vec<Output<P>>,
+}
+
+/// The work on peers that an operator put. See `asking.rs`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Asking<P> {
+    /// The number of members that wait for this node's turn.
+    pub(super) waiting: usize,
+    /// The most members that have waited at once since none did.
+    pub(super) most: usize,
+    /// The time from which the wait for the turn counts: the put, or the last news of one of these members.
+    pub(super) quiet_since: Duration,
+    /// The time at which peers are asked that have answered a call.
+    pub(super) soon: Duration,
+    /// The peers to ask, with the times at which to ask them.
+    pub(super) due: BTreeSet<(Duration, P)>,
+    /// The time for which the timer is set.
+    pub(super) timer: Option<Duration>,
+    /// The beginning of the present budget of asks, and the number that have had no answer.
+    pub(super) budget: (Duration, u32),
 }
 
 impl<P: PeerId> Swim<P> {
@@ -115,13 +130,23 @@ impl<P: PeerId> Swim<P> {
             seed: None,
             takes_over: false,
             vouched: 0,
+            sample: (Vec::new(), 0),
             suspicions: BTreeMap::new(),
             flights: BTreeMap::new(),
             farewells: BTreeMap::new(),
-            put: Vec::new(),
-            asks: BTreeSet::new(),
-            ask_due: None,
-            ask_budget: (Duration::ZERO, 0),
+            confirmed: (0, Duration::ZERO),
+            asking: Asking {
+                waiting: 0,
+                most: 0,
+                quiet_since: Duration::ZERO,
+                soon: Duration::ZERO,
+                due: BTreeSet::new(),
+                timer: None,
+                budget: (Duration::ZERO, 0),
+            },
+            is_introduced: false,
+            newcomers: BTreeMap::new(),
+            newcomers_came: (Duration::ZERO, Duration::ZERO),
             probes: 0,
             walked: 0,
             health: 0,
@@ -144,7 +169,7 @@ impl<P: PeerId> Swim<P> {
             Input::Start => self.start(now, chance),
             Input::Leave => self.leave(),
             Input::Know(peer, incarnation) => self.know(peer, incarnation, self.may_draw_another_id(incarnation)),
-            Input::Add(peer) => self.add(peer),
+            Input::Add(peer) => self.add(now, peer),
             Input::Remove(peer) => self.expel(now, peer),
             Input::Timer(timer) if self.running => match timer {
                 Timer::Period { number } => self.begin_period(now, number, chance),
@@ -162,15 +187,18 @@ impl<P: PeerId> Swim<P> {
             Input::Met(peer, incarnation) => self.meet(now, peer, incarnation),
             Input::Update(update) => {
                 self.learn(now, update, chance);
+                self.note_announced(now, &update.peer);
             }
             Input::Told(update) => {
                 // No other node knows news that was sent to this node alone.
                 if self.learn(now, update, chance) && update.peer != self.me {
+                    self.note_announced(now, &update.peer);
                     self.broadcast(update);
                 }
             }
         }
-        self.arm_ask(now);
+        let held = self.introduce_due(now);
+        self.arm_ask(now, held);
         std::mem::take(&mut self.outbox)
     }
 
@@ -216,13 +244,6 @@ impl<P: PeerId> Swim<P> {
     /// Returns whether there are peers that no member has heard from.
     pub fn has_unheard(&self) -> bool {
         self.unheard > 0
-    }
-
-    /// Returns how many members this node knows from others alone, and how many it accepts at present. Anybody can make up
-    /// members. The more members have answered this node, the more others it believes, and it believes the seed through which it
-    /// joins.
-    pub fn reported(&self) -> (usize, usize) {
-        (self.reported, REPORTED + self.vouched + REPORTED_PER_MEMBER * (self.known - self.reported))
     }
 
     /// Returns the number of known peers, including removed ones.
@@ -358,6 +379,7 @@ impl<P: PeerId> Swim<P> {
         if !self.running {
             return;
         }
+        self.introduce();
         self.running = false;
         self.left = true;
         self.reconnecting = false;
@@ -365,7 +387,7 @@ impl<P: PeerId> Swim<P> {
         self.flights.clear();
         self.farewells.clear();
         self.comparison = None;
-        self.ask_due = None;
+        self.asking.timer = None;
         let (peer, incarnation) = (self.me, self.incarnation);
         self.outbox.push(Output::Broadcast(Update { peer, incarnation, claim: Claim::Left, by: peer }));
     }
@@ -386,6 +408,7 @@ impl<P: PeerId> Swim<P> {
         if peer == self.me {
             return;
         }
+        self.is_introduced = true;
         let last = self.members.last().is_none_or(|last| last.peer < peer);
         let place = if last { Err(self.members.len()) } else { self.position(&peer) };
         if let Err(at) = place
@@ -399,7 +422,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Handles an operator's addition of a peer. Its suspicions and removal are forgotten here. If others still have
     /// them, the peer learns that from them and refutes it.
-    fn add(&mut self, peer: P) {
+    fn add(&mut self, now: Duration, peer: P) {
         if peer == self.me {
             return;
         }
@@ -410,15 +433,16 @@ impl<P: PeerId> Swim<P> {
                 self.members[at].place_again();
                 self.suspicions.remove(&peer);
                 self.count(before, at);
-                self.put.push(peer);
+                self.await_turn(now, at);
             }
             Err(at) if self.members.len() < self.config.members as usize => {
                 self.members.insert(at, Member::placed(peer));
                 self.count(None, at);
-                self.put.push(peer);
+                self.await_turn(now, at);
             }
             Err(_) => self.turned_away += 1,
         }
+        self.vouch_for(self.unheard);
     }
 
     fn expel(&mut self, now: Duration, peer: P) {
@@ -434,6 +458,7 @@ impl<P: PeerId> Swim<P> {
             }
         };
         self.members[at].expelled = true;
+        self.note_announced(now, &peer);
         self.members[at].second = second(now);
         self.changed = now;
         self.count(before, at);

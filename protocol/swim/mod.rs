@@ -14,7 +14,7 @@
 //! reconnect  A -- ping ------------------> B      now and then to a peer that a verdict removed; it answers, and
 //!            A -- tell(dead(B, i)) ------> B      learns that it was removed: B takes incarnation i+1 and says so
 //! ask        A -- ping ------------------> P      P was put by an operator, and nobody has heard from it
-//!            A -- alive(P, i, by A) -----> all    it answers: what one member has heard is news to all
+//!            A -- alive(P, i, by A) -----> all    it answers: one member asks for all, see `asking.rs`
 //! inquire    A -- ping(inquire P) -------> B      P does not answer: what does B know of it?
 //! compare    A -- sync(hashes, news) ----> B      their views differ (every ping and its answer state a hash of the
 //!            A <-- page(entries) -------- B       view): the parts that differ, page by page, see `view.rs`
@@ -117,8 +117,10 @@ mod asking;
 mod bulletin;
 mod cluster;
 mod config;
+mod farewell;
 mod flight;
 mod interface;
+mod introducing;
 mod learning;
 mod machine;
 mod probe;
@@ -128,6 +130,7 @@ mod statement;
 mod suspicion;
 mod sync;
 mod view;
+mod vouching;
 
 #[cfg(test)]
 mod model;

@@ -13,7 +13,7 @@ use rand::seq::SliceRandom;
 use super::flight::Flight;
 use super::interface::{Outcome, Output, Timer, Token};
 use super::machine::Swim;
-use super::standing::{Claim, Incarnation, Member, Status, Update};
+use super::standing::{Claim, Member, Status, Update};
 use super::statement::{Relation, Statement};
 use crate::Chance;
 use crate::peer_id::PeerId;
@@ -30,13 +30,6 @@ const SLOW: u32 = 5;
 /// How much an answer that comes after relays were asked worsens local health. A guess: an answer in time improves it
 /// by one, so that one probe in three may be late.
 const LATE: u32 = 2;
-
-/// How many members a node can know from others alone without probing them before it is their turn. A guess: a cluster of this
-/// size starts without further requests.
-const CROWD: usize = 256;
-
-/// How many such members have to be silent for a node to probe the others nevertheless. A guess: more than usually fail at once.
-const SILENT: usize = 4;
 
 /// One of this many periods probes any member in turn; the others probe a neighbour.
 const ROUND: u64 = 8;
@@ -62,7 +55,10 @@ impl<P: PeerId> Swim<P> {
         let tolerance = self.config.stall_tolerance;
         self.flights.retain(|_, flight| now <= flight.due + tolerance);
         self.draw_cluster_id(now, chance);
-        self.ask_about_farewells(now);
+        self.check_farewells(now);
+        if self.awaits_introduction() {
+            return;
+        }
         self.verify_reported(now, chance);
         let neighbours = self.neighbours();
         let turn = self.period();
@@ -101,7 +97,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Returns whether this node accuses a member that it knows from others alone.
-    fn doubts(&self, member: &Member<P>) -> bool {
+    pub(super) fn doubts(&self, member: &Member<P>) -> bool {
         !member.answered && self.accuses(member)
     }
 
@@ -175,6 +171,9 @@ impl<P: PeerId> Swim<P> {
                 welcome,
                 inquire,
                 farewell: self.farewells.get(&peer).map(|farewell| farewell.incarnation),
+                introduces: false,
+                health: self.health,
+                hasty: false,
                 void: false,
             },
         );
@@ -203,7 +202,8 @@ impl<P: PeerId> Swim<P> {
         }
         let (peer, refused) = (flight.peer, flight.refused);
         // A peer that was removed, or that no member has heard from, is asked but not judged, so it needs no relays.
-        let judged = self.is_member(&peer);
+        // Nor would relays help on an overloaded machine.
+        let judged = self.is_member(&peer) && (refused || !flight.hasty);
         let wanted = if judged { self.config.relays as usize } else { 0 };
         let mut relays: Vec<P> = Vec::new();
         if wanted > 0 {
@@ -276,10 +276,13 @@ impl<P: PeerId> Swim<P> {
         }
         match (outcome, via) {
             (Outcome::Left(stated), _) => {
-                self.succeed(probe, number == 0);
-                self.farewells.remove(&peer);
+                self.succeed(now, probe, number == 0);
+                let is_reported = self.farewells.remove(&peer).is_some();
                 let (incarnation, claim) = (stated.incarnation, Claim::Left);
                 self.merge(now, Update { peer, incarnation, claim, by: peer });
+                if is_reported {
+                    self.count_confirmation(now);
+                }
                 return;
             }
             (Outcome::Answered(stated), None) => {
@@ -290,7 +293,7 @@ impl<P: PeerId> Swim<P> {
                     self.members[at].welcome &= !welcomed;
                     self.members[at].inquire &= !inquired;
                 }
-                self.succeed(probe, number == 0);
+                self.succeed(now, probe, number == 0);
                 self.deny_farewell(now, &peer, asked_about_farewell);
                 self.heard(now, peer, &stated, true);
                 self.remind(&peer);
@@ -298,7 +301,7 @@ impl<P: PeerId> Swim<P> {
                 return;
             }
             (Outcome::Answered(stated), Some(via)) => {
-                self.succeed(probe, false);
+                self.succeed(now, probe, false);
                 self.deny_farewell(now, &peer, asked_about_farewell);
                 self.heard(now, via, &stated, true);
                 self.heard_behind(now, peer, false);
@@ -307,9 +310,10 @@ impl<P: PeerId> Swim<P> {
             (Outcome::Unreachable(stated), Some(via)) => self.heard(now, via, &stated, true),
             (Outcome::Unreachable(_), None) | (Outcome::Lost | Outcome::Refused, _) => {}
         }
-        if refused && self.accept_farewell(now, &peer) {
+        if refused && self.farewells.contains_key(&peer) {
             // Nobody listens at the address, as is to be expected after a farewell.
             self.flights.remove(&probe);
+            self.confirm_farewell(now, &peer);
             return;
         }
         if walks_on {
@@ -323,51 +327,14 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Probes some of the members that this node knows from others alone, if there are many, or if several of them are silent
-    /// although this node is healthy. Those that nobody reaches are then removed like any other member.
-    /// Otherwise made-up members would stay until it is their turn.
-    fn verify_reported(&mut self, now: Duration, chance: &mut Chance) {
-        let silent = self.suspicions.keys().filter_map(|peer| self.find(peer)).filter(|member| self.doubts(member));
-        if self.reported <= CROWD && (self.health > 0 || silent.count() < SILENT) {
-            return;
-        }
-        let unverified = |member: &&Member<P>| member.status().is_known() && !member.answered && !self.doubts(member);
-        let mut peers: Vec<P> = self.members.iter().filter(unverified).map(|member| member.peer).collect();
-        let (chosen, _) = peers.partial_shuffle(chance, self.config.asks as usize);
-        for &mut peer in chosen {
-            self.probe(now, peer, false);
-        }
-    }
-
-    /// Asks the members again whose farewells are still in doubt, because a probe of them was under way or did not count.
-    fn ask_about_farewells(&mut self, now: Duration) {
-        let able = |status: Status| status.is_present() || status == Status::Failed;
-        let mut farewells = std::mem::take(&mut self.farewells);
-        farewells.retain(|peer, _| self.status(peer).is_some_and(able));
-        self.farewells = farewells;
-        for peer in self.farewells.keys().copied().collect::<Vec<_>>() {
-            self.probe(now, peer, false);
-        }
-    }
-
-    /// Handles the answer of a member whose farewell others report. If they reported it after the member was `asked`, or one
-    /// of a later incarnation, it may have left since, and is asked again.
-    fn deny_farewell(&mut self, now: Duration, peer: &P, asked: Option<Incarnation>) {
-        let Some(farewell) = self.farewells.get(peer) else {
-            return;
-        };
-        if asked.is_some_and(|asked| farewell.incarnation <= asked) {
-            self.farewells.remove(peer);
-        } else {
-            self.probe(now, *peer, false);
-        }
-    }
-
     /// Ends a probe that has reached its peer, with its `first` request or a later one.
-    fn succeed(&mut self, probe: u64, first: bool) {
+    fn succeed(&mut self, now: Duration, probe: u64, first: bool) {
         let Some(flight) = self.flights.remove(&probe) else {
             return;
         };
+        if flight.introduces {
+            self.ask_answered(now, &flight);
+        }
         match (flight.scheduled, flight.asked) {
             (true, false) => self.health = self.health.saturating_sub(1),
             // The first request was not lost, so this node or the network is slower than this node assumes, and the
@@ -408,6 +375,11 @@ impl<P: PeerId> Swim<P> {
 
     /// Ends a probe of which every request has failed or been given up.
     fn conclude(&mut self, now: Duration, probe: u64, chance: &mut Chance) {
+        let Some(due) = self.flights.get(&probe).map(|flight| flight.due) else {
+            return;
+        };
+        // The timeout of the request is a timer, too.
+        self.notice_delay(due, now.saturating_sub(due));
         let Some(flight) = self.flights.remove(&probe) else {
             return;
         };
@@ -418,8 +390,17 @@ impl<P: PeerId> Swim<P> {
         let current = member.incarnation == flight.incarnation;
         // A failure that is reported late means that this node, or its network, stood still meanwhile.
         let late = now > flight.due + self.config.stall_tolerance;
-        if flight.void || late || self.accept_farewell(now, &flight.peer) {
+        if flight.introduces && !flight.refused && (flight.void || flight.hasty || late || flight.health < self.health)
+        {
+            // The peer had too little time.
+            self.asking.due.insert((now, flight.peer));
             return;
+        }
+        if flight.void || late || self.confirm_farewell(now, &flight.peer) {
+            return;
+        }
+        if flight.hasty && !flight.refused {
+            return self.arm_retry(now, flight.peer);
         }
         if matches!(status, Status::Pending | Status::Unreachable) {
             self.not_heard(now, flight.peer, chance);
@@ -443,6 +424,18 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
+    /// Handles a timer that was `due` and is `late`. If the machine is overloaded, answers are as late, several times over, and no
+    /// sign that a peer failed.
+    fn notice_delay(&mut self, due: Duration, late: Duration) {
+        let unit = self.config.stall_tolerance / SLOW;
+        if late <= unit || std::mem::replace(&mut self.late_timer, due) == due {
+            return;
+        }
+        let units = u32::try_from(late.as_nanos() / unit.as_nanos().max(1)).unwrap_or(u32::MAX);
+        self.worsen(units);
+        self.flights.values_mut().filter(|flight| flight.health < units).for_each(|flight| flight.hasty = true);
+    }
+
     /// Notices that this node's own process stood still, which Lifeguard leaves to its health counter. If an own timer
     /// is later than the tolerance, this node stood still, and failures in the meantime prove nothing.
     pub(super) fn notice_stall(&mut self, now: Duration) {
@@ -452,15 +445,10 @@ impl<P: PeerId> Swim<P> {
         let earliest = relays.chain(retries).fold(self.period_due, Duration::min);
         let late = now.saturating_sub(earliest);
         if late <= self.config.stall_tolerance {
-            // The machine is overloaded: answers are as late as this timer, and no sign that a peer failed.
-            if late > self.config.stall_tolerance / SLOW && self.late_timer != earliest {
-                self.late_timer = earliest;
-                self.worsen(1);
-            }
+            self.notice_delay(earliest, late);
             return;
         }
-        let periods = late.as_nanos() / self.config.probe_interval.as_nanos().max(1);
-        self.worsen(u32::try_from(periods).unwrap_or(u32::MAX).saturating_add(1));
+        self.notice_delay(earliest, late);
         for flight in self.flights.values_mut() {
             flight.void = true;
             flight.due = now + self.config.probe_interval;

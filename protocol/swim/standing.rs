@@ -165,6 +165,10 @@ pub(super) struct Member<P> {
     pub(super) welcome: bool,
     /// Whether this node still has to ask it what it says of itself, because others reported its present life.
     pub(super) inquire: bool,
+    /// Whether it was put here or has joined through this node, and the members have had no news of it since, as far as this node knows.
+    pub(super) unannounced: bool,
+    /// Whether this node asks it when its turn comes.
+    pub(super) waits: bool,
     /// Whether it has been probed in the present pass over the members.
     pub(super) visited: bool,
     /// The time at which it was removed, became unreachable, was last told that it is removed, or was last asked about a
@@ -189,6 +193,8 @@ impl<P> Member<P> {
             merge: true,
             welcome: false,
             inquire: false,
+            unannounced: false,
+            waits: false,
             visited: false,
             second: 0,
             ahead: 0,

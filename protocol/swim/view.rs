@@ -197,11 +197,11 @@ impl<P: PeerId> Swim<P> {
         (Some(Sync { parts: self.part_hashes(parts), first: next.unwrap_or(parts), news }), outputs)
     }
 
-    /// Returns whether a peer and this node seem to have been in different clusters, because most members on a page of
-    /// the peer's view are not members here.
+    /// Returns whether a peer and this node seem to have been in different clusters, because this node does not list
+    /// most members on a page of the peer's view.
     fn is_strange(&self, from: &P, view: &[Update<P>]) -> bool {
         let others = view.iter().map(|update| update.peer).filter(|peer| *peer != self.me && peer != from);
-        let members = others.clone().filter(|peer| self.is_member(peer)).count();
+        let members = others.clone().filter(|peer| self.status(peer).is_some_and(Status::is_present)).count();
         others.count() > 2 * members
     }
 
@@ -214,6 +214,7 @@ impl<P: PeerId> Swim<P> {
         for update in view {
             let first_hand = known && update.peer == from;
             let news = self.learn(now, *update, chance);
+            self.note_announced(now, &update.peer);
             if news && update.peer != self.me && (strange || first_hand) {
                 self.broadcast(*update);
             }
@@ -231,7 +232,7 @@ impl<P: PeerId> Swim<P> {
         let since = *self.differs_since.get_or_insert(now);
         // A view that changes all the time is compared after a while nevertheless.
         let long = now.saturating_sub(since) >= 5 * self.config.probe_interval;
-        if settled || long {
+        if (settled || long) && !self.expects_news(now) {
             self.begin_comparison(now, peer);
         }
     }

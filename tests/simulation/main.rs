@@ -13,6 +13,7 @@ mod durable;
 mod entering;
 mod facts;
 mod figures;
+mod forming;
 mod gossip;
 mod joining;
 mod limits;

@@ -2,7 +2,7 @@
 
 use std::{rc::Rc, time::Duration};
 
-use chinwag::{Nid, NodeAddr, Remote, actors::handle::NodeHandle, membership::Settings, protocol::swim::Status};
+use chinwag::{NodeAddr, Remote, actors::handle::NodeHandle, membership::Settings};
 
 use crate::support::{network::*, until};
 
@@ -79,31 +79,5 @@ fn a_node_enters_all_as_soon_as_it_has_a_peer_there() {
         let met = tokio::time::Instant::now();
         until("the node asks for earlier messages", async || network.receivers_of("enter").contains(&at(2))).await;
         assert!(met.elapsed() <= Duration::from_millis(100), "{:?}", met.elapsed());
-    });
-}
-
-async fn is_alive_for(node: &NodeHandle, nid: Nid) -> bool {
-    node.nid() == nid || status(node, nid).await == Some(Status::Alive)
-}
-
-/// Members ask each other whether they are alive, and gossip spreads the answers. Without coordination the number of
-/// requests grows with the square of the number of members: 600 for each of 100 nodes.
-#[test]
-fn a_group_put_on_all_nodes_at_once_costs_each_node_a_limited_number_of_requests() {
-    in_virtual_time(async |network| {
-        let members: Vec<NodeAddr> = (1..=40).map(at).collect();
-        let nodes: Vec<NodeHandle> =
-            members.iter().map(|node| network.start_life(node, 1, Settings::default())).collect();
-        nodes[0].groups().put("web", members.clone()).await.unwrap();
-        let _ = nodes[0].group("web").groups().put("web", members.clone()).await.unwrap();
-        for node in &nodes {
-            for member in &members {
-                until("all nodes are known to be alive", || is_alive_for(node, member.nid())).await;
-            }
-        }
-        // requests that nobody needs any more count, too
-        rest(2).await;
-        let asked = network.requests.borrow().len() / nodes.len();
-        assert!(asked <= 110, "{asked} requests for each node");
     });
 }

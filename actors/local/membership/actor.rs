@@ -168,14 +168,15 @@ impl Membership {
         if std::mem::replace(&mut membership.saved, seen) != seen {
             self.state.touch();
         }
-        let full = membership.swim.turned_away() > 0 && !std::mem::replace(&mut membership.warned_full, true);
-        if full {
-            let most = self.state.settings.membership.detection.members;
+        let most = self.state.settings.membership.detection.members;
+        let is_full = membership.swim.turned_away() > 0 && membership.swim.size() >= most as usize;
+        if is_full && !std::mem::replace(&mut membership.warned_full, true) {
             log::warn!(target: "chinwag::membership", "the member list is full: this node adds no member beyond {most}");
         }
         self.state.unheard.store(membership.swim.has_unheard(), Ordering::Relaxed);
-        self.publish(membership);
         self.tend_facts(membership);
+        self.publish(membership);
+        membership.bursts.get_mut().log_due(self.state.now());
         self.enter_all(membership);
         self.schedule_timer(membership, context);
     }
@@ -261,7 +262,11 @@ impl Membership {
                 let inquire = inquire.then(|| membership.address(&peer).map(wire::address)).flatten();
                 let ping = Ping { about, inquire, heard, welcome, kept, merge };
                 let request = self.request(membership, Body::Ping(ping));
-                let reply = membership.address(&peer).map(|to| self.state.ask(to, request, timeout));
+                let reply = membership.address(&peer).map(|to| {
+                    let reply = self.state.ask(to, request, timeout);
+                    let is_news = membership.swim.is_unannounced(&peer);
+                    if is_news { self.with_facts(membership, to, reply, timeout) } else { reply }
+                });
                 let (handle, asked) = (self.handle.clone(), Instant::now());
                 self.spawn_reporting(async move {
                     let Some(reply) = reply else {
@@ -344,6 +349,12 @@ impl Membership {
         let (node, says) = (wire::address(&node), update.claim == Claim::Alive && life == update.incarnation.life);
         let (groups, remembered) = if says { (groups, remembered) } else { (None, None) };
         Some(Entry { update: *update, node, groups, remembered })
+    }
+
+    /// Creates this node's own statement that it is alive.
+    pub(super) fn own_entry(&self, membership: &MembershipState) -> Option<Entry> {
+        let (peer, incarnation) = (self.state.nid, membership.swim.incarnation());
+        self.entry(membership, &Update { peer, incarnation, claim: Claim::Alive, by: peer })
     }
 
     pub(super) fn entries(&self, membership: &MembershipState, updates: &[Update<Nid>]) -> Vec<Entry> {
@@ -535,6 +546,11 @@ impl Handler<GroupChanged> for Membership {
             Change::Deleted => (membership.list.operator_put(&gid, None), true),
             Change::Removed(sid, there) => (membership.list.operator_removed(&gid, &sid), there),
             Change::Added(new) => (Vec::new(), new),
+            Change::Spawned(child) => {
+                // The children take this id, as they would from a seed, and draw none of their own.
+                self.state.chance(|chance| membership.swim.found_cluster(chance));
+                (vec![Input::Answered(child)], true)
+            }
         };
         // A change of `all` is found by comparison, and its event is sent then.
         if changed && !gid.is_all() {

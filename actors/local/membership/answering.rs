@@ -107,12 +107,6 @@ impl Membership {
         self.entry(&membership, &held?)
     }
 
-    /// Returns this node's own statement that it is alive.
-    fn own_update(&self) -> Update<Nid> {
-        let (peer, incarnation) = (self.state.nid, self.membership.borrow().swim.incarnation());
-        Update { peer, incarnation, claim: Claim::Alive, by: peer }
-    }
-
     /// Answers a request of a peer.
     pub(super) fn respond(
         &mut self,
@@ -193,7 +187,7 @@ impl Membership {
         // A member that notices a restart, or knows this node from others alone, may not know the groups that this node was
         // started in. It asks once, while the next ping gets a correction, too.
         let asks = ping.welcome.is_some() || asks_itself;
-        let own = asks.then(|| self.entry(&self.membership.borrow(), &self.own_update())).flatten();
+        let own = asks.then(|| self.own_entry(&self.membership.borrow())).flatten();
         let farewell = || {
             let membership = self.membership.borrow();
             self.entry(&membership, &membership.swim.farewell()?)
@@ -217,35 +211,20 @@ impl Membership {
         context: &mut Context<Membership>,
     ) -> Result<Response, CallError> {
         let Some(method) = Method::of_name(&request.call.method) else {
-            let message = request.call.arguments.first().cloned().unwrap_or_default();
+            let arguments = &request.call.arguments;
+            let first = arguments.first().unwrap_or(&Value::Undefined);
             let rejected = |why| CallError::argument(&format!("gossip.{}", request.call.method), 1, "message", why);
             if request.call.method == "changes" {
-                self.take_changes(peer::read_changes(&message).map_err(rejected)?, context);
+                self.take_changes(vec![peer::read_changes(first).map_err(rejected)?], context);
             } else {
-                self.take_news(peer::read_news(message).map_err(rejected)?, context);
+                let (mut entries, facts) = arguments.get(1).map(peer::read_roster).unwrap_or_default();
+                entries.extend(peer::read_news(first.clone()).map_err(rejected)?);
+                self.take_news(entries, facts, context);
             }
             return Ok(Response::Now(value(Value::Null)));
         };
         let (response, me) = (self.respond(FromPeer::read(method, request)?, context)?, self.state.me.clone());
         Ok(response.map(move |answer| answer.to_call_answer(&Gid::all(), &me)))
-    }
-
-    fn take_news(&mut self, news: Vec<Entry>, context: &mut Context<Membership>) {
-        let (updates, addresses) = wire::parts(news);
-        let mut membership = self.membership.borrow_mut();
-        let with_groups = |waiting: &Update<Nid>| {
-            let life = waiting.incarnation.life;
-            addresses.iter().any(|known| known.nid == waiting.peer && known.groups.is_some() && known.life >= life)
-        };
-        // An update that another node has broadcast is not broadcast again, unless it lacks the groups of a newcomer.
-        membership.news.drop_if(|(waiting, entry)| {
-            let is_said = updates.iter().any(|update| update.says_the_same_as(waiting));
-            is_said && (entry.get("groups").is_none() || with_groups(waiting))
-        });
-        let new_groups = membership.list.note(&self.state.nid, addresses);
-        drop(membership);
-        self.drive(updates.into_iter().map(Input::Update), context);
-        self.enroll(new_groups);
     }
 
     fn cluster_name(&self) -> &str {
@@ -296,7 +275,8 @@ impl Membership {
         if stated.cluster.is_none() {
             self.state.chance(|chance| membership.swim.found_cluster(chance));
         }
-        self.state.ask(newcomer, self.request(&membership, Body::Ping(Ping::default())), DIAL_BACK_TIMEOUT)
+        let ping = self.state.ask(newcomer, self.request(&membership, Body::Ping(Ping::default())), DIAL_BACK_TIMEOUT);
+        self.with_facts(&membership, newcomer, ping, DIAL_BACK_TIMEOUT)
     }
 
     /// Returns groups that list a node. A welcome carries them, and the node then asks for the complete listing.

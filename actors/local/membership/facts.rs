@@ -2,11 +2,12 @@
 //!
 //! ```text
 //! Doors::set_fact        -> Inputs  -> the changes of a short time -> gossip in `all` -> `gossip.changes` on each member
+//! a newcomer answers     -> its facts are fetched -> the news of the newcomer carries them
 //! the answer to a probe  -> CompareFacts, if the peer's hash differs -> requests to that peer, page by page
 //! the members change     -> the facts of the new ones are shown, and those of the others no longer
 //! ```
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use actix::{Context, Handler, Message};
 use chinwag_protocol::{
@@ -14,10 +15,10 @@ use chinwag_protocol::{
     facts::{Changes, Compare, Compared, Comparison, FactStore, Learned, View},
     identity::{Gid, Nid, NodeAddr},
     peer::{self, Body, Outgoing, Stated},
-    rumor::Urgency,
     swim::Status,
     value::Value,
 };
+use futures_util::future::LocalBoxFuture;
 
 use super::{
     actor::{ActorHandle, Membership},
@@ -33,7 +34,7 @@ const COMPARE_TIMEOUTS: [Duration; 3] =
 
 impl Membership {
     /// Works on the facts, with the present members. The closure also returns the members whose facts have changed.
-    fn update_facts<T>(
+    pub(super) fn update_facts<T>(
         &self,
         membership: &MembershipState,
         work: impl FnOnce(&mut FactStore, View<'_>) -> (T, Vec<Nid>),
@@ -52,11 +53,17 @@ impl Membership {
         let latest = membership.swim.life_limits(now).stated;
         let alone = self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() < 2);
         let FactsState { shown, announced, .. } = membership.facts;
+        // The members have known a restarted node, so no news may introduce it.
+        let is_known = membership.welcomed || self.state.returning.is_some() || self.state.acquainted.is_some();
+        let is_arriving = membership.swim.is_forming() || !self.state.joined.load(Ordering::Acquire);
         let (due, changes) = self.update_facts(membership, |store, members| {
             store.live(life, latest);
             store.expire(now);
-            if !alone && !announced {
+            let has_met = !alone && !announced;
+            if has_met && is_known {
                 store.announce();
+            } else if has_met || is_arriving && store.awaits_introduction() {
+                store.await_introduction(now + membership.swim.introduction_time());
             }
             let changes = store.take_changes(now, alone);
             let changed = if shown == view { Vec::new() } else { store.review(now, members) };
@@ -68,7 +75,7 @@ impl Membership {
         }
         membership.facts = FactsState { shown: view, announced: !alone, due };
         if let Some(changes) = changes {
-            let broadcast = self.broadcast("changes", peer::changes_to_value(&changes), Urgency::Calm, NEWS_TIMEOUT);
+            let broadcast = self.broadcast("changes", vec![peer::changes_to_value(&changes)], NEWS_TIMEOUT);
             crate::task::spawn(broadcast);
         }
     }
@@ -83,15 +90,16 @@ impl Membership {
     }
 
     /// Takes in the changes that gossip has brought.
-    pub(super) fn take_changes(&mut self, changes: Changes, context: &mut Context<Membership>) {
+    pub(super) fn take_changes(&mut self, changes: Vec<Changes>, context: &mut Context<Membership>) {
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
         let now = self.state.now();
         let learned = self.update_facts(&membership, |store, view| {
-            let learned = store.learn(now, changes, view);
-            (learned, shown([learned]))
+            let learned: Vec<Learned> = changes.into_iter().map(|changes| store.learn(now, changes, view)).collect();
+            let changed = shown(learned.iter().copied());
+            (learned, changed)
         });
-        self.take_later_life(&mut membership, [learned]);
+        self.take_later_life(&mut membership, learned);
         self.finish(&mut membership, context);
     }
 
@@ -118,6 +126,33 @@ impl Membership {
         self.take_later_life(&mut membership, learned);
         self.finish(&mut membership, context);
         (self.stated(&membership), compared)
+    }
+
+    /// Returns `ping`, which also fetches the facts of the peer if it has any, so that the news of the peer can carry them. Both
+    /// end within `timeout`.
+    pub(super) fn with_facts(
+        &self,
+        membership: &MembershipState,
+        to: &NodeAddr,
+        ping: LocalBoxFuture<'static, peer::Reply>,
+        timeout: Duration,
+    ) -> LocalBoxFuture<'static, peer::Reply> {
+        let (state, handle, to) = (self.state.clone(), self.handle.clone(), to.clone());
+        let request = self.request(membership, Body::Facts(Compare { wanted: vec![to.key()], ..Compare::default() }));
+        let end = state.now() + timeout;
+        Box::pin(async move {
+            let reply = ping.await;
+            // Without its facts in the news, the peer sends them itself.
+            if matches!(&reply, Ok(peer::Answer::Pong(pong)) if pong.stated.facts.is_some_and(|hash| hash != 0))
+                && let Ok(peer::Answer::Facts(_, mut answer)) =
+                    state.ask(&to, request, end.saturating_sub(state.now())).await
+            {
+                answer.facts.retain(|facts| facts.node.is_same_node(&to));
+                // delivery fails if the node has ended
+                let _ = handle.ask(TakeChanges(answer.facts)).await;
+            }
+            reply
+        })
     }
 
     /// Creates the request that carries a comparison.
@@ -201,7 +236,8 @@ impl Handler<CompareFacts> for Membership {
         };
         let compares =
             self.update_facts(&membership, |store, view| (store.should_compare(now, view, theirs), Vec::new()));
-        if compares && membership.swim.status(&peer).is_some_and(Status::is_known) {
+        if compares && !membership.swim.expects_news(now) && membership.swim.status(&peer).is_some_and(Status::is_known)
+        {
             let (state, handle, to) = (self.state.clone(), self.handle.clone(), to.clone());
             crate::task::spawn(async move {
                 // a failed comparison is repeated with the next peer whose facts differ
@@ -213,6 +249,19 @@ impl Handler<CompareFacts> for Membership {
                 }
             });
         }
+    }
+}
+
+/// Facts that a peer has stated of itself.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+struct TakeChanges(Vec<Changes>);
+
+impl Handler<TakeChanges> for Membership {
+    type Result = ();
+
+    fn handle(&mut self, TakeChanges(changes): TakeChanges, context: &mut Context<Membership>) {
+        self.take_changes(changes, context);
     }
 }
 

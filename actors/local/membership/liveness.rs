@@ -11,7 +11,7 @@ use chinwag_protocol::{
     identity::Nid,
     life::LifeLimits,
     peer,
-    swim::{Input, Statement},
+    swim::{Input, Statement, Status},
 };
 
 use super::{state::SharedMembership, wire};
@@ -103,7 +103,9 @@ impl LivenessObserver {
     /// Reports the reply of a peer, unless no node answered or a node of another cluster did.
     pub(crate) fn reply_received(&self, peer: Nid, reply: &peer::Reply) {
         let unanswered = |error: &CallError| !error.kind.is_answer() || wire::is_named(error, wire::STRANGER);
-        if !reply.as_ref().is_err_and(unanswered) {
+        // A peer that was just put is asked by the node whose turn it is, and not by each that enters a group through it.
+        let status = self.membership.as_ref().and_then(|membership| membership.try_borrow().ok()?.swim.status(&peer));
+        if status != Some(Status::Pending) && !reply.as_ref().is_err_and(unanswered) {
             self.request_received(peer, Statement::default());
         }
     }

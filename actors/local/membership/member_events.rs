@@ -29,7 +29,7 @@ impl Membership {
             MemberEvent::Unreachable { peer } => {
                 let Some(named) = named(peer, Incarnation::default()) else { return };
                 log::warn!(
-                    target: "chinwag::membership", peer:% = named.node;
+                    target: "chinwag::members", peer:% = named.node;
                     "{} was put in a group, does not answer, and was never heard from; it stays in the group",
                     named.node
                 );

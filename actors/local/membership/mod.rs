@@ -55,6 +55,7 @@
 
 mod actor;
 mod answering;
+mod bursts;
 mod comparing;
 mod facts;
 mod gossip_hashes;

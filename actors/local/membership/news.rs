@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use actix::Context;
 use chinwag_protocol::{
     call::{ErrorKind, Remote},
+    facts::Changes,
     identity::{Gid, Nid},
+    peer::{self, Entry},
     rumor::Urgency,
-    swim::{Claim, Update},
+    swim::{Claim, Input, Update},
     value::Value,
 };
 use futures_util::future::join_all;
@@ -15,6 +18,7 @@ use tokio::sync::oneshot;
 use super::{
     actor::{FAREWELL, Membership},
     state::MembershipState,
+    wire,
 };
 use crate::{
     messages::{Broadcast, Inputs},
@@ -30,12 +34,16 @@ const BUSY_PAUSE: Duration = Duration::from_millis(100);
 /// How often busy gossip is given the same news.
 const MAX_BUSY_ATTEMPTS: usize = 20;
 
+/// The number of living members from which their news is written as a roster. Fewer are written as entries, which nodes of every
+/// version read. A guess: more than return at once in a rolling restart.
+const ROSTER: usize = 4;
+
 impl Membership {
     /// Queues an update that gossip brings to every node. This node's own farewell is sent at once.
     pub(super) fn queue_news(&self, membership: &mut MembershipState, update: Update<Nid>) {
         let farewell = update.claim == Claim::Left && update.peer == self.state.nid;
         let Some(news) = self.entry(membership, &update) else { return };
-        if !self.add_news(membership, update, news.to_value()) || !farewell {
+        if !self.add_news(membership, news) || !farewell {
             return;
         }
         let groups = self.state.groups.borrow().names().cloned().collect::<Vec<Gid>>();
@@ -45,8 +53,8 @@ impl Membership {
         });
         let passive = self.passive_calls(membership, groups.collect(), |sid| ("rem", Value::from(sid.as_str())));
         let mut broadcasts = Vec::new();
-        while let Some(news) = membership.news.take(self.state.now(), true) {
-            broadcasts.push(self.broadcast_news(news, FAREWELL));
+        for news in self.take_due_news(membership, true) {
+            broadcasts.push(self.broadcast("news", news, FAREWELL));
         }
         let (sender, receiver) = oneshot::channel();
         membership.farewell = Some(receiver);
@@ -58,19 +66,49 @@ impl Membership {
     }
 
     /// Adds an update to the news unless this node is alone. Returns whether it did.
-    fn add_news(&self, membership: &mut MembershipState, update: Update<Nid>, news: Value) -> bool {
+    fn add_news(&self, membership: &mut MembershipState, news: Entry) -> bool {
         let alone = self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() < 2);
         if !alone {
-            let (now, bytes) = (self.state.now(), chinwag_protocol::wire::encoded_len(&news));
-            membership.news.add(now, (update, news), bytes);
+            let (now, bytes) = (self.state.now(), chinwag_protocol::wire::encoded_len(&news.to_value()));
+            membership.news.add(now, news, bytes);
         }
         !alone
     }
 
+    /// Takes all news if any is due. Returns the arguments of each rumor that carries it.
+    fn take_due_news(&self, membership: &mut MembershipState, urgent: bool) -> Vec<Vec<Value>> {
+        let now = self.state.now();
+        let Some(first) = membership.news.take(now, urgent) else { return Vec::new() };
+        // The node that introduces others is asked by nobody, so it introduces itself.
+        if !urgent
+            && !membership.swim.is_introduced()
+            && let Some(own) = self.own_entry(membership)
+        {
+            self.add_news(membership, own);
+        }
+        let mut pages: Vec<_> = std::iter::successors(Some(first), |_| membership.news.take(now, true)).collect();
+        let is_alive = |entry: &Entry| entry.update.claim == Claim::Alive;
+        let mut alive = Vec::new();
+        if pages.iter().flatten().filter(|entry| is_alive(entry)).count() >= ROSTER {
+            alive = pages.iter_mut().flat_map(|page| page.extract_if(.., |entry| is_alive(entry))).collect();
+        }
+        let with_facts = |entry| (entry, self.introduction(membership, entry));
+        let rosters = alive.chunks(peer::MAX_ROSTER).map(|members| peer::write_roster(members.iter().map(with_facts)));
+        let pages = pages.iter().filter(|page| !page.is_empty());
+        let pages = pages.map(|page| vec![page.iter().map(Entry::to_value).collect::<Vec<_>>().into()]);
+        rosters.map(|roster| vec![Vec::<Value>::new().into(), roster]).chain(pages).collect()
+    }
+
+    /// Returns the facts of a member in the life that an entry states, because the other members may lack them.
+    fn introduction(&self, membership: &MembershipState, Entry { update, .. }: &Entry) -> Option<Changes> {
+        let life = update.incarnation.life;
+        self.update_facts(membership, |store, _| (store.introduction_of(&update.peer, life), Vec::new()))
+    }
+
     /// Broadcasts the news that is due.
     pub(super) fn publish(&self, membership: &mut MembershipState) {
-        while let Some(news) = membership.news.take(self.state.now(), false) {
-            let broadcast = self.broadcast_news(news, NEWS_TIMEOUT);
+        for news in self.take_due_news(membership, false) {
+            let broadcast = self.broadcast("news", news, NEWS_TIMEOUT);
             let (state, shared) = (self.state.clone(), self.membership.clone());
             self.spawn_reporting(async move {
                 broadcast.await;
@@ -80,22 +118,45 @@ impl Membership {
         }
     }
 
-    /// Broadcasts news in `all`. Completes when the first peers have it.
-    fn broadcast_news(&self, news: Vec<(Update<Nid>, Value)>, timeout: Duration) -> impl Future<Output = ()> + use<> {
-        let news: Vec<Value> = news.into_iter().map(|(_, news)| news).collect();
-        self.broadcast("news", Value::from(news), Urgency::Calm, timeout)
+    /// Takes in the news that gossip has brought, with the facts that it carries.
+    pub(super) fn take_news(&mut self, news: Vec<Entry>, facts: Vec<Changes>, context: &mut Context<Membership>) {
+        let (updates, addresses) = wire::parts(news);
+        let (me, shared) = (self.state.nid, self.membership.clone());
+        let mut membership = shared.borrow_mut();
+        let with_groups = |waiting: &Update<Nid>| {
+            let life = waiting.incarnation.life;
+            addresses.iter().any(|known| known.nid == waiting.peer && known.groups.is_some() && known.life >= life)
+        };
+        // An update that another node has broadcast is not broadcast again, unless it lacks the groups of a newcomer.
+        membership.news.drop_if(|Entry { update: waiting, groups, .. }| {
+            let is_said = updates.iter().any(|update| update.says_the_same_as(waiting));
+            is_said && (groups.is_none() || with_groups(waiting))
+        });
+        let new_groups = membership.list.note(&me, addresses);
+        let introduces_me = updates.iter().any(|update| update.peer == me && update.claim == Claim::Alive);
+        if introduces_me && !membership.swim.is_introduced() {
+            membership.swim.vouch_for(updates.len());
+        }
+        self.apply_inputs(&mut membership, updates.into_iter().map(Input::Update));
+        if introduces_me {
+            self.tend_facts(&mut membership);
+            let own = facts.iter().find(|own| own.node.is_same_node(&self.state.me)).map(|own| own.version);
+            self.update_facts(&membership, |store, _| (store.introduced(own), Vec::new()));
+        }
+        drop(membership);
+        self.take_changes(facts, context);
+        self.enroll(new_groups);
     }
 
     /// Makes each member of `all` perform this method of `local.gossip`. Completes when the first peers have the message.
     pub(super) fn broadcast(
         &self,
         method: &'static str,
-        argument: Value,
-        urgency: Urgency,
+        arguments: Vec<Value>,
         timeout: Duration,
     ) -> impl Future<Output = ()> + use<> {
         let (doors, clock) = (self.handle.caller.doors().clone(), self.state.clock);
-        let arguments = Value::from(vec![argument]);
+        let arguments = Value::from(arguments);
         async move {
             for _ in 0..MAX_BUSY_ATTEMPTS {
                 let message = Broadcast {
@@ -103,7 +164,7 @@ impl Membership {
                     arguments: arguments.clone(),
                     remote: Remote::new("gossip", method),
                     origin: Origin::starting(timeout, clock),
-                    urgency,
+                    urgency: Urgency::Calm,
                     replay: true,
                 };
                 match doors.gossip.deliver(message).await {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use chinwag_protocol::{
     call::{Call, Reply},
-    identity::{Gid, NodeAddr, Sid},
+    identity::{Gid, Nid, NodeAddr, Sid},
+    swim::{Status, Swim},
     value::Value,
 };
 use futures_util::{
@@ -21,25 +22,40 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most passive members that are called at once about new nodes. A guess.
 const MAX_CALLS: usize = 32;
 
+/// How often a node looks whether a member has been asked.
+const PENDING_PAUSE: Duration = Duration::from_millis(100);
+
 impl Membership {
     /// Calls `groups.add` on the passive members of a group for each of the new nodes.
     pub(super) fn announce(&self, membership: &MembershipState, gid: &Gid, nodes: &[NodeAddr]) {
         let group = self.state.groups.borrow().get(gid).unwrap_or_default();
         let passive = group.iter().map(|(_, member)| member.nid).filter(|nid| membership.swim.is_passive(nid));
-        let passive: Vec<NodeAddr> = passive.filter_map(|nid| membership.address(&nid).cloned()).collect();
+        let mut passive: Vec<NodeAddr> = passive.filter_map(|nid| membership.address(&nid).cloned()).collect();
         if passive.is_empty() {
             return;
         }
-        let (state, gid, nodes) = (self.state.clone(), gid.clone(), nodes.to_vec());
+        let is_pending = |swim: &Swim<Nid>, node: &NodeAddr| swim.status(&node.key()) == Some(Status::Pending);
+        passive.sort_by_key(|node| is_pending(&membership.swim, node));
+        let (state, shared, gid, nodes) = (self.state.clone(), self.membership.clone(), gid.clone(), nodes.to_vec());
         crate::task::spawn(async move {
-            let pairs = passive
-                .iter()
-                .flat_map(|to| nodes.iter().filter(move |node| !node.is_same_node(to)).map(move |node| (to, node)));
-            let calls = futures_util::stream::iter(pairs).map(|(to, node)| {
-                let arguments = vec![Value::from(gid.as_str()), node.to_value()];
-                state.call(to, Call::new(Gid::local(), "groups", "add", arguments), CALL_TIMEOUT)
-            });
-            calls.buffer_unordered(MAX_CALLS).for_each(|_| std::future::ready(())).await;
+            let tell = async |to: NodeAddr| {
+                // Most members that have not been asked yet turn out not to be passive.
+                let end = state.now() + CALL_TIMEOUT;
+                while is_pending(&shared.borrow().swim, &to) && state.now() < end {
+                    state.clock.sleep(PENDING_PAUSE).await;
+                }
+                if !shared.borrow().swim.is_passive(&to.key()) {
+                    return;
+                }
+                for node in nodes.iter().filter(|node| !node.is_same_node(&to)) {
+                    let arguments = vec![Value::from(gid.as_str()), node.to_value()];
+                    let call = Call::new(Gid::local(), "groups", "add", arguments);
+                    if state.call(&to, call, CALL_TIMEOUT).await.is_err_and(|why| !why.kind.is_answer()) {
+                        log::debug!(target: "chinwag::membership", peer:% = to; "{to} was not told of {node}");
+                    }
+                }
+            };
+            futures_util::stream::iter(passive).map(tell).buffer_unordered(MAX_CALLS).count().await;
         });
     }
 

@@ -14,16 +14,16 @@ use chinwag_protocol::{
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr, Sid},
     member_list::{Arrival, MemberList, Removal, Removed},
+    peer::Entry,
     pool::Pool,
-    swim::{self, Bulletin, ClusterId, Evidence, Input, Relation, Statement, Swim, Timer, Update},
-    value::Value,
+    swim::{self, Bulletin, ClusterId, Evidence, Input, Relation, Statement, Swim, Timer},
 };
 use tokio::{
     sync::{broadcast, oneshot},
     task::AbortHandle,
 };
 
-use super::wire;
+use super::{bursts::Bursts, wire};
 use crate::{
     events::{Event, Events, Peer, Subscribers},
     load::Fill,
@@ -81,8 +81,10 @@ pub(crate) struct MembershipState {
     /// Whether the state machine has been started.
     pub started: bool,
     /// Updates that gossip has to bring to every node.
-    pub news: Bulletin<(Update<Nid>, Value)>,
+    pub news: Bulletin<Entry>,
     pub facts: FactsState,
+    /// The joins and farewells that wait to be logged.
+    pub bursts: RefCell<Bursts>,
     /// The addresses of the members, and the groups that they belong to.
     pub list: MemberList,
     /// Whether a warning was logged that the member list is full.
@@ -128,6 +130,7 @@ impl MembershipState {
             started: false,
             news: Bulletin::new(settings.detection.news_interval),
             facts: FactsState::default(),
+            bursts: RefCell::default(),
             list: MemberList::default(),
             warned_full: false,
             entered_all: false,
@@ -256,7 +259,7 @@ impl MembershipState {
     /// Returns when the next timer or the next broadcast is due.
     pub(crate) fn next_due(&self) -> Option<Duration> {
         let timer = self.due.first_key_value().map(|((at, _), _)| *at);
-        timer.into_iter().chain(self.news.due()).chain(self.facts.due).min()
+        timer.into_iter().chain(self.news.due()).chain(self.facts.due).chain(self.bursts.borrow().due()).min()
     }
 
     /// Removes and returns a timer that is due.
@@ -267,19 +270,8 @@ impl MembershipState {
 
     /// Logs an event and sends it to all subscribers.
     pub(crate) fn notify(&self, event: Event) {
-        let said = match &event {
-            Event::Joined(peer) => Some((peer, "joined")),
-            Event::Rejoined(peer) => Some((peer, "is back")),
-            Event::Left(peer) => Some((peer, "left")),
-            _ => None,
-        };
-        match said {
-            Some((Peer { nid, node, .. }, what)) => {
-                let sid = nid.sid();
-                log::info!(target: "chinwag::members", peer:% = node, sid:% = sid; "{sid} at {node} {what}");
-            }
-            None => log::debug!(target: "chinwag::members", "{event:?}"),
-        }
+        log::debug!(target: "chinwag::members", "{event:?}");
+        self.bursts.borrow_mut().add(&event);
         self.send(event, "");
     }
 
@@ -300,6 +292,8 @@ impl MembershipState {
                 ("silent", format!(": {probes} probes had no answer in {time:.1} s{others}"))
             }
         };
+        // the lines about one node keep their order
+        self.bursts.borrow_mut().log();
         let (sid, node) = (peer.nid.sid(), &peer.node);
         log::warn!(target: "chinwag::members", peer:% = node, sid:% = sid, cause = cause; "{sid} at {node} failed{why}");
         self.send(Event::Failed { peer, by }, cause);
@@ -363,6 +357,7 @@ impl MembershipState {
     /// Ends all activity: the timers, the joining task and the subscriptions.
     pub(crate) fn end(&mut self) {
         self.ended = true;
+        self.bursts.get_mut().log();
         self.events = None;
         self.subscriptions.clear();
         self.joining = None;

@@ -68,34 +68,44 @@ fn a_peer_that_was_never_heard_from_is_unreachable_until_it_answers() {
 
 #[test]
 fn peers_that_were_put_are_asked_within_the_budget_and_members_share_the_work() {
-    // 200 nodes are put everywhere at once. This determines which node asks each peer first.
-    let all: Vec<u32> = (0..200).collect();
-    let mut first: std::collections::BTreeMap<u32, (Duration, u32)> = std::collections::BTreeMap::new();
-    let mut early = 0;
-    for me in &all {
-        let mut swim = Swim::new(*me, LIFE, SwimConfig::default()).unwrap();
-        let mut chance = Chance::new(u64::from(*me));
-        let _ = swim.handle(Duration::ZERO, Input::Start, &mut chance);
-        for peer in all.iter().filter(|peer| *peer != me) {
-            let _ = swim.handle(Duration::ZERO, Input::Add(*peer), &mut chance);
-        }
-        assert!(
-            swim.ask_due == Some(Duration::ZERO) && swim.asks.is_empty(),
-            "it waits for those that are put with them"
-        );
-        let _ = swim.handle(Duration::ZERO, Input::Timer(Timer::Ask), &mut chance);
-        early += swim.asks.iter().filter(|(at, _)| *at < Duration::from_millis(250)).count();
-        for (at, peer) in &swim.asks {
-            let ask = (*at, *me);
-            first.entry(*peer).and_modify(|first| *first = ask.min(*first)).or_insert(ask);
-        }
+    // 200 nodes are put everywhere at once, and none hears news. This determines when each begins to ask.
+    let mut turns: Vec<Duration> = (0..200)
+        .map(|me| {
+            let mut node = Node::new(SwimConfig::default());
+            node.swim = Swim::new(me, LIFE, SwimConfig::default()).unwrap();
+            node.tell(Input::Start);
+            for peer in 0..200 {
+                node.tell(Input::Add(peer));
+            }
+            node.tell(Input::Heard { peer: (me + 1) % 200, stated: Statement::of(at(0)) });
+            while node.status((me + 2) % 200) == Some(Status::Pending) {
+                node.run(Duration::from_millis(50), well);
+            }
+            node.now
+        })
+        .collect();
+    turns.sort();
+    assert!(turns[0] <= Duration::from_millis(1_250) && turns[199] <= seconds(8), "{turns:?}");
+    assert!(turns[1] > Duration::from_millis(1_500) && turns[8] > seconds(3), "few follow the first soon: {turns:?}");
+
+    // The first node asks all peers, also one that it knows from a request, and tells the others of them at once.
+    let mut node = Node::among([]);
+    for peer in 1..200 {
+        node.tell(Input::Add(peer));
     }
-    assert_eq!(first.len(), 200);
-    assert!(first.values().all(|(at, _)| *at < seconds(2)), "{first:?}");
-    let askers: std::collections::BTreeSet<u32> = first.values().map(|(_, by)| *by).collect();
-    assert!(askers.len() < 60, "{} ask", askers.len());
-    // no peer has answered by then, and yet few nodes ask each peer
-    assert!(early < 1_000, "{early} asks in the first quarter of a second");
+    node.tell(Input::Heard { peer: 7, stated: Statement::of(at(0)) });
+    let outputs = node.run(seconds(2), well);
+    let first = outputs.iter().position(|output| matches!(output, Output::Broadcast(_))).unwrap();
+    assert_eq!(broadcasts(&outputs[first..first + 199]).len(), 199);
+
+    // Their news ends the wait of another node.
+    let mut node = Node::among([]);
+    for peer in 1..200 {
+        node.tell(Input::Add(peer));
+        node.tell(Input::Update(says(1, peer, 0, Claim::Alive)));
+    }
+    let outputs = node.run(seconds(10), well);
+    assert!(outputs.iter().filter(|output| matches!(output, Output::Probe { .. })).count() <= 10, "one a period");
 
     // An operator puts more peers than the budget of a period.
     let mut node = Node::new(SwimConfig { asks: 10, ..SwimConfig::default() });
@@ -143,4 +153,38 @@ fn only_accusers_probe_unknown_accusers() {
     node.swim.accuse(node.now, 3);
     assert_eq!(probes(&node.tell(Input::Answered(22))), [20], "when it accuses, too");
     assert_eq!(probes(&node.tell(Input::Update(says(21, 3, 0, Claim::Suspect)))), [21], "and from then on");
+}
+
+#[test]
+fn a_cluster_that_grows_by_news_costs_a_node_a_few_samples() {
+    let mut node = Node::among([1]);
+    let mut probes = 0;
+    for first in (2..10_002).step_by(200) {
+        for peer in first..first + 200 {
+            node.tell(Input::Update(says(1, peer, 0, Claim::Alive)));
+        }
+        probes += node.run(seconds(1), well).iter().filter(|output| matches!(output, Output::Probe { .. })).count();
+    }
+    assert_eq!((node.swim.size(), node.swim.turned_away()), (10_001, 0));
+    assert!(probes <= 50 + 8 * 8, "{probes} probes in 50 periods");
+}
+
+#[test]
+fn of_many_farewells_a_few_are_checked_unless_one_is_denied() {
+    for (outcome, asked, status) in
+        [(Outcome::Refused, 3..=5, Status::Left), (well(0), 50..=50, Status::Alive)].into_iter()
+    {
+        let mut node = Node::among(1..=60);
+        let mut outputs: Vec<_> =
+            (1..=50).flat_map(|peer| node.tell(Input::Update(says(peer, peer, 0, Claim::Left)))).collect();
+        let mut probes = 0;
+        while let Some(output) = outputs.pop() {
+            if let Output::Probe { token, .. } = output {
+                probes += 1;
+                outputs.extend(node.tell(Input::Outcome { token, outcome }));
+            }
+        }
+        assert!(asked.contains(&probes), "{probes} probes with {outcome:?}");
+        assert!((1..=50).all(|peer| node.status(peer) == Some(status)), "{outcome:?}");
+    }
 }

@@ -1,0 +1,121 @@
+//! A roster: the news that many members are alive, with their facts, as one text.
+//!
+//! ```text
+//! [[HOST:PORT, life, turn, groups or null, remembered or null[, change, {key: value, ...}]], ...]
+//! ```
+//!
+//! The text is plain JSON. Nodes pass it on without reading it, and it takes a tenth of the time and memory of the same
+//! [entries](Entry). That matters because every member gets news of every other one when a group forms.
+
+use serde::Deserialize;
+
+use super::fields::{self, Whole};
+use super::membership::{Entry, MAX_GROUPS};
+use crate::facts::{Changes, Version};
+use crate::identity::{Gid, NodeAddr};
+use crate::swim::{Claim, Incarnation, Update};
+use crate::value::{Object, Value};
+use crate::wire::{self, Limits};
+
+/// The most members in a roster.
+pub const MAX_ROSTER: usize = 2_048;
+
+/// The most bytes of facts in a roster. A guess, well below the limit of any node.
+const MAX_FACT_BYTES: usize = 1 << 20;
+
+/// The fields of a member before its facts.
+const HEAD: usize = 5;
+
+#[derive(Deserialize)]
+struct Head(String, Whole, u32, Option<Groups>, Option<Groups>);
+
+#[derive(Deserialize)]
+struct Groups(#[serde(deserialize_with = "fields::bounded::<_, _, MAX_GROUPS>")] Vec<Gid>);
+
+/// Writes at most [`MAX_ROSTER`] members that are alive, each with all its facts in that life if these are known. Facts that plain
+/// JSON would change, and those past a megabyte, are left out: their node then sends them itself.
+pub fn write_roster<'a>(members: impl IntoIterator<Item = (&'a Entry, Option<Changes>)>) -> Value {
+    let mut room = MAX_FACT_BYTES;
+    let member = |(Entry { update, node, groups, remembered }, facts): (&Entry, Option<Changes>)| {
+        let names = |groups: &Option<Vec<Gid>>| {
+            let names = groups.as_ref().map(|groups| groups.iter().map(|gid| Value::from(gid.as_str())));
+            names.map_or(Value::Null, |names| names.collect::<Vec<_>>().into())
+        };
+        let Incarnation { life, turn } = update.incarnation;
+        let mut member =
+            vec![node.to_string().into(), (life as f64).into(), turn.into(), names(groups), names(remembered)];
+        if let Some(Changes { version, entries, .. }) = facts {
+            let set = Value::Object(entries.into_iter().filter_map(|(key, value)| Some((key, value?))).collect());
+            if let Ok(text) = wire::encode_plain_within(&set, room)
+                && wire::decode_plain(text.as_bytes(), &Limits::default()).is_ok_and(|read| read == set)
+            {
+                room -= text.len();
+                member.extend([(version.change as f64).into(), set]);
+            }
+        }
+        Value::from(member)
+    };
+    let members: Vec<Value> = members.into_iter().take(MAX_ROSTER).map(member).collect();
+    // everything in it has a plain form
+    wire::encode_plain_within(&members.into(), usize::MAX).unwrap_or_default().into()
+}
+
+/// Reads a roster. Malformed members are ignored, because comparisons bring them.
+pub fn read_roster(roster: &Value) -> (Vec<Entry>, Vec<Changes>) {
+    let members = roster.as_str().and_then(|text| wire::decode_plain(text.as_bytes(), &Limits::default()).ok());
+    let members = members.as_ref().and_then(Value::as_array).into_iter().flat_map(|members| members.iter().flatten());
+    let (entries, facts): (Vec<_>, Vec<_>) = members.take(MAX_ROSTER).filter_map(read_member).unzip();
+    (entries, facts.into_iter().flatten().collect())
+}
+
+fn read_member(member: &Value) -> Option<(Entry, Option<Changes>)> {
+    let mut fields = member.as_array()?.iter().flatten();
+    let head = Value::from(fields.by_ref().take(HEAD).cloned().collect::<Vec<_>>());
+    let Head(address, Whole(life), turn, groups, remembered) = head.deserialize().ok()?;
+    let [groups, remembered] = [groups, remembered].map(|names| names.map(|Groups(names)| names));
+    let node: NodeAddr = address.parse().ok()?;
+    let facts = fields.next().zip(fields.next()).and_then(|(change, set)| {
+        let version = Version { life, change: change.clone().deserialize::<Whole>().ok()?.0 };
+        let entries = set.as_object().map(Object::iter)?.map(|(key, value)| (key.into(), Some(value.clone())));
+        Some(Changes { node: node.clone(), version, since: 0, entries: entries.collect() })
+    });
+    let peer = node.key();
+    let update = Update { peer, incarnation: Incarnation { life, turn }, claim: Claim::Alive, by: peer };
+    Some((Entry { update, node, groups, remembered }, facts))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(node: &str, groups: Option<Vec<Gid>>, tag: Value) -> (Entry, Changes) {
+        let node: NodeAddr = node.parse().unwrap();
+        let (peer, incarnation) = (node.key(), Incarnation { life: 1_700_000_000_000, turn: 2 });
+        let version = Version { life: incarnation.life, change: 3 };
+        let facts = Changes { node: node.clone(), version, since: 0, entries: [("tag/a".into(), Some(tag))].into() };
+        let update = Update { peer, incarnation, claim: Claim::Alive, by: peer };
+        (Entry { update, node, remembered: groups.as_ref().map(|_| Vec::new()), groups }, facts)
+    }
+
+    #[test]
+    fn members_arrive_unchanged_and_so_do_their_facts_or_not_at_all() {
+        let members = [
+            member("127.0.0.1:1", None, 0.1.into()),
+            member("[::1]:2/shop", Some(vec![Gid::new("web").unwrap()]), "a \"b\"\n".into()),
+            member("localhost:3", None, f64::NAN.into()),
+            member("127.0.0.1:4", None, "x".repeat(MAX_FACT_BYTES).into()),
+        ];
+        let roster = write_roster(members.iter().map(|(entry, facts)| (entry, Some(facts.clone()))));
+        let (entries, mut facts): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        facts.truncate(2);
+        assert_eq!(read_roster(&roster), (entries, facts));
+    }
+
+    #[test]
+    fn malformed_members_are_ignored() {
+        let roster = r#"[1, [], ["nowhere", 1, 0, null, null], ["127.0.0.1:1", -1, 0, null, null], ["127.0.0.1:2", 1, 0, null, null, 1, 2]]"#;
+        let (entries, facts) = read_roster(&roster.into());
+        assert_eq!((entries.len(), entries[0].node.port(), facts.len()), (1, 2, 0));
+        assert_eq!(read_roster(&"[[".into()), (Vec::new(), Vec::new()));
+    }
+}

@@ -1,0 +1,102 @@
+//! Farewells that others report. Only a member itself says farewell, so a node asks it before it believes the report.
+//!
+//! ```text
+//! a report                    A -- ping(left(B)) --> B    B confirms it, is gone, or contradicts it
+//! many reports                A asks a few members at a time
+//! a few confirmed in a row    A believes the others, and further ones for a period
+//! ```
+//!
+//! If all members stop at once, each would otherwise ask every other one. A false report among many true ones removes a
+//! living member until it contradicts the report, as a false verdict does.
+
+use std::time::Duration;
+
+use super::machine::Swim;
+use super::standing::{Claim, Incarnation, Status, Update, supersedes};
+use crate::peer_id::PeerId;
+
+/// How many members are asked at a time, and how many have to confirm their farewells before others are believed. A guess:
+/// more than leave at once in a rolling restart.
+const SAMPLE: usize = 3;
+
+impl<P: PeerId> Swim<P> {
+    /// Handles a farewell that others report. Returns whether it needs a check, which this then arranges.
+    pub(super) fn doubts_farewell(&mut self, now: Duration, update: Update<P>) -> bool {
+        let Some(member) = self.find(&update.peer).filter(|_| self.running) else {
+            return false;
+        };
+        let is_news = supersedes((update.incarnation, update.claim), (member.incarnation, member.claim));
+        if !is_news || !can_answer(member.status()) {
+            return false;
+        }
+        let farewell = self.farewells.entry(update.peer).or_insert(update);
+        *farewell = update.max(*farewell);
+        self.check_farewells(now);
+        true
+    }
+
+    /// Asks members whose farewells are in doubt, or believes the farewells if enough others have just been confirmed.
+    pub(super) fn check_farewells(&mut self, now: Duration) {
+        let mut farewells = std::mem::take(&mut self.farewells);
+        farewells.retain(|peer, _| self.status(peer).is_some_and(can_answer));
+        self.farewells = farewells;
+        let doubted: Vec<P> = self.farewells.keys().copied().collect();
+        let is_burst = self.confirmed_farewells(now) >= SAMPLE;
+        for peer in doubted {
+            if is_burst {
+                self.accept_farewell(now, &peer);
+            } else if self.flights.values().filter(|flight| flight.farewell.is_some()).count() < SAMPLE {
+                self.probe(now, peer, false);
+            }
+        }
+    }
+
+    /// Returns how many members in a row have confirmed their farewells, the last of them within a period.
+    fn confirmed_farewells(&self, now: Duration) -> usize {
+        let (count, last) = self.confirmed;
+        if now < last + self.config.probe_interval * (1 + self.health) { count } else { 0 }
+    }
+
+    /// Accepts the farewell of a peer that has confirmed it or cannot be reached. Returns whether others have reported one.
+    pub(super) fn confirm_farewell(&mut self, now: Duration, peer: &P) -> bool {
+        let is_reported = self.accept_farewell(now, peer);
+        if is_reported {
+            self.count_confirmation(now);
+        }
+        is_reported
+    }
+
+    /// Notes that a reported farewell was true.
+    pub(super) fn count_confirmation(&mut self, now: Duration) {
+        self.confirmed = (self.confirmed_farewells(now) + 1, now);
+        self.check_farewells(now);
+    }
+
+    fn accept_farewell(&mut self, now: Duration, peer: &P) -> bool {
+        let Some(update) = self.farewells.remove(peer) else {
+            return false;
+        };
+        // An operator put the peer here, and no member has heard from it, so nobody can have heard its farewell.
+        let unheard = self.status(peer).is_some_and(|status| status.is_present() && !status.is_known());
+        self.merge(now, if unheard { Update { claim: Claim::Dead, ..update } } else { update });
+        true
+    }
+
+    /// Handles the answer of a member whose farewell others report. If they reported it after the member was `asked`, or one
+    /// of a later incarnation, it may have left since, and is asked again.
+    pub(super) fn deny_farewell(&mut self, now: Duration, peer: &P, asked: Option<Incarnation>) {
+        let Some(farewell) = self.farewells.get(peer) else {
+            return;
+        };
+        if asked.is_some_and(|asked| farewell.incarnation <= asked) {
+            self.farewells.remove(peer);
+            self.confirmed.0 = 0;
+        }
+        self.check_farewells(now);
+    }
+}
+
+/// Returns whether a peer with this status may still be running.
+fn can_answer(status: Status) -> bool {
+    status.is_present() || status == Status::Failed
+}
