@@ -85,7 +85,7 @@ pub(crate) struct NodeArgs {
     /// Keep values in files of this folder, by the service `store` [default: there is no such service]
     #[arg(long, value_name = "DIR")]
     pub(crate) store: Option<PathBuf>,
-    /// Most nodes that it may spawn and that run at a time; each may spawn a sixteenth as many [default: 64]
+    /// Most nodes that it may spawn and that run at a time; each may spawn a sixteenth as many [default: 1024, which may spawn 4 each]
     #[arg(long, value_name = "N")]
     pub(crate) children: Option<usize>,
     #[command(flatten)]

@@ -22,7 +22,6 @@ mod cluster;
 mod config;
 mod console;
 mod ending;
-mod files;
 mod first;
 mod keys;
 mod limits;

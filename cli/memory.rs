@@ -24,39 +24,24 @@ pub(super) fn large_steps() {
 /// glibc keeps free memory below a block that is in use, and a node always has such blocks: connections and tasks. This
 /// reads the resident size from time to time, which takes about 10 µs. It asks the allocator for its figures only if
 /// the node has more memory than before, and trims only if much of it is free.
-///
-/// It also calls [`chinwag::unmap_text`] at each look of the first minute, in which a node starts and joins others, and after each
-/// peak.
 pub(super) async fn give_back() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     {
         let mut watch = Watch::default();
-        let mut pause = LOOK / 32;
         // the first look is at the start, before any peak
-        for look in 0_u32.. {
-            if look < STARTING {
-                chinwag::unmap_text();
-            }
-            let Some(resident) = glibc::resident() else { return };
+        while let Some(resident) = glibc::resident() {
             watch.look(resident, glibc::used, || {
                 glibc::trim();
-                chinwag::unmap_text();
                 glibc::resident()
             });
-            tokio::time::sleep(pause).await;
-            pause = LOOK.min(pause * 2);
+            tokio::time::sleep(LOOK).await;
         }
     }
 }
 
-/// The time between two looks, except for the first ones, which follow each other faster. Memory is given back within twice this time,
-/// because a look during a peak does not count.
-#[cfg(any(test, all(target_os = "linux", target_env = "gnu")))]
-const LOOK: std::time::Duration = std::time::Duration::from_secs(4);
-
-/// The number of looks, a minute, after which a node has started and joined others, and only uses the text that it will go on using.
+/// The time between two looks. Memory is given back within twice this time, because a look during a peak does not count.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-const STARTING: u32 = 20;
+const LOOK: std::time::Duration = std::time::Duration::from_secs(4);
 
 /// The amount of free memory in bytes that is not worth giving back, however little the program has.
 #[cfg(any(test, all(target_os = "linux", target_env = "gnu")))]

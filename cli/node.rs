@@ -31,7 +31,6 @@ use crate::{
     access,
     args::{NodeArgs, Shippers},
     ending::{Ended, Ending, Hangups, fail},
-    files::raise_file_limit,
     manager::{Standing, is_managed, tell_manager},
     memory,
     outputs::Outputs,
@@ -54,7 +53,7 @@ pub(super) async fn run(
     settings: Vec<Setting>,
     read_again: fn() -> Result<Settings, String>,
 ) -> Ended {
-    raise_file_limit();
+    chinwag::raise_file_limit();
     let (mut ending, hangups) =
         if is_managed() { Ending::of_service() } else { (Ending::listen(), Hangups::default()) };
     let given = Settings::new(settings, &args, outputs.log.args());
@@ -75,8 +74,6 @@ pub(super) async fn run(
     if detach {
         builder = builder.children_outlive_it();
     }
-    // unmap the code that only the start needed: command line, configuration, logging
-    chinwag::unmap_text();
     let node = match builder.start().await {
         Ok(node) => node,
         Err(why) => {

@@ -57,7 +57,7 @@ pub(crate) struct TuningArgs {
     /// How many members the node keeps a connection to, to notice at once when they end [default: 3]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     neighbours: Option<u32>,
-    /// How many members that it has never heard from the node asks between two probes, at most [default: 64]
+    /// How many members that it has never heard from the node asks at a time, and between two probes if they do not answer [default: 64]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     asks: Option<u32>,
     /// Most members that the node knows; it ignores further ones [default: 65536]

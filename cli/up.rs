@@ -1,8 +1,8 @@
 //! `chinwag up N`: runs a group of nodes on this machine, and counts a rumor through it.
 //!
 //! ```text
-//! this program's node   spawns N nodes, puts them in one group, on each of them and on itself;
-//!                       holds one counter service, counter.count
+//! this program's node   spawns N nodes, and puts them in one group on each of them; it is no member itself, and takes no
+//!                       part in membership; holds one counter service, counter.count
 //! gossip.send           one message, whose remote is comm.send: every node that performs it calls that counter
 //! the counter           shows how many nodes have performed the message
 //! ```
@@ -21,19 +21,18 @@ use std::{
 };
 
 use chinwag::{
-    Call, CallError, Config, DashboardMode, ErrorKind, Gid, Node, NodeAddr, Output, Remote, Service, Value,
-    protocol::value::Object,
+    Call, CallError, Config, DashboardMode, Gid, Node, NodeAddr, Output, Remote, Service, Value, membership,
+    protocol::{fanout::Fanout, group::GroupConfig, value::Object},
 };
 use clap::Args;
 use futures_util::{FutureExt as _, future::join_all};
 use serde_json::json;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::timeout};
 
 use crate::{
     access::AccessArgs,
     client::time,
     ending::{Ended, Ending, fail},
-    files::raise_file_limit,
     node,
     outputs::Outputs,
     typed,
@@ -46,18 +45,24 @@ pub(crate) const NUMBER: &str = "number";
 /// The timeout for the rumor to reach all nodes.
 const RUMOR: Duration = Duration::from_secs(30);
 
-/// How long the program waits for a node that was told to stop, and how often it asks the node.
+/// How long the program waits for the next of its nodes to end once it has told them to stop.
 const STOP: Duration = Duration::from_secs(3);
-const STOP_POLL: Duration = Duration::from_millis(10);
+
+/// The time between two comparisons of gossip, in milliseconds. It is the default of every group.
+const TICK: u32 = 200;
+
+/// The most nodes that are listed.
+const LISTED: usize = 10;
 
 /// The number of nodes, and what happens after the rumor.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag up 5 --port 8080 --ui
-  chinwag up 100 --once --timeout 2m
+  chinwag up 100 --once --fanout 3
   chinwag up 3 --json
 
-With --json, there is one object for each node that is up, with sid and address, and then one that says how many nodes have heard the rumor.")]
+With --json, there is one object for each node that is up, with sid and address, and then one with nodes, heard, launch_ms, rumor_ms, \
+fanout, peers and tick_ms.")]
 pub(super) struct UpArgs {
     /// Number of nodes to start
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -71,6 +76,9 @@ pub(super) struct UpArgs {
     /// Name of the group
     #[arg(long, value_name = "GID", default_value = "town")]
     group: Gid,
+    /// Peers to which a new rumor is sent: a number, log, log+N, sqrt or all
+    #[arg(long, value_name = "FANOUT", default_value_t)]
+    fanout: Fanout,
     /// Show the dashboard of the first node in a browser
     #[arg(long)]
     ui: bool,
@@ -89,7 +97,7 @@ pub(super) struct UpArgs {
 
 /// Starts the group, counts the rumor, and runs until the program is told to end.
 pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
-    raise_file_limit();
+    chinwag::raise_file_limit();
     let mut ending = Ending::listen();
     let (heard, counted) = watch::channel(0_u64);
     // the count belongs to an actor, and the channel only shows it
@@ -102,6 +110,7 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     let out = &outputs.out;
     // once this program stops the nodes, their ends are not reported
     let stopping = Arc::new(AtomicBool::new(false));
+    let (ended, ends) = watch::channel(0_usize);
     let (expected, report, json) = (stopping.clone(), out.clone(), args.json);
     let mut config = Config::default();
     if let Err(why) = args.access.secret.read_line() {
@@ -112,9 +121,10 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     config.dashboard = if args.control { DashboardMode::Control } else { DashboardMode::Read };
     // experiments are what these nodes are for
     config.chaos = true;
-    config.settings.children = config.settings.children.max(args.nodes.into());
+    config.settings.membership = membership::Settings::off();
     let builder = node::builder(config, outputs).port(0).service(counter);
     let builder = builder.on_child_exit(move |exit| {
+        ended.send_modify(|ended| *ended += 1);
         if !expected.load(Ordering::Acquire) {
             match json {
                 true => log::warn!(target: "chinwag::node", peer:% = exit.node; "{exit}"),
@@ -142,7 +152,7 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
         cause = ending.wanted() => Err(cause),
     };
     stopping.store(true, Ordering::Release);
-    stop_all(&asking).await;
+    stop_all(&asking, ends).await;
     match ended {
         Err(cause) => Ended::By(cause),
         Ok(Ok(true)) => ExitCode::SUCCESS.into(),
@@ -188,12 +198,14 @@ async fn run_group(
     let spawned = join_all(spawning).await;
     shown.finish_and_clear();
     let spawned = spawned.into_iter().collect::<Result<Vec<NodeAddr>, CallError>>()?;
-    asking.groups().put(gid, spawned.clone()).await?;
-    let told = patient.group(gid).groups().put(gid, spawned.clone()).await?;
+    let config = GroupConfig::new(args.group.clone()).with("subset", args.fanout.to_string()).with("tick", TICK);
+    asking.groups().put(config.clone(), spawned.clone()).await?;
+    let told = patient.group(gid).groups().put(config, spawned.clone()).await?;
     if let Some((sid, why)) = told.errors.into_iter().next() {
         return Err(CallError::other(format!("{sid} did not take the group: {why}")));
     }
-    say(&format_args!("{nodes} nodes are up as the group {gid:?} ({} ms)", began.elapsed().as_millis()));
+    let launch = began.elapsed().as_millis();
+    say(&format_args!("{nodes} nodes are up as the group {gid:?} ({launch} ms)"));
     for node in spawned.iter().filter(|_| args.json) {
         out.line(json!({"sid": node.sid().as_str(), "address": node.to_string()}));
     }
@@ -201,36 +213,30 @@ async fn run_group(
     let began = Instant::now();
     let counter = Remote::new("counter", "count").on(asking.addr().clone());
     let message = (Vec::<Value>::new(), counter.to_value());
-    let _ = asking.group(gid).gossip().send(message, &Remote::new("comm", "send")).await?;
     let everyone = u64::from(nodes);
     let counting = async {
-        loop {
-            let heard = *counted.borrow_and_update();
-            if heard > 0 {
-                let millis = began.elapsed().as_millis();
-                say(&format_args!("{heard} of {everyone} have heard the rumor ({millis} ms)"));
-            }
-            if heard >= everyone || counted.changed().await.is_err() {
-                return heard;
-            }
-        }
+        // the count below says how far the rumor got
+        let _ = timeout(RUMOR, counted.wait_for(|heard| *heard >= everyone)).await;
+        Ok(began.elapsed().as_millis())
     };
-    let heard = match tokio::time::timeout(RUMOR, counting).await {
-        Ok(heard) => heard,
-        Err(_) => *counted.borrow(),
-    };
-
+    let (group, send) = (patient.group(gid), Remote::new("comm", "send"));
+    let (_, rumor) = tokio::try_join!(async { group.gossip().send(message, &send).await }, counting)?;
+    let heard = *counted.borrow();
+    let (fanout, peers) = (args.fanout, args.fanout.count(nodes.into()).max(1));
+    say(&format_args!("{heard} of {everyone} have heard the rumor ({rumor} ms)"));
+    say(&format_args!(
+        "gossip: fan-out {fanout} ({peers} of {nodes} nodes), a comparison with one peer every {TICK} ms"
+    ));
     if args.json {
-        out.line(json!({"nodes": everyone, "heard": heard}));
+        out.line(json!({
+            "nodes": everyone, "heard": heard, "launch_ms": launch, "rumor_ms": rumor,
+            "fanout": fanout.to_string(), "peers": peers, "tick_ms": TICK,
+        }));
+    } else {
+        out.line(views(asking, gid, &spawned).await);
     }
-    say(&"\nwhat each node sees:");
-    let views = asking.group(gid).groups().get(gid).await?;
-    for (sid, view) in &views.values {
-        let address = view.get(sid.as_str()).map(NodeAddr::from_value);
-        let address = address.and_then(Result::ok).map_or_else(|| "?".to_owned(), |node| node.to_string());
-        let members = view.as_object().map_or(0, |members| members.len());
-        say(&format_args!("  {sid}  {address}  {members} members of {gid}"));
-    }
+    // This node would go on comparing rumors with the members. Only `all` cannot be deleted.
+    let _ = asking.groups().del(gid).await;
     if let Some(node) = spawned.first() {
         let scheme = if args.access.tls.files().is_some() { "https" } else { "http" };
         let page = format!("{scheme}://{node}/");
@@ -247,43 +253,33 @@ async fn run_group(
     Ok(heard == everyone)
 }
 
-/// Stops every node that this one has started, waits until they are gone, and stops this one.
-async fn stop_all(asking: &Node) {
-    let others = match asking.group("all").members().await {
-        Ok(members) => members
-            .iter()
-            .filter(|(_, other)| !other.node.is_same_node(asking.addr()))
-            .map(|(_, o)| o.node.clone())
-            .collect(),
-        Err(_) => Vec::new(),
-    };
-    // Each node first forgets the others: all stop at once, and announcing it to each other would be pointless.
-    let forget_others = |to: NodeAddr| async move {
-        let alone = Call::new(Gid::local(), "groups", "put", vec![Value::from("all"), Value::Object(Object::new())]);
-        // a node that does not receive this announces its end to the others
-        let _ = asking.call_on(&to, alone).await;
-    };
-    // nodes that an experiment has cut off must also be told
-    let healed =
-        Object::from_iter([("cut", Value::from(Vec::<Value>::new())), ("loss", 0.into()), ("delay", 0.into())]);
-    let healed = Call::new(Gid::local(), "chaos", "set", vec![healed.into()]);
-    // the service is there, because this program allows it
-    let _ = asking.call_on(asking.addr(), healed).await;
-    join_all(others.iter().chain([asking.addr()]).cloned().map(forget_others)).await;
-    join_all(others.iter().map(|other| async move {
-        let call = |method| Call::new(Gid::local(), "status", method, vec![Value::from("sid")]);
-        if let Err(why) = asking.call_on(other, call("stop")).await {
-            log::warn!(target: "chinwag::node", peer:% = other, cause:% = why; "cannot stop {other}: {why}");
+/// Returns how many members of the group the first nodes see.
+async fn views(asking: &Node, gid: &str, nodes: &[NodeAddr]) -> String {
+    let view = async |node: &NodeAddr| {
+        let groups = asking.call_on(node, Call::new(Gid::local(), "status", "get", vec!["groups".into()])).await;
+        match groups.map(|groups| groups.into_value().get(gid).and_then(Value::as_f64).unwrap_or_default()) {
+            Ok(members) => format!("\n  {}  {node}  {members} members of {gid}", node.sid()),
+            Err(why) => format!("\n  {}  {node}  {why}", node.sid()),
         }
-        let ending_of_node = async {
-            // a node that is stopping still answers
-            while !matches!(asking.call_on(other, call("get")).await, Err(why) if why.kind == ErrorKind::Unreachable) {
-                tokio::time::sleep(STOP_POLL).await;
-            }
-        };
-        // do not wait longer: the node was told to stop, and logs why it does not
-        let _ = tokio::time::timeout(STOP, ending_of_node).await;
-    }))
-    .await;
+    };
+    let lines = join_all(nodes.iter().take(LISTED).map(view)).await.concat();
+    match nodes.len().saturating_sub(LISTED) {
+        0 => format!("\nwhat each node sees:{lines}"),
+        more => format!("\nwhat the first nodes see:{lines}\n  and {more} more nodes, which `chinwag members` lists"),
+    }
+}
+
+/// Stops every node that this one has started, waits until they are gone, and stops this one. `ends` counts those that have ended.
+async fn stop_all(asking: &Node, mut ends: watch::Receiver<usize>) {
+    let all = asking.groups().get("all").await.unwrap_or_default();
+    let others: Vec<&NodeAddr> =
+        all.iter().map(|(_, member)| &member.node).filter(|node| !node.is_same_node(asking.addr())).collect();
+    // Each node first forgets the others, because they need no farewell. A node that has ended needs neither call, and one that does
+    // not answer ends with this program.
+    let forget = Call::new(Gid::local(), "groups", "put", vec!["all".into(), Object::new().into()]);
+    for call in [forget, Call::new(Gid::local(), "status", "stop", Vec::new())] {
+        join_all(others.iter().map(|other| asking.call_on(other, call.clone()))).await;
+    }
+    while *ends.borrow_and_update() < others.len() && matches!(timeout(STOP, ends.changed()).await, Ok(Ok(()))) {}
     asking.stop().await;
 }

@@ -54,8 +54,7 @@ pub fn init() {
         return CAN_BE_AN_ENGINE.store(true, Ordering::Relaxed);
     }
     #[cfg(feature = "scripts")]
-    let ran = unbuffered()
-        .and_then(|output| chinwag_actors::scripts::run_engine(io::stdin(), output, crate::heap::unmap_text));
+    let ran = unbuffered().and_then(|output| chinwag_actors::scripts::run_engine(io::stdin(), output, || {}));
     #[cfg(not(feature = "scripts"))]
     let ran: io::Result<()> = Err(io::Error::other("this program was built without scripts"));
     let code = match ran {

@@ -10,7 +10,7 @@
 //!          PROGRAM … --secret-file FILE              a child of a node with a secret; with -, the secret is the first line of its
 //!                                                    standard input
 //!          PROGRAM … --tls-cert FILE …               a child of a node with TLS
-//! then     the lines that the child writes are passed on, except that it listens, without waiting for a reader;
+//! then     the lines that the child writes are passed on without waiting for a reader, except for what the parent says itself;
 //!          the child's end is awaited, so that it leaves no zombie, and reported if the child had been up
 //! ```
 
@@ -46,6 +46,7 @@ use tokio::{
 use crate::http::dashboard::DashboardMode;
 use crate::{
     config::Config,
+    files::raise_file_limit,
     keys::{Inherited, Keys},
     output::Output,
     program::Program,
@@ -56,6 +57,9 @@ const LAST_LINES: usize = 20;
 
 /// What the first line of `chinwag` on standard output contains. It is not passed on.
 const LISTENS: &str = " listens on ";
+
+/// The subsystems whose routine lines a child would repeat after its parent: who may call it, and which members come and go.
+const REPEATED: [&str; 2] = ["access", "members"];
 
 /// The longest part of a line that is passed on at once, in bytes.
 const LINE: u64 = 8 << 10;
@@ -69,10 +73,6 @@ const LAST_WORDS: Duration = Duration::from_millis(500);
 /// The longest configuration that is passed as an argument, in bytes. Linux allows 128 KiB for one argument. Other systems
 /// allow less for all arguments together; Windows allows 32 Ki characters.
 const ARGUMENT: usize = 24 << 10;
-
-/// A spawned node may spawn this part of the nodes that its parent may spawn. So their number falls with each generation, and code that
-/// spawns nodes that run the same code ends soon.
-const GRANDCHILDREN: usize = 16;
 
 /// The end of a spawned node that had been up. [`Builder::on_child_exit`](crate::Builder::on_child_exit) gets it.
 ///
@@ -122,13 +122,13 @@ pub(crate) struct Children {
 }
 
 impl Children {
-    /// Returns the launcher of a node that may spawn this many nodes.
-    pub(crate) fn launcher(self, children: usize) -> Option<Rc<dyn Launcher>> {
+    /// Returns the launcher of a node whose children may each spawn this many nodes.
+    pub(crate) fn launcher(self, grandchildren: usize) -> Option<Rc<dyn Launcher>> {
         if self.none {
             return None;
         }
         let mut launcher = ProcessLauncher::new(self.program).detached(self.detached).store(self.store);
-        launcher.grandchildren = children / GRANDCHILDREN;
+        launcher.grandchildren = grandchildren;
         (launcher.keys, launcher.arguments) = (self.keys, self.arguments);
         if let Some(output) = self.output {
             launcher = launcher.output(output);
@@ -209,6 +209,8 @@ impl Launcher for ProcessLauncher {
         let config = wire::encode_within(config, Limits::default().bytes)
             .map_err(|why| CallError::new(ErrorKind::BadArgument, format!("the new node's configuration: {why}")))?;
         let program = self.program.locate()?;
+        // each child takes four files of this process, of which many systems allow 1,024 at first
+        raise_file_limit();
         let mut command = Command::new(&program);
         // the wire format has no line breaks, so the configuration is one line
         let fed = config.len() > ARGUMENT;
@@ -347,6 +349,9 @@ async fn attend(
         let logged = async {
             if let Some(stderr) = stderr {
                 listen(stderr, |line| {
+                    if is_repeated(&line) {
+                        return;
+                    }
                     output.line(&line);
                     let mut last = last.borrow_mut();
                     if last.len() == LAST_LINES {
@@ -391,6 +396,17 @@ async fn attend(
     if !heard {
         listening.await;
     }
+}
+
+/// Returns whether a line of a child's log, as text or as JSON, says what its parent says itself. `chinwag logs` still shows it.
+fn is_repeated(line: &str) -> bool {
+    let is_routine = |level: &str, subsystem: &str| matches!(level, "INFO" | "WARN") && REPEATED.contains(&subsystem);
+    if let Ok(line) = serde_json::from_str::<serde_json::Value>(line) {
+        return line["level"].as_str().zip(line["subsystem"].as_str()).is_some_and(|(level, of)| is_routine(level, of));
+    }
+    let mut words = line.split(' ').skip(1);
+    let (level, subsystem) = (words.next(), words.next().and_then(|word| word.strip_prefix('[')?.strip_suffix(']')));
+    level.zip(subsystem).is_some_and(|(level, of)| is_routine(level, of))
 }
 
 /// Reads the lines that a child writes.

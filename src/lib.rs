@@ -121,7 +121,9 @@ pub use chinwag_protocol::{
 pub use config::{Config, ConfigError};
 pub use data::DataError;
 pub use engine::init;
+pub use files::raise_file_limit;
 pub use guest::WorkerNode;
+#[allow(deprecated, reason = "programs still call it")]
 pub use heap::unmap_text;
 #[cfg(feature = "dashboard")]
 pub use http::dashboard::{DashboardMode, recording_page};

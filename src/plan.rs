@@ -78,7 +78,7 @@ impl Plan {
         };
         let mut environment = Environment::new(me, transport(), seed);
         environment.transports = Some(Arc::new(move || transport()));
-        environment.launcher = children.launcher(settings.children);
+        environment.launcher = children.launcher(settings.grandchildren());
         environment.engines = engine::starter(settings.scripts.enabled);
         environment.heap = heap;
         environment.about = about;

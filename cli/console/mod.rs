@@ -32,7 +32,6 @@ use self::{
 use crate::{
     args::NodeArgs,
     ending::{Ended, Ending, fail},
-    files::raise_file_limit,
     memory, node,
     outputs::Outputs,
     typed,
@@ -142,7 +141,7 @@ fn read_script(file: &std::path::Path) -> std::io::Result<Script> {
 
 /// Runs a script until nothing is pending, or until its node is stopped.
 pub(super) async fn run(mut args: RunArgs, outputs: &Outputs) -> Ended {
-    raise_file_limit();
+    chinwag::raise_file_limit();
     let mut ending = Ending::listen();
     if args.file.as_os_str() == "-" && args.node.config.as_deref() == Some("-") {
         return fail(&"the script is read from standard input; pass --config as text").into();
@@ -201,7 +200,7 @@ pub(super) async fn run(mut args: RunArgs, outputs: &Outputs) -> Ended {
 
 /// Reads lines until there are no more, the node is stopped, or a signal ends the program.
 pub(super) async fn repl(args: ReplArgs, outputs: &Outputs) -> Ended {
-    raise_file_limit();
+    chinwag::raise_file_limit();
     let mut ending = Ending::listen();
     if args.node.config.as_deref() == Some("-") {
         return fail(&"a prompt reads standard input; pass --config as text").into();

@@ -22,6 +22,7 @@ mod screens;
 mod shop;
 #[path = "../support/mod.rs"]
 mod support;
+mod up;
 mod verbs;
 
 /// The test that each process of a [`support::members::Member`] runs.

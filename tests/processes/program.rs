@@ -360,42 +360,6 @@ async fn a_group_call_returns_one_error_for_a_killed_or_suspended_member() {
     asking.stop().await;
 }
 
-#[test]
-fn up_prints_json_for_programs_and_ends_at_its_timeout() {
-    let output = run(&["up", "3", "--once", "--json"]);
-    let shown = text(&output.stdout);
-    let lines: Vec<serde_json::Value> = shown.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let (last, nodes) = lines.split_last().unwrap();
-    assert_eq!(*last, serde_json::json!({"nodes": 3, "heard": 3}), "{shown}");
-    assert_eq!(nodes.len(), 3, "{shown}");
-    for node in nodes {
-        let address: NodeAddr = node["address"].as_str().unwrap().parse().unwrap();
-        assert_eq!(node["sid"], address.sid().as_str());
-    }
-    let late = run(&["up", "3", "--once", "--timeout", "1ms"]);
-    assert_eq!(late.status.code(), Some(1), "{}", text(&late.stdout));
-    assert!(
-        text(&late.stderr).contains("in time") || text(&late.stderr).contains("deadline"),
-        "{}",
-        text(&late.stderr)
-    );
-}
-
-#[test]
-fn up_once_sends_a_rumor_and_stops_all_its_nodes() {
-    let output = run(&["up", "5", "--once"]);
-    let shown = text(&output.stdout);
-    assert!(output.status.success(), "{shown} {}", text(&output.stderr));
-    assert!(shown.contains("5 nodes are up") && shown.contains("5 of 5 have heard"), "{shown}");
-    assert!(!text(&output.stderr).contains("INFO"), "{}", text(&output.stderr));
-    let ports: Vec<u16> = shown
-        .lines()
-        .filter_map(|line| line.split("127.0.0.1:").nth(1)?.split_whitespace().next()?.parse().ok())
-        .collect();
-    assert!(ports.len() >= 5);
-    assert!(ports.iter().all(|&port| TcpStream::connect(("127.0.0.1", port)).is_err()), "all have stopped");
-}
-
 #[tokio::test]
 async fn on_start_is_called_once_after_the_socket_listens() {
     let (say, heard) = std::sync::mpsc::channel();

@@ -102,6 +102,8 @@ impl Families {
         ] {
             counter(to, name, help, None, one(*count))?;
         }
+        let requests = self.metrics.requests.iter().map(|(method, count)| (vec![("method", method.clone())], *count));
+        counter(to, "chinwag_peer_requests", "Requests of gossip and membership that this node made.", None, requests)?;
         let help = "How long nodes had held the messages of gossip that were new here.";
         histogram(to, "chinwag_gossip_age", help, [(Labels::new(), ages.micros, &ages.classes[..])])
     }

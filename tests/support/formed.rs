@@ -1,0 +1,78 @@
+//! A running `chinwag up`, and what forming its group costs the nodes. The headline benchmark uses it, too.
+#![allow(dead_code, unreachable_pub)]
+
+use std::{
+    collections::BTreeMap,
+    io::{BufRead, BufReader},
+    process::{Child, Command, Stdio},
+    time::{Duration, Instant},
+};
+
+use chinwag::{Call, Gid, Node, NodeAddr, Value, actors::metrics::Metrics, membership};
+
+/// The timeout until all nodes know all.
+const FORMING: Duration = Duration::from_secs(120);
+
+/// `chinwag up`, after its rumor. It ends with its nodes when this is dropped.
+pub struct Up {
+    child: Child,
+    pub nodes: Vec<NodeAddr>,
+}
+
+impl Up {
+    pub fn start(nodes: usize) -> Up {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_chinwag"));
+        let mut child = command.args(["up", &nodes.to_string(), "--json"]).stdout(Stdio::piped()).spawn().unwrap();
+        let lines = BufReader::new(child.stdout.take().unwrap()).lines().take(nodes + 1);
+        let lines: Vec<serde_json::Value> = lines.map(|line| serde_json::from_str(&line.unwrap()).unwrap()).collect();
+        let addresses = lines.iter().filter_map(|line| line["address"].as_str()?.parse().ok());
+        let up = Up { child, nodes: addresses.collect() };
+        assert_eq!(lines.last().map(|last| &last["heard"]), Some(&nodes.into()));
+        up
+    }
+
+    /// The ID of the process of the command.
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Waits until each node knows that all are alive, and their tags. Returns the requests that a node has made by then on
+    /// average, as the nodes count them.
+    pub async fn requests_until_formed(&self) -> f64 {
+        let asking = Node::builder().port(0).membership(membership::Settings::off()).start().await.unwrap();
+        let ask = async |node, service: &str, method: &str, arguments| {
+            asking.call_on(node, Call::new(Gid::local(), service, method, arguments)).await.unwrap().into_value()
+        };
+        let is_known = |member: &Value| member.get("status") == Some(&"alive".into()) && member.get("tags").is_some();
+        let began = Instant::now();
+        for node in &self.nodes {
+            loop {
+                let list = ask(node, "membership", "list", Vec::new()).await;
+                let members = list.as_object().unwrap();
+                if members.len() == self.nodes.len() && members.values().all(is_known) {
+                    break;
+                }
+                assert!(began.elapsed() < FORMING, "{node} does not know all nodes and no others: {list:?}");
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+        let mut requests = BTreeMap::<String, u64>::new();
+        for node in &self.nodes {
+            let metrics: Metrics = ask(node, "status", "get", vec!["metrics".into()]).await.deserialize().unwrap();
+            for (method, count) in metrics.requests {
+                *requests.entry(method).or_default() += count;
+            }
+        }
+        asking.stop().await;
+        eprintln!("requests of {} nodes after {:.1?}: {requests:?}", self.nodes.len(), began.elapsed());
+        requests.values().sum::<u64>() as f64 / self.nodes.len() as f64
+    }
+}
+
+impl Drop for Up {
+    fn drop(&mut self) {
+        // the command then waits for its nodes
+        let _ = Command::new("kill").arg(self.child.id().to_string()).status();
+        let _ = self.child.wait();
+    }
+}
