@@ -20,10 +20,7 @@
 
 mod support;
 
-use std::{
-    process::ExitCode,
-    time::{Duration, Instant},
-};
+use std::{process::ExitCode, time::Duration};
 
 use support::{
     Cell, Options, Report, bare::Role, count, figure, median, none, proc, quantile, reference,
@@ -51,12 +48,8 @@ async fn measure(options: Options) -> Report {
     let mut report = Report::new("launch");
     let (mut ours, mut floor) = (Launches::default(), Launches::default());
     for round in 0..rounds {
-        let began = Instant::now();
-        let mut bare: Vec<Role> = (0..options.nodes).map(|_| Role::start("bare", 64)).collect();
-        for process in &mut bare {
-            process.address();
-        }
-        floor.up.push(began.elapsed().as_secs_f64());
+        let (bare, up) = Role::start_bare(options.nodes);
+        floor.up.push(up.as_secs_f64());
         if round + 1 == rounds {
             settle().await;
             floor.memory = bare.iter().filter_map(|process| proc::memory(process.id())).collect();

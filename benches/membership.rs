@@ -307,26 +307,20 @@ async fn measure_idle(kind: Kind, nodes: usize, quiet: Duration, window: Duratio
     let cluster = Cluster::start(kind, nodes, false).await?;
     tokio::time::sleep(quiet).await;
     let processes = cluster.processes();
-    let spent =
-        || -> Vec<(Duration, u64)> { processes.iter().map(|&id| (proc::cpu(id), proc::switches(id))).collect() };
-    let (began, before) = (Instant::now(), spent());
-    tokio::time::sleep(window).await;
-    let (seconds, after) = (began.elapsed().as_secs_f64(), spent());
+    let activity = proc::activity(&processes, window).await;
     let memory: Vec<proc::Memory> = processes.iter().filter_map(|&id| proc::memory(id)).collect();
     if memory.len() != nodes {
         return Err(format!("{} of them still run", memory.len()));
     }
-    let pairs = || before.iter().zip(&after);
     let measured = Idle {
         what,
         nodes,
         complete: cluster.complete,
         met: cluster.met,
-        // the time of a thread that has ended is missing
-        cpu: pairs().map(|(before, after)| after.0.saturating_sub(before.0).as_secs_f64() * 1e3 / seconds).collect(),
+        cpu: activity.iter().map(|activity| activity.cpu).collect(),
         resident: memory.iter().map(|memory| memory.resident).collect(),
         proportional: memory.iter().map(|memory| memory.proportional).collect(),
-        switches: pairs().map(|(before, after)| after.1.saturating_sub(before.1) as f64 / seconds).collect(),
+        switches: activity.iter().map(|activity| activity.switches).collect(),
     };
     cluster.stop().await;
     Ok(measured)
@@ -387,26 +381,11 @@ async fn measure_deaths(kind: Kind, nodes: usize, death: Death, kills: usize) ->
             Death::Killed => cluster.kill(victim).await,
             Death::Silent => cluster.silence(victim).await,
         };
-        let mut waited_for: BTreeSet<u16> = ports.iter().copied().filter(|&port| port != victim).collect();
-        let (mut first, mut last, mut others) = (None, None, 0);
-        let noticed = async {
-            while !waited_for.is_empty() {
-                let Some(report) = cluster.next().await else { break };
-                if report.change == Change::Failed && report.about == victim {
-                    waited_for.remove(&report.by);
-                    first = first.or(Some(report.at));
-                    last = Some(report.at);
-                } else if report.change == Change::Failed && report.by != victim {
-                    others += 1;
-                }
-            }
-        };
-        let noticed = tokio::time::timeout(LONGEST_REMOVAL, noticed).await.is_ok();
-        deaths.others += others;
-        let since = |then: Option<Instant>| then.map(|then| then.saturating_duration_since(at).as_secs_f64());
-        if noticed {
-            deaths.first.extend(since(first));
-            deaths.last.extend(since(last));
+        let (times, others) = cluster.until_all_report(Change::Failed, Some(victim), at, LONGEST_REMOVAL).await;
+        deaths.others += failures(&others, &[victim].into());
+        if let Some([first, last]) = times {
+            deaths.first.push(first.as_secs_f64());
+            deaths.last.push(last.as_secs_f64());
             for &port in ports.iter().filter(|&&port| port != victim) {
                 let view = cluster.view(port).await.unwrap_or_default();
                 deaths.listed += u64::from(view.contains(&victim));

@@ -143,6 +143,16 @@ impl Role {
         Role { child: child.into(), said }
     }
 
+    /// Starts bare servers, one after another without waiting. Returns them, and the time until the last one listened.
+    pub fn start_bare(count: usize) -> (Vec<Role>, Duration) {
+        let began = Instant::now();
+        let mut bare: Vec<Role> = (0..count).map(|_| Role::start("bare", 64)).collect();
+        for process in &mut bare {
+            process.address();
+        }
+        (bare, began.elapsed())
+    }
+
     /// Waits until the process listens, and returns its address.
     pub fn address(&mut self) -> SocketAddr {
         let mut line = String::new();

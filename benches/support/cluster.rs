@@ -91,6 +91,8 @@ pub enum Change {
     Joined,
     /// A verdict has removed the process.
     Failed,
+    /// The agent has received an event of a user.
+    Heard,
 }
 
 /// A process.
@@ -263,6 +265,46 @@ impl Cluster {
         Some(report)
     }
 
+    /// Waits until all processes have reported a change, of another process if `about` names one. Returns the times from `since`
+    /// to the first and the last of these reports, or `None` after the timeout, and all other reports.
+    pub async fn until_all_report(
+        &mut self,
+        change: Change,
+        about: Option<u16>,
+        since: Instant,
+        patience: Duration,
+    ) -> (Option<[Duration; 2]>, Vec<MemberReport>) {
+        let mut silent: BTreeSet<u16> = self.members.keys().copied().filter(|port| Some(*port) != about).collect();
+        let (mut times, mut others) = (Vec::new(), Vec::new());
+        let reporting = async {
+            while !silent.is_empty()
+                && let Some(report) = self.next().await
+            {
+                if report.change == change && about.is_none_or(|about| about == report.about) {
+                    silent.remove(&report.by);
+                    times.push(report.at.saturating_duration_since(since));
+                } else if Some(report.by) != about {
+                    others.push(report);
+                }
+            }
+        };
+        let is_complete = timeout(patience, reporting).await.is_ok();
+        (times.first().zip(times.last()).filter(|_| is_complete).map(|(first, last)| [*first, *last]), others)
+    }
+
+    /// Makes the first agent of serf send an event to all.
+    ///
+    /// # Errors
+    /// If the processes are no agents, or the command fails.
+    pub async fn send_event(&self, name: &str) -> Result<(), String> {
+        let (Kind::Serf(program), Some(port)) = (&self.kind, self.members.keys().next()) else {
+            return Err("only agents of serf send events".to_owned());
+        };
+        let address = format!("-rpc-addr=127.0.0.1:{}", port + 1);
+        let sent = Command::new(program).args(["event", "-coalesce=false", &address, name]).output().await;
+        sent.ok().filter(|sent| sent.status.success()).map(drop).ok_or_else(|| "serf sends no event".to_owned())
+    }
+
     /// The reports that have arrived and were not read.
     pub fn reports(&mut self) -> Vec<MemberReport> {
         let reports: Vec<MemberReport> = std::iter::from_fn(|| self.receiver.try_recv().ok()).collect();
@@ -277,6 +319,7 @@ impl Cluster {
         match change {
             Change::Joined => view.insert(about),
             Change::Failed => view.remove(&about),
+            Change::Heard => false,
         };
     }
 
@@ -379,8 +422,9 @@ fn follow_log(
                 rest.trim().strip_prefix('n')?.split(' ').next()?.parse().ok()
             };
             let joined = named("serf: EventMemberJoin:").map(|about| (Change::Joined, about));
-            if let Some((change, about)) = joined.or_else(|| Some((Change::Failed, named("serf: EventMemberFailed:")?)))
-            {
+            let failed = || Some((Change::Failed, named("serf: EventMemberFailed:")?));
+            let heard = || line.contains("Received event: user-event:").then_some((Change::Heard, port));
+            if let Some((change, about)) = joined.or_else(failed).or_else(heard) {
                 let _ = sender.send(MemberReport { by: port, about, change, at });
             }
         }

@@ -124,7 +124,7 @@ pub fn main_with<O: OwnOptions>(about: &str, run: impl FnOnce(Common, O) -> Repo
         }
     }
     // this program, too, has a connection to each of many peers
-    let _ = rlimit::increase_nofile_limit(u64::MAX);
+    chinwag::raise_file_limit();
     let report = run(common, own);
     if common.json {
         println!("{}", Json::Object(report.json));
@@ -136,10 +136,7 @@ pub fn main_with<O: OwnOptions>(about: &str, run: impl FnOnce(Common, O) -> Repo
 }
 
 fn help(about: &str, own: &str) -> String {
-    let usage = format!("usage: cargo bench --profile dist --bench NAME [-- [--json] [--quick] {own}]");
-    format!(
-        "{about}\n\n{usage}\n\nThe profile `dist` is that of the shipped program; the figures of another one are not comparable."
-    )
+    format!("{about}\n\nusage: cargo bench --bench NAME [-- [--json] [--quick] {own}]")
 }
 
 fn usage(about: &str, own: &str, why: &str) -> ExitCode {

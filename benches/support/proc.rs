@@ -1,6 +1,9 @@
 //! What the operating system reports about processes and the machine.
 
-use std::{fs, time::Duration};
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
 
 /// The machine in one line: processor, cores, memory, kernel.
 pub fn machine() -> String {
@@ -17,9 +20,9 @@ pub fn machine() -> String {
     format!("{model}, {cores} cores{memory}, {} {}", std::env::consts::OS, kernel.trim())
 }
 
-/// The children of this process that run a program of this name (its first 15 characters).
-pub fn children(name: &str) -> Vec<u32> {
-    let of = std::process::id().to_string();
+/// The children of a process that run a program of this name (its first 15 characters).
+pub fn children(of: u32, name: &str) -> Vec<u32> {
+    let of = of.to_string();
     let entries = fs::read_dir("/proc").map(|entries| entries.flatten().collect::<Vec<_>>()).unwrap_or_default();
     let ids = entries.iter().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     ids.filter(|id| {
@@ -79,4 +82,27 @@ pub fn switches(id: u32) -> u64 {
     };
     let texts = tasks.unwrap_or_default().into_iter().map(|task| fs::read_to_string(task.path().join("status")));
     texts.map(|text| of_task(text.unwrap_or_default())).sum()
+}
+
+/// What a process does in a second.
+#[derive(Clone, Copy, Debug)]
+pub struct Activity {
+    /// Milliseconds of processor time.
+    pub cpu: f64,
+    /// Context switches.
+    pub switches: f64,
+}
+
+/// Watches processes for a while.
+pub async fn activity(processes: &[u32], window: Duration) -> Vec<Activity> {
+    let spent = || -> Vec<(Duration, u64)> { processes.iter().map(|&id| (cpu(id), switches(id))).collect() };
+    let (began, before) = (Instant::now(), spent());
+    tokio::time::sleep(window).await;
+    let (seconds, after) = (began.elapsed().as_secs_f64(), spent());
+    // the time of a thread that has ended is missing
+    let activity = |(before, after): (&(Duration, u64), &(Duration, u64))| Activity {
+        cpu: after.0.saturating_sub(before.0).as_secs_f64() * 1e3 / seconds,
+        switches: after.1.saturating_sub(before.1) as f64 / seconds,
+    };
+    before.iter().zip(&after).map(activity).collect()
 }

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use chinwag::{Call, CallError, Gid, Node, NodeAddr, Service, Settings, Value};
+use chinwag::{Call, CallError, Gid, Node, NodeAddr, Service, Value};
 use futures_util::future::join_all;
 use tokio::sync::mpsc;
 
@@ -36,9 +36,7 @@ impl SpawnedGroup {
         let counter = Service::new("counter", |_| ()).method("count", move |(), (message,): (u64,)| {
             let _ = say.send((message, Instant::now()));
         });
-        let mut settings = Settings::default();
-        settings.children = nodes;
-        let builder = Node::builder().port(0).program(PROGRAM).settings(settings).service(counter);
+        let builder = Node::builder().port(0).program(PROGRAM).service(counter);
         let asking = builder.start().await.expect("a free port");
         let mut group =
             SpawnedGroup { asking, nodes: Vec::new(), counted, called_back: Duration::ZERO, standing: Duration::ZERO };
@@ -73,7 +71,7 @@ impl SpawnedGroup {
 
     /// The IDs of the other nodes' processes.
     pub fn processes(&self) -> Vec<u32> {
-        proc::children("chinwag")
+        proc::children(std::process::id(), "chinwag")
     }
 
     /// Stops the nodes, and waits until their processes are gone.

@@ -1,0 +1,196 @@
+//! Measures each figure that the README states, beside a peer or a floor of the same run: `cargo bench --bench headline`.
+//!
+//! All nodes are processes of the program `chinwag` with default settings.
+//!
+//! ```text
+//! the group stands    `chinwag up N --once --json`: its launch_ms    as many bare actix-web servers start
+//! the first rumor     its rumor_ms                                   an event of serf, from the first agent to the last
+//! requests            `chinwag up N --json`: the nodes' own counters once all know all, with their tags
+//! idle                those nodes, after a pause                     idle agents of serf; memory of the bare servers
+//! a killed node       nodes that have joined through one seed: from SIGKILL until the last has removed it; the same for serf
+//! ```
+//!
+//! Times are medians. The benchmark fails if a run fails, or writes to standard error. serf is left out unless it is on the
+//! path, or `CHINWAG_SERF` names it.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+#[path = "../tests/support/formed.rs"]
+mod formed;
+mod support;
+
+use std::{
+    process::{Command, ExitCode},
+    time::{Duration, Instant},
+};
+
+use formed::Up;
+use serde_json::Value as Json;
+use support::{
+    Cell, Options, Report,
+    bare::Role,
+    cluster::{Change, Cluster, Kind},
+    figure, median, none, proc,
+    program::PROGRAM,
+    words,
+};
+
+/// The pause before processes count as idle, and the time for which they are watched.
+const IDLE: Duration = Duration::from_secs(10);
+
+/// The timeout for a report from all processes.
+const PATIENCE: Duration = Duration::from_secs(40);
+
+fn main() -> ExitCode {
+    support::main("The figures of the README.", |options| actix_web::rt::System::new().block_on(measure(options)))
+}
+
+async fn measure(Options { nodes, quick, .. }: Options) -> Report {
+    let mut report = Report::new("headline");
+    let (rounds, idle) = if quick { (2, IDLE / 5) } else { (9, IDLE) };
+    let (mut bare_starts, mut launches) = (Vec::new(), Vec::new());
+    for _ in 0..rounds {
+        bare_starts.push(Role::start_bare(nodes).1.as_secs_f64() * 1e3);
+        launches.push(Launch::run(nodes));
+    }
+    let launch = Launch::median(&launches);
+    let thrice = Launch::median(&(0..rounds.min(3)).map(|_| Launch::run(3 * nodes)).collect::<Vec<_>>());
+    let tenfold = (!quick && nodes <= 100).then(|| Launch::run(10 * nodes));
+
+    let up = Up::start(nodes);
+    let requests = up.requests_until_formed().await;
+    let ours = Idle::measure(&proc::children(up.id(), "chinwag"), idle).await;
+    drop(up);
+    let (servers, _) = Role::start_bare(nodes);
+    let bare = Idle::measure(&servers.iter().map(Role::id).collect::<Vec<_>>(), idle / 10).await;
+    drop(servers);
+
+    let mut cluster = met(Kind::Chinwag, nodes).await;
+    let mut removals = Vec::new();
+    for _ in 0..rounds.min(5) {
+        removals.push(removal(&mut cluster).await);
+    }
+    cluster.stop().await;
+    let serf = match Kind::serf() {
+        Ok(serf) => Some(Serf::measure(serf, nodes, idle).await),
+        Err(why) => {
+            report.skipped("serf", &why);
+            None
+        }
+    };
+
+    let of_serf = |pick: fn(&Serf) -> f64| serf.as_ref().map(|serf| ("serf", pick(serf)));
+    let (of_bare, up) = (|figure| Some(("bare actix-web", figure)), format!("up {nodes}"));
+    let mut rows = vec![
+        row(format!("{up}: the group stands, ms"), launch.stands, 0, of_bare(median(&bare_starts))),
+        row(format!("{up}: the first rumor is everywhere, ms"), launch.rumor, 0, of_serf(|serf| serf.event)),
+        row(format!("{up}: requests of a node until all know all"), requests, 1, None),
+        row(format!("{up} --once: the whole command, ms"), launch.whole, 0, None),
+        row(format!("up {} --once: the whole command, ms", 3 * nodes), thrice.whole, 0, Some((&up, launch.whole))),
+    ];
+    rows.extend(tenfold.map(|tenfold| {
+        row(format!("up {} --once: the whole command, ms", 10 * nodes), tenfold.whole, 0, Some((&up, launch.whole)))
+    }));
+    rows.extend([
+        row("an idle node: processor time, ms a second".to_owned(), ours.cpu, 2, of_serf(|serf| serf.idle.cpu)),
+        row("an idle node: proportional memory, MB".to_owned(), ours.memory, 2, of_bare(bare.memory)),
+        row("a killed node is out of all views, ms".to_owned(), median(&removals), 0, of_serf(|serf| serf.removal)),
+    ]);
+    report.table("rows", &["what", "chinwag", "beside", "its figure", "ratio"], &rows);
+    report
+}
+
+fn row(what: String, ours: f64, decimals: usize, beside: Option<(&str, f64)>) -> Vec<Cell> {
+    let beside = beside.map_or_else(
+        || [none(), none(), none()],
+        |(name, theirs)| [words(name), figure(theirs, decimals), figure(ours / theirs, 2)],
+    );
+    [words(what), figure(ours, decimals)].into_iter().chain(beside).collect()
+}
+
+/// The times of `chinwag up --once`, in milliseconds.
+struct Launch {
+    stands: f64,
+    rumor: f64,
+    whole: f64,
+}
+
+impl Launch {
+    fn run(nodes: usize) -> Launch {
+        let began = Instant::now();
+        let output = Command::new(PROGRAM).args(["up", &nodes.to_string(), "--once", "--json"]).output().unwrap();
+        let whole = began.elapsed().as_secs_f64() * 1e3;
+        let warnings = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && warnings.is_empty(), "up {nodes}: {}\n{warnings}", output.status);
+        let last: Json = serde_json::from_str(String::from_utf8_lossy(&output.stdout).lines().last().unwrap()).unwrap();
+        Launch { stands: last["launch_ms"].as_f64().unwrap(), rumor: last["rumor_ms"].as_f64().unwrap(), whole }
+    }
+
+    fn median(launches: &[Launch]) -> Launch {
+        let of = |pick: fn(&Launch) -> f64| median(&launches.iter().map(pick).collect::<Vec<_>>());
+        Launch {
+            stands: of(|launch| launch.stands),
+            rumor: of(|launch| launch.rumor),
+            whole: of(|launch| launch.whole),
+        }
+    }
+}
+
+/// What the median process takes at rest.
+struct Idle {
+    /// Milliseconds of processor time per second.
+    cpu: f64,
+    /// Proportional memory in megabytes.
+    memory: f64,
+}
+
+impl Idle {
+    async fn measure(processes: &[u32], time: Duration) -> Idle {
+        tokio::time::sleep(time).await;
+        let cpu: Vec<f64> = proc::activity(processes, time).await.iter().map(|activity| activity.cpu).collect();
+        let memory = processes.iter().map(|&id| proc::memory(id).expect("every process still runs").proportional);
+        Idle { cpu: median(&cpu), memory: median(&memory.collect::<Vec<_>>()) }
+    }
+}
+
+/// Starts processes that join through the first, and waits until all see all.
+async fn met(kind: Kind, nodes: usize) -> Cluster {
+    let cluster = Cluster::start(kind, nodes, true).await.unwrap();
+    assert_eq!(cluster.complete, nodes, "not all processes see all");
+    cluster
+}
+
+/// Kills a process, and returns the milliseconds until all others have removed it.
+async fn removal(cluster: &mut Cluster) -> f64 {
+    // at a random point of the others' periods, once each has probed its neighbours
+    tokio::time::sleep(Duration::from_secs_f64(3.0 + rand::random::<f64>())).await;
+    let victim = *cluster.ports().last().unwrap();
+    let killed = cluster.kill(victim).await;
+    let (times, _) = cluster.until_all_report(Change::Failed, Some(victim), killed, PATIENCE).await;
+    times.expect("all notice the failure")[1].as_secs_f64() * 1e3
+}
+
+/// The figures of serf. Times are in milliseconds.
+struct Serf {
+    idle: Idle,
+    event: f64,
+    removal: f64,
+}
+
+impl Serf {
+    async fn measure(serf: Kind, nodes: usize, idle: Duration) -> Serf {
+        let mut cluster = met(serf, nodes).await;
+        let idle = Idle::measure(&cluster.processes(), idle).await;
+        let mut events = Vec::new();
+        for number in 0..3 {
+            let began = Instant::now();
+            let name = format!("event{number}");
+            // the time counts from the first agent's report, because the command takes a while to start
+            cluster.send_event(&name).await.unwrap();
+            let (times, _) = cluster.until_all_report(Change::Heard, None, began, PATIENCE).await;
+            events.extend(times.map(|[first, last]| (last - first).as_secs_f64() * 1e3));
+        }
+        let removal = removal(&mut cluster).await;
+        cluster.stop().await;
+        Serf { idle, event: median(&events), removal }
+    }
+}
