@@ -1,5 +1,4 @@
-//! Measures one rumor to all nodes of one process: `cargo bench --profile dist --bench convergence -- [--json]
-//! [--quick] [--most N]`.
+//! Measures one rumor to all nodes of one process: `cargo bench --bench convergence -- [--json] [--quick] [--most N]`.
 //!
 //! It runs 100 nodes with every fan-out function and overlay, then the default with 1,000 and 10,000 nodes, and with
 //! 100,000 if `--most 100000` is given. A time is that of one run, with the start and the end of its nodes. The memory

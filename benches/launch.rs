@@ -1,7 +1,6 @@
 //! Measures how long a hundred nodes take to start, and how much memory each uses.
 //!
-//! Run it with `cargo bench --profile dist --bench launch`. The profile `dist` is that of the shipped program; memory
-//! and speed of other profiles are not comparable.
+//! Run it with `cargo bench --bench launch`.
 //!
 //! ```text
 //! node.spawn, N at once   N processes of the program chinwag; each binds a free port, starts its actors, and calls

@@ -1,6 +1,5 @@
 //! Measures what membership costs idle processes, and how long processes take to join and to remove one that is gone.
-//! Run it with `cargo bench --profile dist --bench membership`. Processor time and memory of other profiles are not
-//! comparable.
+//! Run it with `cargo bench --bench membership`.
 //!
 //! ```text
 //! --joined     N processes start at once and join through the first: until all are up, until all see all, and the

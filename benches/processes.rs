@@ -1,7 +1,6 @@
 //! Measures gossip to a hundred processes: how long until the last has performed a message, and whether all do.
 //!
-//! Run it with `cargo bench --profile dist --bench processes`. The profile `dist` is that of the shipped program;
-//! memory and speed of other profiles are not comparable.
+//! Run it with `cargo bench --bench processes`.
 //!
 //! ```text
 //! this node   gossip.send(([k], {counter.count on this node}), comm.send) to the group

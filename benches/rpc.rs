@@ -1,7 +1,6 @@
 //! Measures calls per second from one node to another, and the part of chinwag in their cost.
 //!
-//! Run it with `cargo bench --profile dist --bench rpc`. The profile `dist` is that of the shipped program; memory and
-//! speed of other profiles are not comparable.
+//! Run it with `cargo bench --bench rpc`.
 //!
 //! ```text
 //! this process                                    a process of its own

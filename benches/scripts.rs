@@ -1,7 +1,7 @@
 //! Measures what a call of a shipped function costs beside a call of a service in Rust, with the script engine in a process of its own
 //! and on a thread.
 //!
-//! Run it with `cargo bench --profile dist --bench scripts`.
+//! Run it with `cargo bench --bench scripts`.
 //!
 //! Three nodes of this process take turns, with one call at a time: one has a service in Rust, and two run `x => x + 1`. The node that
 //! starts before [`chinwag::init`] is called runs its engine on a thread, and the other one in a process.

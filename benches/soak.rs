@@ -1,7 +1,6 @@
 //! Keeps a node at its highest rate for minutes, then gives it twice as much, and then less again.
 //!
-//! Run it with `cargo bench --profile dist --bench soak`; `-- --minutes N` sets how long the highest rate is held. The profile `dist`
-//! is that of the shipped program; memory and speed of other profiles are not comparable.
+//! Run it with `cargo bench --bench soak`; `-- --minutes N` sets how long the highest rate is held.
 //!
 //! ```text
 //! this process   awc: calls begin at a rate, whether earlier ones have been answered or not, each over a free connection

@@ -32,7 +32,7 @@ const ENGINES_WORK: Duration = Duration::from_millis(if cfg!(debug_assertions) {
 
 /// How long the same caller may wait by the clock, which also sees time in which nothing runs. The default is for a very busy
 /// machine: without any of the limits, the answer would never come. On an idle machine, the requirement itself holds:
-/// `CHINWAG_WAIT_MS=200 cargo test --profile dist --test engines every_hostile`.
+/// `CHINWAG_WAIT_MS=200 cargo test --release --test engines every_hostile`.
 fn longest_wait() -> Duration {
     Duration::from_millis(number("CHINWAG_WAIT_MS", 30_000))
 }

@@ -247,8 +247,7 @@ struct Participant {
 
 /// The nodes that take part, and how their user follows what they notice.
 struct Cluster {
-    /// In the order of their numbers, or of their SIDs if they have none. The last ones are nodes without a number beside others that
-    /// have one, as the node of the program `chinwag up` itself.
+    /// In the order of their numbers, or of their SIDs if they have none. Where only some nodes have a number, the others come last.
     nodes: Vec<Participant>,
     watch: Duration,
     json: bool,

@@ -453,7 +453,7 @@ async fn a_key_is_not_removed_while_a_member_does_not_answer() {
     node.stop().await;
 }
 
-/// Keys change on real nodes while they call each other. The run by hand has `CHINWAG_ROTATING_NODES=99` and `--profile dist`, because so
+/// Keys change on real nodes while they call each other. The run by hand has `CHINWAG_ROTATING_NODES=99` and `--release`, because so
 /// many nodes of a debug build answer too slowly.
 #[tokio::test]
 async fn a_cluster_changes_its_key_without_a_failed_call() {

@@ -256,7 +256,7 @@ fn runs_of_a_timed_function_never_overlap_and_missed_runs_are_skipped() {
 }
 
 /// Reaches limits on addresses, views and requests that a small group does not reach. Run it by hand:
-/// `cargo test --profile dist --test simulation -- --ignored joining`.
+/// `cargo test --release --test simulation -- --ignored joining`.
 #[tokio::test]
 #[ignore = "starts 300 processes, which take a minute and 3 GB with a debug build"]
 async fn three_hundred_processes_that_join_through_one_seed_all_see_all() {
