@@ -1,5 +1,6 @@
 //! Comparing with a random peer once per tick.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -72,7 +73,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let since = micros(turn.now).saturating_sub(self.pace.compared);
         let usable = peer != self.me && !turn.view.is_reference(peer) && self.has_entered();
         if usable && since >= micros(self.tick_length()) {
-            self.tick_soon(turn);
+            self.tick_within(turn, 0.9..1.0);
             self.compare_with(turn, peer);
         }
     }
@@ -80,7 +81,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that something is new, so that the node compares once per tick again.
     pub(super) fn wake(&mut self, turn: &mut Turn<'_, P, M>) {
         self.pace.quicken();
-        self.tick_soon(turn);
+        // any time within a tick, because all nodes that receive the same rumor are woken at about the same time
+        self.tick_within(turn, 0.0..1.0);
     }
 
     /// Notes that the group has had no rumor, so that there is nothing to compare.
@@ -96,13 +98,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         turn.out.push(Output::Timer { after, timer: Timer::Tick });
     }
 
-    /// Makes the next comparison begin within a tick.
-    fn tick_soon(&mut self, turn: &mut Turn<'_, P, M>) {
+    /// Makes the next comparison begin after a random part of a tick, unless it begins within a tick anyway.
+    fn tick_within(&mut self, turn: &mut Turn<'_, P, M>, part: Range<f64>) {
         let (now, tick) = (micros(turn.now), self.tick_length());
         if self.pace.is_late(now + micros(tick.mul_f64(1.1))) {
-            // a random time within a tick, because all nodes that receive the same rumor are woken at about the same
-            // time
-            let after = tick.mul_f64(turn.chance.random_range(0.0..1.0));
+            let after = tick.mul_f64(turn.chance.random_range(part));
             self.set_tick(turn, after);
         }
     }
@@ -116,7 +116,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.comparison = 0;
         match answer {
             Answer::Differs(page) => {
-                self.tick_soon(turn);
+                self.tick_within(turn, 0.9..1.0);
                 self.compare(turn, from, page);
             }
             Answer::Same => {

@@ -1,4 +1,4 @@
-//! Farewells that others report. Only a member itself says farewell, so a node asks it before it believes the report.
+//! Farewells that others report. Only a member itself says farewell, so a node checks the report, or a sample of many reports.
 //!
 //! ```text
 //! a report                    A -- ping(left(B)) --> B    B confirms it, is gone, or contradicts it

@@ -19,8 +19,8 @@ const MEMBERS_PER_PERIOD: f64 = 40.0;
 /// The most periods for which newcomers are held. A guess.
 const LONGEST_HOLD: f64 = 20.0;
 
-/// The number of newcomers to a large cluster that worsen local health by one. A guess.
-const NEWCOMERS_PER_HEALTH: usize = 16;
+/// The number of newcomers to a large cluster that keep its members busy for a period. A guess.
+const NEWCOMERS_PER_BUSY_PERIOD: usize = 16;
 
 impl<P: PeerId> Swim<P> {
     /// Returns whether this node waits for news of peers that an operator put, or is about to spread news of newcomers.
@@ -35,7 +35,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns the time within which the members usually hear of a newcomer.
     pub fn introduction_time(&self) -> Duration {
-        self.config.probe_interval * (1 + self.health) + 2 * self.longest_hold()
+        self.config.probe_interval * self.patience() + 2 * self.longest_hold()
     }
 
     /// Returns whether news of newcomers probably explains why a peer knows other members or facts than this node.
@@ -51,11 +51,11 @@ impl<P: PeerId> Swim<P> {
         self.asking.waiting > 0 && !self.is_introduced
     }
 
-    /// Notes that a peer has become a member. While a large cluster grows, all its members are busy with such news, and each
-    /// false suspicion would cost all of them two more rumors. This node therefore gives its peers more time.
+    /// Notes that a peer has become a member. While a large cluster grows fast, all its members are busy with such news, and each
+    /// false suspicion would cost all of them two more rumors. This node therefore gives silent peers more time for a while.
     pub(super) fn note_arrival(&mut self) {
-        if !self.longest_hold().is_zero() && self.known.is_multiple_of(NEWCOMERS_PER_HEALTH) {
-            self.worsen(1);
+        if !self.longest_hold().is_zero() && self.known.is_multiple_of(NEWCOMERS_PER_BUSY_PERIOD) {
+            self.busy_periods = (self.busy_periods + 1).min(2 * LONGEST_HOLD as u32);
         }
     }
 

@@ -73,6 +73,8 @@ pub struct Swim<P> {
     pub(super) walked: u32,
     /// Lifeguard's local health counter. 0 is healthy.
     pub(super) health: u32,
+    /// For how many more periods the members are probably busy with news of newcomers.
+    pub(super) busy_periods: u32,
     /// The time at which the last late timer was due.
     pub(super) late_timer: Duration,
     period: u64,
@@ -150,6 +152,7 @@ impl<P: PeerId> Swim<P> {
             probes: 0,
             walked: 0,
             health: 0,
+            busy_periods: 0,
             late_timer: Duration::ZERO,
             period: 0,
             period_due: Duration::ZERO,

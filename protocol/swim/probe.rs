@@ -35,9 +35,14 @@ const LATE: u32 = 2;
 const ROUND: u64 = 8;
 
 impl<P: PeerId> Swim<P> {
-    /// Returns the time that a scheduled probe may take at the present health.
+    /// Returns the factor by which a peer has more time to answer, because this node or the cluster is busy.
+    pub(super) fn patience(&self) -> u32 {
+        1 + self.health.max(self.busy_periods.min(self.config.health_max))
+    }
+
+    /// Returns the time that a scheduled probe may take at present.
     pub(super) fn whole_timeout(&self) -> Duration {
-        (self.config.probe_timeout + self.config.relay_timeout) * (1 + self.health)
+        (self.config.probe_timeout + self.config.relay_timeout) * self.patience()
     }
 
     /// Lifeguard, IV-A: slower when there is reason to think that the fault is here.
@@ -51,6 +56,7 @@ impl<P: PeerId> Swim<P> {
         }
         self.set_period(now + self.config.probe_interval * (1 + self.health));
         self.walked = 0;
+        self.busy_periods = self.busy_periods.saturating_sub(1);
         // The transport reports on every request. A missing report has no effect.
         let tolerance = self.config.stall_tolerance;
         self.flights.retain(|_, flight| now <= flight.due + tolerance);
@@ -154,7 +160,7 @@ impl<P: PeerId> Swim<P> {
         self.probes += 1;
         let probe = self.probes;
         let timeout = self.whole_timeout();
-        let second_stage = now + self.config.probe_timeout * (1 + self.health);
+        let second_stage = now + self.config.probe_timeout * self.patience();
         self.flights.insert(
             probe,
             Flight {

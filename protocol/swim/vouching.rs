@@ -47,7 +47,10 @@ impl<P: PeerId> Swim<P> {
     /// several of them are silent. Otherwise made-up members would stay until it is their turn.
     pub(super) fn verify_reported(&mut self, now: Duration, chance: &mut Chance) {
         let (reported, most) = self.reported();
-        let silent = self.suspicions.keys().filter_map(|peer| self.find(peer)).filter(|member| self.doubts(member));
+        let suspects = self.suspicions.keys().filter_map(|peer| self.find(peer)).filter(|member| !member.answered);
+        // If others accuse most of them, the verdicts may need this node's vote.
+        let are_most = 2 * suspects.clone().count() > reported;
+        let silent = suspects.filter(|member| are_most || self.accuses(member));
         // Silence says little while this node is slow itself, unless the members are so many that they can be the cause.
         let silent = if self.health == 0 || reported > REPORTED / 2 { silent.count() } else { 0 };
         let count = match silent {

@@ -1,4 +1,4 @@
-//! `chinwag up`, and nodes that spawn many others: what they print, and what it costs them.
+//! `chinwag up`, and nodes that spawn many others: what they print.
 #![cfg(unix)]
 
 use std::{net::TcpStream, process::Stdio};
@@ -7,9 +7,7 @@ use chinwag::{Call, Gid, Node, NodeAddr, membership};
 use futures_util::future::join_all;
 
 use crate::support::{
-    PATIENCE,
-    formed::Up,
-    free,
+    PATIENCE, free,
     process::{Process, StreamReader, node_command, run, text},
     until,
 };
@@ -52,15 +50,6 @@ fn up_once_sends_a_rumor_and_stops_all_its_nodes() {
         .collect();
     assert!(ports.len() >= 5);
     assert!(ports.iter().all(|&port| TcpStream::connect(("127.0.0.1", port)).is_err()), "all have stopped");
-}
-
-#[tokio::test]
-async fn the_requests_that_a_node_of_up_makes_do_not_grow_with_the_group() {
-    for nodes in [10, 40] {
-        let up = Up::start(nodes);
-        let requests = up.requests_until_formed().await;
-        assert!(requests <= 30.0, "{requests} requests for each of {nodes} nodes");
-    }
 }
 
 #[tokio::test]

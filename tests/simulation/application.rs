@@ -122,6 +122,7 @@ fn the_actors_of_an_application_run_on_simulated_nodes_and_end_with_them() {
                 until("all members offer a counter", async || group.offers("counter").await.unwrap().len() == 4).await;
             };
             all_offer(0).await;
+            all_offer(1).await;
             assert!(count_on_all(&net, 0).await.iter().all(|(_, count)| *count == 1));
             assert!(count_on_all(&net, 1).await.iter().all(|(_, count)| *count == 2));
             let sizes = net.node(2).group(GROUP).comm().send((), &Remote::new("census", "size")).await;

@@ -8,7 +8,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use chinwag::{Call, Gid, Node, NodeAddr, Value, actors::metrics::Metrics, membership};
+use chinwag::{
+    Call, Gid, Node, NodeAddr, Value,
+    actors::metrics::{Change, Metrics},
+    membership,
+};
 
 /// The timeout until all nodes know all.
 const FORMING: Duration = Duration::from_secs(120);
@@ -37,7 +41,7 @@ impl Up {
     }
 
     /// Waits until each node knows that all are alive, and their tags. Returns the requests that a node has made by then on
-    /// average, as the nodes count them.
+    /// average, as the nodes count them. No node may have taken another one for failed or unreachable.
     pub async fn requests_until_formed(&self) -> f64 {
         let asking = Node::builder().port(0).membership(membership::Settings::off()).start().await.unwrap();
         let ask = async |node, service: &str, method: &str, arguments| {
@@ -59,6 +63,9 @@ impl Up {
         let mut requests = BTreeMap::<String, u64>::new();
         for node in &self.nodes {
             let metrics: Metrics = ask(node, "status", "get", vec!["metrics".into()]).await.deserialize().unwrap();
+            let wrong =
+                |change: &&Change| matches!(change.event.as_str(), "failed" | "unreachable") && change.count > 0;
+            assert_eq!(metrics.changes.iter().find(wrong), None, "{node} has reported living nodes");
             for (method, count) in metrics.requests {
                 *requests.entry(method).or_default() += count;
             }

@@ -2,8 +2,6 @@
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 pub mod folder;
-#[cfg(unix)]
-pub mod formed;
 pub mod hostile;
 pub mod logged;
 #[cfg(unix)]

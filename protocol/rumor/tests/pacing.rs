@@ -66,17 +66,12 @@ fn the_interval_doubles_with_every_two_comparisons_without_a_difference() {
 #[test]
 fn anything_new_resets_the_interval_to_one_tick_during_a_long_timer() {
     type Act = fn(&mut Driver, &mut Node) -> Outputs;
-    let news: [(&str, Act); 5] = [
+    let news: [(&str, Act); 3] = [
         ("a rumor sent", |driver, node| driver.broadcast(node, LARGE)),
         ("one received", |driver, node| driver.ask(node, 7, Request::Push(rumor(numbered(7, 1, 1), 1))).1),
         ("one offered that its holder does not hand over", |driver, node| {
             let pull = sends(&driver.ask(node, 7, offer(&numbered(7, 1, 1))).1).remove(0);
             driver.tell(node, Input::Failure { token: pull.0 })
-        }),
-        ("a peer that differs", |driver, node| driver.tell(node, Input::Differs { peer: 7 })),
-        ("a comparison that differs", |driver, node| {
-            let sent = sends(&driver.tell(node, Input::Timer(Timer::Tick))).remove(0);
-            driver.answer(node, &sent, Answer::Differs(Page::default()))
         }),
     ];
     for (what, act) in news {
@@ -87,6 +82,22 @@ fn anything_new_resets_the_interval_to_one_tick_during_a_long_timer() {
         assert!(after(&out).is_some_and(|after| after.as_millis() <= TICK), "{what}: {out:?}");
         // there it stays as long as at first
         assert!(within(&intervals(&mut driver, &mut idle, 2, Some(Answer::Same)), 1, 1), "{what}");
+    }
+    let differences: [(&str, Act); 2] = [
+        ("a peer that differs", |driver, node| driver.tell(node, Input::Differs { peer: 7 })),
+        ("a comparison that differs", |driver, node| {
+            let sent = sends(&driver.tell(node, Input::Timer(Timer::Tick))).remove(0);
+            driver.answer(node, &sent, Answer::Differs(Page::default()))
+        }),
+    ];
+    for (what, act) in differences {
+        let (mut driver, mut idle) = (Driver::of(100), node(0));
+        rest(&mut driver, &mut idle);
+        driver.now += Duration::from_millis(300);
+        let out = act(&mut driver, &mut idle);
+        assert!(after(&out).is_some_and(|after| after.as_millis() <= TICK), "{what}: {out:?}");
+        // the next comparison finds nothing, so the node rests again
+        assert!(within(&intervals(&mut driver, &mut idle, 2, Some(Answer::Same)), 14, 18), "{what}");
     }
     // calm rumors can wait
     let (mut driver, mut idle) = (Driver::of(100), node(0));

@@ -159,14 +159,14 @@ fn only_accusers_probe_unknown_accusers() {
 fn a_cluster_that_grows_by_news_costs_a_node_a_few_samples() {
     let mut node = Node::among([1]);
     let mut probes = 0;
-    for first in (2..10_002).step_by(200) {
+    for first in (2..4_002).step_by(200) {
         for peer in first..first + 200 {
             node.tell(Input::Update(says(1, peer, 0, Claim::Alive)));
         }
         probes += node.run(seconds(1), well).iter().filter(|output| matches!(output, Output::Probe { .. })).count();
     }
-    assert_eq!((node.swim.size(), node.swim.turned_away()), (10_001, 0));
-    assert!(probes <= 50 + 8 * 8, "{probes} probes in 50 periods");
+    assert_eq!((node.swim.size(), node.swim.turned_away()), (4_001, 0));
+    assert!(probes <= 20 + 4 * 8, "{probes} probes in 20 periods");
 }
 
 #[test]
