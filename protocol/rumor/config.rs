@@ -119,7 +119,7 @@ pub struct GossipConfig {
     /// The number of pulls among those requests. From 1; default 16. Further rumors wait, and those that one peer
     /// offered are combined into one pull. Times `transfer_bytes`, this bounds the bytes under way to a node. Guessed.
     pub pulls: usize,
-    /// The number of ids in one offer or pull. From 1; default 128. Guessed.
+    /// The number of ids in one offer or pull. From 1; default 512. Guessed.
     pub batch: usize,
     /// The bytes of payload in the answer to one pull, on the wire. From 0; default 1 MiB. One rumor of any size always fits.
     /// Guessed.
@@ -169,7 +169,7 @@ impl Default for GossipConfig {
             queue_bytes: 32 << 20,
             requests: 256,
             pulls: 16,
-            batch: 128,
+            batch: 512,
             transfer_bytes: 1 << 20,
             page: 512,
             wanted: 8192,

@@ -141,9 +141,11 @@ impl<P: PeerId> Swim<P> {
             return;
         }
         self.asking.timer = None;
-        if self.turn().is_some_and(|turn| turn <= now) {
+        let is_turn = self.turn().is_some_and(|turn| turn <= now);
+        // A node that asks before its turn also asks the peers that it knows from their requests, so that its news is complete.
+        if is_turn || self.asking.waiting > 0 && self.asking.due.first().is_some_and(|(at, _)| *at <= now) {
             for at in 0..self.members.len() {
-                if self.end_wait(at) {
+                if (is_turn || self.members[at].status().is_known()) && self.end_wait(at) {
                     self.asking.due.insert((now, self.members[at].peer));
                 }
             }

@@ -89,7 +89,7 @@ impl<P: PeerId> Swim<P> {
             incarnation: self.incarnation,
             cluster: self.cluster.id(),
             formerly: self.cluster.formerly(),
-            view: self.view_hash(),
+            view: if self.holds_newcomers() { 0 } else { self.view_hash() },
             clock: None,
         }
     }

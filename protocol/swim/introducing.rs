@@ -42,13 +42,23 @@ impl<P: PeerId> Swim<P> {
     pub fn expects_news(&self, now: Duration) -> bool {
         // a view that changes all the time is compared after a while nevertheless
         let is_lasting = self.differs_since.is_some_and(|since| now >= since + 3 * self.longest_hold());
-        self.awaits_introduction() || now < self.changed + self.longest_hold() && !is_lasting
+        // a node that still waits for peers a step after the last news of them has probably missed some
+        let has_missed = self.asking.waiting > 0 && now >= self.asking.quiet_since + self.step();
+        self.awaits_introduction() || now < self.changed + self.longest_hold() && !is_lasting && !has_missed
     }
 
     /// Returns whether this node is new in a group that forms. It neither probes nor compares then: the news that it waits for
     /// has all that it could find, and a machine that runs all these nodes has enough to do.
     pub(super) fn awaits_introduction(&self) -> bool {
-        self.asking.waiting > 0 && !self.is_introduced
+        (self.asking.waiting > 0 || self.early_periods > 0) && !self.is_introduced
+    }
+
+    /// Notes news of another node. If it reaches a node that knows nobody and joins nobody, such as one that was spawned, the news of
+    /// that node itself is probably under way.
+    pub(super) fn note_early_news(&mut self) {
+        if self.members.is_empty() && self.seed.is_none() {
+            self.early_periods = LONGEST_HOLD as u32;
+        }
     }
 
     /// Notes that a peer has become a member. While a large cluster grows fast, all its members are busy with such news, and each
@@ -57,6 +67,12 @@ impl<P: PeerId> Swim<P> {
         if !self.longest_hold().is_zero() && self.known.is_multiple_of(NEWCOMERS_PER_BUSY_PERIOD) {
             self.busy_periods = (self.busy_periods + 1).min(2 * LONGEST_HOLD as u32);
         }
+    }
+
+    /// Returns whether this node knows members of which it tells the others later. It states no view then: a member that compared
+    /// with it would take the newcomers for another cluster, and spread them.
+    pub(super) fn holds_newcomers(&self) -> bool {
+        !self.newcomers.is_empty() && !self.longest_hold().is_zero()
     }
 
     /// Returns the longest time for which newcomers are held while further ones come. A small cluster holds none.
@@ -80,12 +96,19 @@ impl<P: PeerId> Swim<P> {
         // A peer that is late holds up the news of the others no longer than it takes to ask relays.
         let is_asking = self.flights.values().any(|flight| flight.introduces && !flight.asked)
             || self.asking.due.first().is_some_and(|(at, _)| *at <= now);
-        let paused = (last + self.config.probe_interval / 2).min(first + self.longest_hold());
+        // The members of one large put are no stream. A busy cluster slows a stream, and news would slow it further.
+        let is_stream = self.asking.most <= SMALL;
+        let pause = if is_stream { self.config.probe_interval / 2 * self.patience() } else { Duration::ZERO };
+        let paused = (last + pause).min(first + self.longest_hold());
         let due = if is_asking { paused.max(first + self.step()) } else { paused };
         if now < due {
             return Some(due);
         }
         self.introduce();
+        if self.asking.waiting == 0 {
+            // the put is done
+            self.asking.most = 0;
+        }
         None
     }
 

@@ -21,6 +21,7 @@ impl<P: PeerId> Swim<P> {
             self.is_introduced = true;
             return self.learn_of_self(now, update);
         }
+        self.note_early_news();
         if !self.believes(now, &update) {
             self.ask_itself(now, update);
             return self.as_confirmation(update).is_some_and(|update| self.learn(now, update, chance));

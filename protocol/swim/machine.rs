@@ -75,6 +75,8 @@ pub struct Swim<P> {
     pub(super) health: u32,
     /// For how many more periods the members are probably busy with news of newcomers.
     pub(super) busy_periods: u32,
+    /// For how many more periods this node waits for its introduction, after news of others has come first.
+    pub(super) early_periods: u32,
     /// The time at which the last late timer was due.
     pub(super) late_timer: Duration,
     period: u64,
@@ -153,6 +155,7 @@ impl<P: PeerId> Swim<P> {
             walked: 0,
             health: 0,
             busy_periods: 0,
+            early_periods: 0,
             late_timer: Duration::ZERO,
             period: 0,
             period_due: Duration::ZERO,

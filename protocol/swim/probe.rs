@@ -57,6 +57,7 @@ impl<P: PeerId> Swim<P> {
         self.set_period(now + self.config.probe_interval * (1 + self.health));
         self.walked = 0;
         self.busy_periods = self.busy_periods.saturating_sub(1);
+        self.early_periods = self.early_periods.saturating_sub(1);
         // The transport reports on every request. A missing report has no effect.
         let tolerance = self.config.stall_tolerance;
         self.flights.retain(|_, flight| now <= flight.due + tolerance);

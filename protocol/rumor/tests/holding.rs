@@ -310,7 +310,7 @@ fn calm_timer(out: &Outputs) -> Option<Duration> {
 
 #[test]
 fn calm_rumors_that_come_together_are_offered_together() {
-    let (mut driver, mut relay) = (Driver::of(100), node(1));
+    let (mut driver, mut relay) = (Driver::of(100), node_with(1, |config| config.batch = 128));
     let calm = |sequence| {
         Request::Push(Rumor { urgency: Urgency::Calm, size: 9.into(), ..rumor(numbered(7, 1, sequence), 5) })
     };

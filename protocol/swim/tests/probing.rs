@@ -156,6 +156,35 @@ fn only_accusers_probe_unknown_accusers() {
 }
 
 #[test]
+fn a_node_that_hears_of_others_first_waits_a_while_for_its_own_introduction() {
+    let probes =
+        |outputs: Vec<Output<_>>| outputs.iter().filter(|output| matches!(output, Output::Probe { .. })).count();
+    for is_introduced in [false, true] {
+        let mut node = Node::among([]);
+        node.tell(Input::Update(says(1, 2, 0, Claim::Alive)));
+        assert_eq!(probes(node.run(seconds(10), well)), 0);
+        if is_introduced {
+            node.tell(Input::Update(says(1, ME, 0, Claim::Alive)));
+        }
+        assert_eq!(probes(node.run(seconds(2), well)) > 0, is_introduced);
+        assert!(probes(node.run(seconds(10), well)) > 0);
+    }
+}
+
+#[test]
+fn a_node_states_no_view_while_it_holds_a_stream_of_newcomers() {
+    let mut node = Node::among(1..300);
+    let mut outputs = Vec::new();
+    for peer in 300..320 {
+        outputs.extend(node.tell(Input::Add(peer)));
+        outputs.extend(node.run(Duration::from_millis(100), well));
+    }
+    assert_eq!((broadcasts(&outputs).len(), node.swim.statement().view), (0, 0));
+    assert_eq!(broadcasts(&node.run(seconds(6), well)).len(), 20);
+    assert_eq!(node.swim.statement().view, node.swim.view_hash());
+}
+
+#[test]
 fn a_cluster_that_grows_by_news_costs_a_node_a_few_samples() {
     let mut node = Node::among([1]);
     let mut probes = 0;
