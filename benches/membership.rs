@@ -46,11 +46,7 @@
 
 mod support;
 
-use std::{
-    collections::BTreeSet,
-    process::ExitCode,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, process::ExitCode, time::Duration};
 
 use serde_json::json;
 use support::{
