@@ -57,7 +57,8 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
     let tenfold = (!quick && nodes <= 100).then(|| Launch::run(10 * nodes));
 
     let up = Up::start(nodes);
-    let requests = up.requests_until_formed().await;
+    let requests: f64 = up.requests_until_formed().await.values().sum();
+    assert!(requests <= 30.0, "{requests} requests for each of {nodes} nodes");
     let ours = Idle::measure(&proc::children(up.id(), "chinwag"), idle).await;
     drop(up);
     let (servers, _) = Role::start_bare(nodes);

@@ -30,7 +30,7 @@ fn call(connection: &mut TcpStream, request: &[u8]) -> bool {
     }
 }
 
-/// Makes calls from 24 clients at once. Returns the peak of resident memory, and the connections, which are still open.
+/// Makes calls from 32 clients at once. Returns the peak of resident memory, and the connections, which are still open.
 fn burst(process: &Process, request: &[u8]) -> (u64, Vec<TcpStream>) {
     let mut most = 0;
     let open = std::thread::scope(|scope| {
@@ -44,7 +44,7 @@ fn burst(process: &Process, request: &[u8]) -> (u64, Vec<TcpStream>) {
             }
             connection
         };
-        let clients: Vec<_> = (0..24).map(|_| scope.spawn(client)).collect();
+        let clients: Vec<_> = (0..32).map(|_| scope.spawn(client)).collect();
         while !clients.iter().all(|client| client.is_finished()) {
             most = most.max(process.resident());
             // how often the peak is looked for

@@ -47,6 +47,10 @@ const PEERS_PER_PERIOD: f64 = 128.0;
 /// The shortest step between turns, in periods. A guess: longer than a rumor takes.
 const LEAST_STEP: f64 = 0.25;
 
+/// The periods that a new node leaves to another one that has asked it. A guess: enough for the news if the machine is ten times
+/// slower than the steps assume.
+const ASKED: u32 = 3;
+
 /// The average number of nodes that ask an unreachable peer in one period. A guess.
 const ASKERS: f64 = 5.0;
 
@@ -54,6 +58,11 @@ impl<P: PeerId> Swim<P> {
     /// Returns whether the members may lack news of a peer that an operator put, so that its answer to a probe is news.
     pub fn is_unannounced(&self, peer: &P) -> bool {
         self.find(peer).is_some_and(|member| member.unannounced)
+    }
+
+    /// Notes that a member has probed this node. If that is the first probe, another node has begun to ask, and this one waits longer.
+    pub fn note_probed(&mut self, now: Duration) {
+        self.asking.first_probed.get_or_insert(now);
     }
 
     /// Makes a peer that was just put wait for this node's turn.
@@ -101,7 +110,11 @@ impl<P: PeerId> Swim<P> {
         let rank = self.position(&self.me).unwrap_or_else(|at| at);
         let put = (self.asking.most as f64 / PUT_IN_A_PERIOD).powi(2).min(LONGEST_PUT);
         let steps = libm::log2(1.0 + rank as f64) / 2.0;
-        Some(self.asking.quiet_since + self.config.probe_interval.mul_f64(SOON + put) + self.step().mul_f64(steps))
+        // Only a node that asks in its turn probes a member of which nobody has had news.
+        let asked = self.asking.first_probed.filter(|_| !self.is_introduced);
+        let since =
+            self.asking.quiet_since.max(asked.map_or(Duration::ZERO, |at| at + self.config.probe_interval * ASKED));
+        Some(since + self.config.probe_interval.mul_f64(SOON + put) + self.step().mul_f64(steps))
     }
 
     /// Asks a peer soon that no member has heard from, because it has answered a call without a statement and so is

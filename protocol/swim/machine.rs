@@ -96,6 +96,8 @@ pub(super) struct Asking<P> {
     pub(super) most: usize,
     /// The time from which the wait for the turn counts: the put, or the last news of one of these members.
     pub(super) quiet_since: Duration,
+    /// When a member first probed this node.
+    pub(super) first_probed: Option<Duration>,
     /// The time at which peers are asked that have answered a call.
     pub(super) soon: Duration,
     /// The peers to ask, with the times at which to ask them.
@@ -143,6 +145,7 @@ impl<P: PeerId> Swim<P> {
                 waiting: 0,
                 most: 0,
                 quiet_since: Duration::ZERO,
+                first_probed: None,
                 soon: Duration::ZERO,
                 due: BTreeSet::new(),
                 timer: None,

@@ -41,8 +41,8 @@ impl Up {
     }
 
     /// Waits until each node knows that all are alive, and their tags. Returns the requests that a node has made by then on
-    /// average, as the nodes count them. No node may have taken another one for failed or unreachable.
-    pub async fn requests_until_formed(&self) -> f64 {
+    /// average, by method. No node may have taken another one for failed or unreachable.
+    pub async fn requests_until_formed(&self) -> BTreeMap<String, f64> {
         let asking = Node::builder().port(0).membership(membership::Settings::off()).start().await.unwrap();
         let ask = async |node, service: &str, method: &str, arguments| {
             asking.call_on(node, Call::new(Gid::local(), service, method, arguments)).await.unwrap().into_value()
@@ -72,7 +72,7 @@ impl Up {
         }
         asking.stop().await;
         eprintln!("requests of {} nodes after {:.1?}: {requests:?}", self.nodes.len(), began.elapsed());
-        requests.values().sum::<u64>() as f64 / self.nodes.len() as f64
+        requests.into_iter().map(|(method, count)| (method, count as f64 / self.nodes.len() as f64)).collect()
     }
 }
 

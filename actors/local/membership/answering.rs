@@ -175,6 +175,7 @@ impl Membership {
         let Some(sender) = sender else {
             return Pong { stated: self.stated(&self.membership.borrow()), about: None };
         };
+        self.membership.borrow_mut().swim.note_probed(self.state.now());
         if ping.about.is_some() {
             self.take_entry(Vec::new(), ping.about, false, context);
         }

@@ -172,6 +172,19 @@ fn a_node_that_hears_of_others_first_waits_a_while_for_its_own_introduction() {
 }
 
 #[test]
+fn a_new_node_that_was_asked_leaves_the_asking_to_the_other_for_a_while() {
+    let mut node = Node::among([]);
+    for peer in 1..20 {
+        node.tell(Input::Add(peer));
+    }
+    for _ in 0..3 {
+        node.swim.note_probed(node.now);
+        assert_eq!(broadcasts(&node.run(seconds(1), well)), []);
+    }
+    assert_eq!(broadcasts(&node.run(seconds(1), well)).len(), 19);
+}
+
+#[test]
 fn a_node_states_no_view_while_it_holds_a_stream_of_newcomers() {
     let mut node = Node::among(1..300);
     let mut outputs = Vec::new();
