@@ -2,14 +2,14 @@
 
 use chinwag_protocol::value::{Object, Value};
 
-use crate::{clock::milliseconds, http::PROTOCOL_VERSION};
+use crate::{clock::milliseconds, http::CURRENT_VERSION};
 
 /// The program's version, that of the protocol, the id of the process, the time by the machine's clock in milliseconds since 1970, and
 /// how many files the process may open.
 pub(crate) fn about() -> Object {
     let mut about = Object::from_iter([
         ("version", Value::from(env!("CARGO_PKG_VERSION"))),
-        ("protocol", PROTOCOL_VERSION.into()),
+        ("protocol", CURRENT_VERSION.into()),
         ("process", std::process::id().into()),
         ("time", (milliseconds() as f64).into()),
     ]);

@@ -127,7 +127,7 @@ impl Children {
         if self.none {
             return None;
         }
-        let mut launcher = ProcessLauncher::new(self.program).detached(self.detached).store(self.store);
+        let mut launcher = ChildLauncher::new(self.program).detached(self.detached).store(self.store);
         launcher.grandchildren = grandchildren;
         (launcher.keys, launcher.arguments) = (self.keys, self.arguments);
         if let Some(output) = self.output {
@@ -145,7 +145,7 @@ impl Children {
 /// The child is in a process group of its own, so that a Ctrl-C for this program does not reach it. It ends when this program does,
 /// unless it is detached, and the lines that it writes go to this program's standard error by default.
 #[derive(Clone)]
-pub(crate) struct ProcessLauncher {
+pub(crate) struct ChildLauncher {
     program: Program,
     output: Output,
     detached: bool,
@@ -158,52 +158,52 @@ pub(crate) struct ProcessLauncher {
     arguments: Vec<OsString>,
 }
 
-impl fmt::Debug for ProcessLauncher {
+impl fmt::Debug for ChildLauncher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ProcessLauncher")
+        f.debug_struct("ChildLauncher")
             .field("program", &self.program)
             .field("detached", &self.detached)
             .finish_non_exhaustive()
     }
 }
 
-impl ProcessLauncher {
+impl ChildLauncher {
     /// A launcher that starts this program.
-    pub(crate) fn new(program: Program) -> ProcessLauncher {
+    pub(crate) fn new(program: Program) -> ChildLauncher {
         let on_exit = Rc::new(|exit: &ChildExit| {
             let level = if exit.status.success() { log::Level::Info } else { log::Level::Warn };
             log::log!(target: "chinwag::node", level, "{exit}");
         });
         let (output, arguments, store, keys) = (Output::stderr(), Vec::new(), None, None);
-        ProcessLauncher { program, output, detached: false, grandchildren: 0, store, on_exit, keys, arguments }
+        ChildLauncher { program, output, detached: false, grandchildren: 0, store, on_exit, keys, arguments }
     }
 
     /// Sets the output that gets the lines that children write. Default: this process's standard error.
     #[must_use]
-    pub(crate) fn output(self, output: Output) -> ProcessLauncher {
-        ProcessLauncher { output, ..self }
+    pub(crate) fn output(self, output: Output) -> ChildLauncher {
+        ChildLauncher { output, ..self }
     }
 
     /// Sets whether children outlive this node. Otherwise they end when it ends, even if it is killed. Default: no.
     #[must_use]
-    pub(crate) fn detached(self, detached: bool) -> ProcessLauncher {
-        ProcessLauncher { detached, ..self }
+    pub(crate) fn detached(self, detached: bool) -> ChildLauncher {
+        ChildLauncher { detached, ..self }
     }
 
     /// Sets the folder in which children keep values. Their program must take `--store` as `chinwag` does. Default: none.
     #[must_use]
-    pub(crate) fn store(self, store: Option<PathBuf>) -> ProcessLauncher {
-        ProcessLauncher { store, ..self }
+    pub(crate) fn store(self, store: Option<PathBuf>) -> ChildLauncher {
+        ChildLauncher { store, ..self }
     }
 
     /// Sets what to call when a child that had been up has ended. Default: a log line.
     #[must_use]
-    pub(crate) fn on_exit(self, on_exit: impl Fn(&ChildExit) + 'static) -> ProcessLauncher {
-        ProcessLauncher { on_exit: Rc::new(on_exit), ..self }
+    pub(crate) fn on_exit(self, on_exit: impl Fn(&ChildExit) + 'static) -> ChildLauncher {
+        ChildLauncher { on_exit: Rc::new(on_exit), ..self }
     }
 }
 
-impl Launcher for ProcessLauncher {
+impl Launcher for ChildLauncher {
     fn launch(&self, config: &Value) -> Result<Launched, CallError> {
         // the new node reads it as a message
         let config = wire::encode_within(config, Limits::default().bytes)

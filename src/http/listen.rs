@@ -18,8 +18,8 @@ use super::{
     accepted::{Accepted, Links},
     identity::Identity,
     kept::{Connection, Report},
-    server::{self, HEAD_TIMEOUT, Served},
-    state::{KEEP_ALIVE, ServerState},
+    server::{self, Served},
+    state::{HEAD_TIMEOUT, KEEP_ALIVE, ServerState},
 };
 #[cfg(feature = "tls")]
 use crate::tls::Handshakes;

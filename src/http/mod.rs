@@ -51,14 +51,14 @@ static SIGNED: [&HeaderName; 4] = [&DEADLINE, &DEPTH, &REQUEST, &RIGHTS];
 pub(crate) static TRACE: HeaderName = HeaderName::from_static("traceparent");
 /// The version of the protocol that the sender speaks. Requests of people and of reference nodes state none.
 pub(crate) static VERSION: HeaderName = HeaderName::from_static("chinwag-version");
-/// [`PROTOCOL_VERSION`], as the value of a header.
-pub(crate) static THIS_VERSION: HeaderValue = HeaderValue::from_static(PROTOCOL_VERSION);
+/// [`CURRENT_VERSION`], as the value of a header.
+pub(crate) static THIS_VERSION: HeaderValue = HeaderValue::from_static(CURRENT_VERSION);
 /// The content type of every body.
 pub(crate) static JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// This node's version of the protocol. It rises when a node of this version does something that one of the version before does not
 /// expect. Version 2 has nodes that drain, and returning nodes that state their former cluster.
-pub(crate) const PROTOCOL_VERSION: &str = "2";
+pub(crate) const CURRENT_VERSION: &str = "2";
 
 /// The oldest version whose nodes this one works with: the one before, so that a cluster can be upgraded node by node.
 const OLDEST_VERSION: u32 = 1;
@@ -78,7 +78,7 @@ pub(crate) fn check_version(stated: &HeaderValue) -> Result<(), CallError> {
     }
     let shown: String = String::from_utf8_lossy(stated.as_bytes()).chars().take(16).collect();
     let message = format!(
-        "the sender speaks version {shown:?} of the protocol, and this node versions {OLDEST_VERSION} to {PROTOCOL_VERSION}; \
+        "the sender speaks version {shown:?} of the protocol, and this node versions {OLDEST_VERSION} to {CURRENT_VERSION}; \
          upgrade the sender, one version at a time"
     );
     Err(CallError::new(ErrorKind::Unsupported, message))
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn the_version_before_and_later_ones_are_accepted_and_older_ones_refused() {
-        let this: u32 = PROTOCOL_VERSION.parse().unwrap();
+        let this: u32 = CURRENT_VERSION.parse().unwrap();
         assert_eq!(OLDEST_VERSION, this - 1);
         for version in [this - 1, this, this + 1, this + 100] {
             assert_eq!(check_version(&HeaderValue::from(version)), Ok(()), "{version}");

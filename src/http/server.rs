@@ -27,7 +27,6 @@ use std::{
     rc::Rc,
     sync::{Arc, atomic::Ordering},
     task::Poll,
-    time::Duration,
 };
 
 use actix_http::{Request, body::BoxBody};
@@ -55,7 +54,7 @@ use super::{
     hosts::from_browser,
     identity::check_sender,
     kept::{Connection, keeper},
-    reading::{Asked, BODY_TIMEOUT, call_of, read},
+    reading::{self, Asked, call_of, read},
     request::Head,
     response::{perform, refuse, respond},
     slow::Charge,
@@ -63,9 +62,6 @@ use super::{
     stated::Stated,
     stream::{self, CALLS},
 };
-
-/// How long a client may take to send the head of a request.
-pub(crate) const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a worker needs to answer the requests for a node.
 pub(crate) struct Served {
@@ -323,7 +319,7 @@ fn refuse_unauthorized(
     body: Payload,
     state: &ServerState,
 ) -> LocalBoxFuture<'static, HttpResponse> {
-    Box::pin(refused.answer(body, state.limits.bytes, BODY_TIMEOUT))
+    Box::pin(refused.answer(body, state.limits.bytes, reading::BODY_TIMEOUT))
 }
 
 #[cfg(test)]

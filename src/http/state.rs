@@ -20,6 +20,9 @@ use chinwag_protocol::{
 
 use super::{gate::Gate, hosts::Hosts, slow::SlowClients};
 
+/// How long a client may take to send the head of a request.
+pub(crate) const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// How long an unused connection is kept. Longer than the clients in this crate keep one.
 pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(75);
 
