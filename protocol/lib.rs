@@ -95,6 +95,7 @@ pub mod backlog;
 mod bridge;
 pub mod call;
 mod chance;
+mod deprecated;
 pub mod durable;
 pub mod facts;
 pub mod fanout;

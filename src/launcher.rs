@@ -52,6 +52,9 @@ use crate::{
     program::Program,
 };
 
+#[allow(deprecated, reason = "programs still use it")]
+pub use crate::deprecated::launcher::ProcessLauncher;
+
 /// How many of the last lines that a child wrote to standard error are kept.
 const LAST_LINES: usize = 20;
 
@@ -150,7 +153,7 @@ pub(crate) struct ChildLauncher {
     output: Output,
     detached: bool,
     /// How many nodes a child may spawn.
-    grandchildren: usize,
+    pub grandchildren: usize,
     store: Option<PathBuf>,
     on_exit: OnExit,
     keys: Option<Arc<Keys>>,

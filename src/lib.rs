@@ -40,7 +40,8 @@
 //!
 //! The feature `scripts`, on by default, lets a node run functions that other nodes ship. Without it a node takes no code, and
 //! no JavaScript engine is compiled. The feature `tls` adds mutual TLS between nodes (`Builder::tls`), and
-//! `dashboard` a page for browsers (`Builder::dashboard`).
+//! `dashboard` a page for browsers (`Builder::dashboard`). The feature `simulation` adds the deprecated module of that name; new
+//! programs depend on `chinwag-simulation`.
 //!
 //! # Versions
 //!
@@ -52,18 +53,22 @@ mod about;
 mod bind;
 mod builder;
 mod clock;
-mod config;
+#[doc(hidden)]
+pub mod config;
 mod data;
+mod deprecated;
 mod ending;
 mod engine;
 mod faults;
 mod files;
 mod guest;
 mod heap;
-mod http;
+#[doc(hidden)]
+pub mod http;
 mod keyring;
 mod keys;
-mod launcher;
+#[doc(hidden)]
+pub mod launcher;
 mod mount;
 mod node;
 mod output;
@@ -95,11 +100,19 @@ mod tls;
 /// The types of the actors that applications meet. The actors themselves are in the crate `chinwag-actors`.
 pub mod actors {
     pub use chinwag_actors::{handle, load, meters, metrics, offer, scripts, service, settings, stub, transport};
+
+    #[allow(deprecated, reason = "programs still use it")]
+    #[doc(hidden)]
+    pub use crate::deprecated::home;
 }
 
 /// The types of the protocols that applications meet. The state machines are in the crate `chinwag-protocol`.
 pub mod protocol {
     pub use chinwag_protocol::{Chance, auth, call, fanout, group, identity, overlay, routing, swim, value, wire};
+
+    #[allow(deprecated, reason = "programs still use it")]
+    #[doc(hidden)]
+    pub use crate::deprecated::rumor;
 }
 
 pub use builder::Builder;
@@ -120,6 +133,9 @@ pub use chinwag_protocol::{
 };
 pub use config::{Config, ConfigError};
 pub use data::DataError;
+#[cfg(feature = "simulation")]
+#[allow(deprecated, reason = "programs still use it")]
+pub use deprecated::simulation;
 pub use engine::init;
 pub use files::raise_file_limit;
 pub use guest::WorkerNode;

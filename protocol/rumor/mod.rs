@@ -171,6 +171,9 @@ pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor,
 pub use receiving::MAX_OPAQUE_ID;
 pub use stored::{Remembered, SeenChange, SeenLife, SeenStretch};
 
+#[allow(deprecated, reason = "programs still use it")]
+pub use crate::deprecated::rumor::Config;
+
 /// The members of a group in the view of a node. Nodes with equal views can share one: the machine keeps no copy.
 pub trait View<P> {
     /// Returns the number of members. The node itself can be one of them.

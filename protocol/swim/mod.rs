@@ -145,3 +145,6 @@ pub use standing::{Claim, Incarnation, Status, Update, supersedes};
 pub use statement::{ClusterId, FORMER_IDS, Relation, Statement};
 pub(crate) use sync::part_of;
 pub use sync::{MAX_ENTRIES, MAX_PARTS, PAGE, Page, Sync, SyncError};
+
+#[allow(deprecated, reason = "programs still use them")]
+pub use crate::deprecated::swim::{Config, ConfigError, Event};

@@ -18,7 +18,7 @@
 //! [`MOST_KEPT`](HttpTransport::MOST_KEPT) peers. Such a connection ends only when the peer has not been called this way for a
 //! minute.
 //!
-//! A peer that is called often is called over a [stream](super::stream), except for calls with long arguments.
+//! A peer that is called often is called over a stream (`stream/`), except for calls with long arguments.
 //!
 //! A transport with a secret signs its requests (`signer.rs`). A node that refuses one with a challenge has not performed it, and gets
 //! it again.

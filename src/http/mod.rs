@@ -2,7 +2,7 @@
 
 mod accepted;
 mod answers;
-mod client;
+pub mod client;
 pub(crate) mod connection;
 #[cfg(feature = "dashboard")]
 pub(crate) mod dashboard;
@@ -18,11 +18,11 @@ pub(crate) mod listen;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod pool;
-mod reading;
+pub(crate) mod reading;
 mod remote_events;
 mod request;
 mod response;
-pub(crate) mod server;
+pub mod server;
 mod signer;
 mod slow;
 pub(crate) mod state;
@@ -34,6 +34,9 @@ use chinwag_protocol::call::{CallError, ErrorKind};
 
 pub use client::HttpTransport;
 pub use remote_events::RemoteEvents;
+
+#[allow(deprecated, reason = "programs still use it")]
+pub use crate::deprecated::http::PROTOCOL_VERSION;
 
 // these names and values are parsed once and not for every call
 

@@ -63,6 +63,9 @@ use super::{
     stream::{self, CALLS},
 };
 
+#[allow(deprecated, reason = "programs still use them")]
+pub use crate::deprecated::http::{BODY_TIMEOUT, HEAD_TIMEOUT, KEEP_ALIVE};
+
 /// What a worker needs to answer the requests for a node.
 pub(crate) struct Served {
     pub node: NodeHandle,

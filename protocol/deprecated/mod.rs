@@ -1,0 +1,4 @@
+//! Public items that only programs of earlier releases use. The modules that had them re-export them.
+
+pub(crate) mod rumor;
+pub(crate) mod swim;
