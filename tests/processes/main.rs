@@ -20,6 +20,7 @@ mod reload;
 mod restarts;
 mod screens;
 mod shop;
+mod stored;
 #[path = "../support/mod.rs"]
 mod support;
 mod up;

@@ -1,0 +1,249 @@
+//! The folders that past releases wrote open whole. `tests/stored/README.md` says how they were made.
+
+#![cfg(unix)]
+
+use std::{
+    fs,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::Stdio,
+};
+
+use chinwag_protocol::{
+    call::Rights,
+    durable::{self, Memory},
+    group::Group,
+    rumor::SeenChange,
+    value::Value,
+    wire,
+};
+use serde_json::{Value as Json, json};
+
+use crate::support::{
+    folder::Folder,
+    process::{Process, StreamReader, run, text},
+    program::node_command,
+    *,
+};
+
+/// The address of the node that wrote the folders. Both belong to it.
+const WRITER: &str = "127.36.9.1:29361";
+
+/// The NIDs of the member that stayed, of the member that left, and of an origin of gossip that was no member.
+const STAYED: &str = "dff382510c0d0c72c77fa1d1df580a31ac638ecb6410b1ddb058937912d75c2a";
+const LEFT: &str = "c73e10dcbf68aa7a8e0149056f3104bc7f844a1c3b7ff31cf16f4d244d366eb5";
+const STRANGER: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
+
+fn released(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/stored/36db9e5").join(name)
+}
+
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        if from.is_dir() {
+            copy(&from, &to);
+        } else {
+            fs::copy(from, to).unwrap();
+        }
+    }
+}
+
+/// The program on a copy of a released folder. It advertises the address of the writer and listens on a free port.
+struct Successor {
+    process: Process,
+    address: SocketAddr,
+    log: StreamReader,
+    folder: Folder,
+}
+
+impl Successor {
+    fn start(option: &str, name: &str) -> Successor {
+        let folder = Folder::new("stored");
+        copy(&released(name), &folder.0);
+        let port = free().port();
+        let mut command = node_command(&["--port", &port.to_string(), "--advertise", WRITER, option, folder.path()]);
+        // the other member does not run, and must not be removed during the test
+        command.args(["--cluster", "kitchen", "--probe-interval", "600000", "--restart-time", "10m"]);
+        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+        let log = StreamReader::start(child.stderr.take().unwrap());
+        Successor { process: Process::listening(child), address: ([127, 0, 0, 1], port).into(), log, folder }
+    }
+
+    fn call(&self, arguments: &[&str]) -> Json {
+        let output = run(&[&["call"], arguments, &["--json", "--connect", &self.address.to_string()]].concat());
+        assert!(output.status.success(), "{arguments:?}: {}", text(&output.stderr));
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    /// Returns a value of the store in the wire format, which keeps the types that JSON lacks.
+    fn stored(&self, gid: &str, key: &str) -> Json {
+        let arguments = Value::from(vec![object([("gid", gid.into()), ("key", key.into())])]);
+        let response = raw(self.address, &put("/local/store/get", &wire::encode(&arguments)));
+        assert!(response.starts_with("HTTP/1.1 200"), "{gid} {key:?}: {response}");
+        let mut answer: Json = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+        answer["value"]["1"].take()
+    }
+}
+
+fn memory(folder: &Path) -> Memory {
+    Memory::read(&durable::read(&fs::read(folder.join("state")).unwrap()).unwrap().entries).unwrap()
+}
+
+fn plain(value: &Value) -> Json {
+    serde_json::from_str(&wire::encode_plain_within(value, usize::MAX).unwrap()).unwrap()
+}
+
+/// The address of the node with this number, as JSON.
+fn at(number: u8) -> Json {
+    json!({"ip": format!("127.36.9.{number}"), "port": 29361})
+}
+
+/// Checks the part of the state that neither a restart nor time changes.
+fn assert_lasting_state(memory: &Memory) {
+    assert_eq!(memory.node.as_ref().unwrap().to_string(), WRITER);
+    assert_eq!(memory.cluster.iter().map(|id| id.number()).collect::<Vec<_>>(), [17_047_502_761_898_437_455]);
+    assert_eq!(Vec::from_iter(memory.lives.clone()), [(STAYED.parse().unwrap(), 1_798_241_719_853)]);
+
+    let nodes = |group: &Group| plain(&group.to_value());
+    let groups = memory.groups.iter().map(|(config, members)| json!([plain(&config.to_value()), nodes(members)]));
+    let both = json!({"c657d": at(1), "dff38": at(2)});
+    let expected = json!([
+        ["all", both],
+        [{"gid": "empty", "note": {"floors": [1, 2]}}, {}],
+        [{"gid": "pair", "subset": "log", "tick": 100}, both],
+        ["town", both],
+    ]);
+    assert_eq!(groups.collect::<Json>(), expected);
+    let left: Json = memory.left.iter().map(|(gid, left)| (gid.as_str(), nodes(left))).collect();
+    assert_eq!(left, json!({"all": {"c73e1": at(3)}, "town": {"c73e1": at(3)}}));
+
+    let tags: Json = memory.tags.iter().map(|(name, value)| (name.as_str(), plain(value))).collect();
+    assert_eq!(tags, json!({"zone": "b", "größe/max": {"cores": 2, "disks": ["a", null]}}));
+
+    let services = memory.services.iter().map(|one| (one.gid.as_str(), one.name.as_str(), one.offered, one.rights));
+    let expected = [
+        ("local", "desk", true, Rights::TOOL),
+        ("local", "math", false, Rights::TOOL),
+        ("pair", "sums", false, Rights::ALL),
+    ];
+    assert_eq!(services.collect::<Vec<_>>(), expected);
+}
+
+/// A running node forgets old rumors, so this test reads the file as the node does at its start.
+#[test]
+fn the_state_file_of_36db9e5_is_read_whole() {
+    let memory = memory(&released("data"));
+    assert_lasting_state(&memory);
+    assert_eq!((memory.life, memory.performing), (1_798_241_719_749, 1));
+
+    let never = i64::MIN;
+    let shown = |change: &SeenChange<_>| match change {
+        SeenChange::Horizons { numbered, opaque } => json!({"horizons": [numbered, opaque]}),
+        SeenChange::Opaque { id, born } => json!({"opaque": **id, "born": born}),
+        SeenChange::Life { origin, incarnation, seen } => {
+            let seen = seen.as_ref().unwrap();
+            assert_eq!(seen.horizon, never);
+            let stretches: Json = seen.stretches.iter().map(|one| json!([one.first, one.last, one.born])).collect();
+            json!([format!("{origin}"), incarnation, seen.watermark, seen.youngest, stretches])
+        }
+    };
+    assert!(memory.gossip.values().all(|gossip| gossip.entered));
+    let seen: Json =
+        memory.gossip.iter().map(|(gid, of)| (gid.as_str(), of.seen.iter().map(shown).collect::<Json>())).collect();
+    let horizons = json!({"horizons": [never, never]});
+    let expected = json!({
+        "all": [horizons, [LEFT, 1798241719978_u64, 1, 1798241722351183_u64, []]],
+        "pair": [horizons, [STAYED, 1798241719853_u64, 1, 1798241724408101_u64, []]],
+        "town": [
+            horizons,
+            {"opaque": "opaque/1", "born": 1798241722213824_u64},
+            [STRANGER, 1798241722000_u64, 0, 1798241722236783_u64, [[7, 7, 1798241722237783_u64]]],
+            [STAYED, 1798241719853_u64, 3, 1798241722194936_u64, []],
+        ],
+    });
+    assert_eq!(seen, expected);
+}
+
+#[test]
+fn a_node_continues_with_the_data_directory_of_36db9e5() {
+    let mut node = Successor::start("--data-dir", "data");
+    node.log.shows("ended while it performed 1 messages");
+    for gid in ["all", "pair", "town"] {
+        assert_eq!(node.call(&["local", "groups", "get", gid]), json!({"c657d": at(1), "dff38": at(2)}), "{gid}");
+    }
+    assert_eq!(node.call(&["local", "groups", "get", "empty"]), json!({}));
+    let members = node.call(&["local", "membership", "list"]);
+    assert_eq!(members["c657d"]["tags"], json!({"zone": "b", "größe/max": {"cores": 2, "disks": ["a", null]}}));
+    assert!(members["c657d"]["life"].as_u64().unwrap() > 1_798_241_719_749, "{members}");
+    assert_eq!(members["dff38"]["life"], 1_798_241_719_853_u64);
+    if cfg!(feature = "scripts") {
+        assert_eq!(node.call(&["local", "math", "double", "4"]), 8);
+        assert_eq!(node.call(&["pair", "sums", "triple", "4"]), 12);
+        assert_eq!(node.call(&["town", "desk", "next", "4"]), 5);
+    }
+
+    // the state that the node writes in turn has lost nothing
+    node.process.signal("-TERM");
+    node.process.ended();
+    let memory = memory(&node.folder.0);
+    assert!(memory.life > 1_798_241_719_749, "the node has written the file");
+    assert_lasting_state(&memory);
+}
+
+#[test]
+fn a_node_has_every_value_in_the_store_of_36db9e5() {
+    let typed = |kind: &str, value: Json| json!({"type": kind, "value": value});
+    let scalar = |kind: &str, value: &str| typed(kind, value.into());
+    let number = |value: &str| scalar("number", value);
+    let array = |items: &[Json]| {
+        typed("array", items.iter().enumerate().map(|(index, item)| (index.to_string(), item.clone())).collect())
+    };
+    let record = |fields: Json| typed("object", fields);
+    let error = json!({"name": scalar("string", "Error"), "message": scalar("string", "boom"), "cause": scalar("undefined", "")});
+    let list = array(&[number("1"), scalar("string", "b"), array(&[scalar("null", "")])]);
+    let groups = json!({
+        "local": {
+            "text": scalar("string", "plain"),
+            "015abd7f5cc57a2dd94b7590f04ad8084273905ee33ec5cebeae62276a97f862": record(json!({"a": number("1")})),
+        },
+        "town": {"text": array(&[number("1"), number("2"), number("3")])},
+        "odd": {
+            " ": number("1"),
+            "../up": number("5"),
+            "__proto__": number("9"),
+            "a/b\\c": number("5"),
+            "größe 🦀": number("8"),
+            "line\nbreak \"quoted\"": number("19"),
+        },
+        "kinds": {
+            "bigint": scalar("bigint", "1180591620717411303424"),
+            "boolean": scalar("boolean", "true"),
+            // a reference is a path from the root of the answer, in which the value is element 1
+            "cycle": record(json!({"self": typed("reference", json!([1]))})),
+            "date": scalar("date", "1970-01-02T00:00:00.000Z"),
+            "error": typed("error", record(error)),
+            "function": scalar("function", "(x) => x + 1"),
+            "nan": number("NaN"),
+            "nested": record(json!({"list": list, "empty": record(json!({}))})),
+            "null": scalar("null", ""),
+            "number": number("-1.5e+300"),
+            "shared": array(&[record(json!({"n": number("1")})), typed("reference", json!([1, 0]))]),
+            "text": scalar("string", "two\nlines ü"),
+            "undefined": scalar("undefined", ""),
+        },
+    });
+
+    let node = Successor::start("--store", "store");
+    for (gid, values) in groups.as_object().unwrap() {
+        let values = values.as_object().unwrap();
+        let mut keys: Vec<&String> = values.keys().collect();
+        keys.sort();
+        assert_eq!(node.call(&["local", "store", "get", &json!({"gid": gid}).to_string()]), json!(keys));
+        for (key, value) in values {
+            assert_eq!(node.stored(gid, key), *value, "{gid} {key:?}");
+        }
+    }
+    assert_eq!(node.call(&["local", "status", "get", "load"])["store.values"]["held"], 22);
+}
