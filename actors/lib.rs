@@ -91,48 +91,31 @@
 //!
 //! What is not here: sockets, processes, files, and any clock other than tokio's, which a simulator can stop.
 
-mod admission;
-mod arguments;
-mod budget;
-mod caller;
-mod choice;
-pub mod clock;
-pub mod crossing;
-mod doors;
-pub mod durable;
-pub mod environment;
-mod events;
-mod facts;
+mod cluster;
+mod dispatch;
 mod group;
 pub mod handle;
-pub mod launcher;
-mod lifecycle;
-pub mod load;
+mod limits;
 pub mod local;
-mod members;
-mod messages;
-pub mod meters;
-pub mod metrics;
-mod near;
 pub mod node;
 pub mod offer;
-mod offered;
-mod options;
-mod performs;
-mod permit;
-mod places;
-mod providers;
+mod outbound;
+mod persistence;
+mod platform;
 pub mod request;
-mod saving;
-pub mod script;
+mod runtime;
 pub mod scripts;
 pub mod service;
 pub mod settings;
-mod span;
-mod state;
-pub mod stub;
-mod supervise;
-mod supervisor;
-mod task;
-pub mod time_limit;
-pub mod transport;
+mod telemetry;
+mod wiring;
+
+pub use self::{
+    handle::crossing,
+    limits::load,
+    node::environment,
+    platform::{durable, launcher, transport},
+    request::{script, stub},
+    runtime::{clock, time_limit},
+    telemetry::{meters, metrics},
+};

@@ -39,12 +39,16 @@ use chinwag_protocol::{
 use serde::Serialize;
 
 use crate::{
-    caller::Caller,
     handle::{Group, NodeHandle},
-    messages::{Install, OnStart, RunsHere},
-    request::{ReplyFuture, Request, Response, crashed, ready, unknown_method},
-    span::Span,
-    supervise::Supervised,
+    request::{ReplyFuture, Request, Response, ready, span::Span},
+    runtime::{
+        errors::{crashed, unknown_method},
+        supervise::Supervised,
+    },
+    wiring::{
+        caller::Caller,
+        messages::{Install, OnStart, RunsHere},
+    },
 };
 
 /// The context of a method: its node, its group, and the call that it answers. Calls that the method makes through the scope

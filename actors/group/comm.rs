@@ -18,10 +18,9 @@ use chinwag_protocol::{
 use futures_util::StreamExt as _;
 
 use crate::{
-    arguments::message_and_remote,
-    members::call_members,
-    options,
-    providers::has_tags,
+    cluster::providers::has_tags,
+    outbound::fan_out::call_members,
+    request::{arguments::message_and_remote, options},
     service::{AnyService, Scope, Service},
 };
 

@@ -22,18 +22,16 @@ use chinwag_protocol::{
 use tokio::task::AbortHandle;
 
 use crate::{
-    arguments::message_and_remote,
-    budget::Spent,
-    caller::Caller,
+    cluster::providers::{name_in, offer_key},
+    limits::{budget::Spent, permit::Permit},
     local::gossip::compute_fanout,
-    messages::{Broadcast, NameAndChance},
-    options,
-    permit::Permit,
-    providers::{name_in, offer_key},
-    request::value,
+    request::{arguments::message_and_remote, options, stub, value},
     scripts::keep,
     service::{AnyService, Scope, Service},
-    stub,
+    wiring::{
+        caller::Caller,
+        messages::{Broadcast, NameAndChance},
+    },
 };
 
 /// The shortest interval, in milliseconds.
@@ -180,7 +178,7 @@ impl Timers {
         let caller = scope.caller().on_its_own();
         // the task must not keep the timers of a group that is gone
         let (running, own) = (Rc::downgrade(&self.running), name.clone());
-        let task = crate::task::spawn(async move {
+        let task = crate::runtime::task::spawn(async move {
             run_timer(caller, interval, phases, function).await;
             if let Some(running) = running.upgrade() {
                 running.borrow_mut().remove(&own);

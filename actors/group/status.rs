@@ -16,9 +16,9 @@ use futures_util::future::join_all;
 
 use super::comm::{every_member, every_node};
 use crate::{
-    messages::Configuration,
     request::value,
     service::{AnyService, Scope, Service},
+    wiring::messages::Configuration,
 };
 
 /// The keys whose values are added up.

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::answers::Answers;
-use crate::{caller::Caller, members::call_members};
+use crate::{outbound::fan_out::call_members, wiring::caller::Caller};
 
 /// A group of nodes, addressed as one. Returned by [`NodeHandle::group`](super::NodeHandle::group).
 ///

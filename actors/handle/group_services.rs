@@ -12,7 +12,7 @@ use chinwag_protocol::{
 };
 
 use super::group::Group;
-use crate::messages::Enter;
+use crate::wiring::messages::Enter;
 
 impl Group {
     /// The service `comm` of the group, which calls every member.

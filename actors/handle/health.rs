@@ -10,7 +10,7 @@ use chinwag_protocol::{
 use tokio::time::timeout;
 
 use super::NodeHandle;
-use crate::load::{Fill, Load};
+use crate::limits::load::{Fill, Load};
 
 /// How long a node may take to say how full it is. A node that takes longer counts as dead. A guess: the time that most
 /// watchers wait by default.

@@ -15,8 +15,8 @@ use serde::{Serialize, de::DeserializeOwned};
 #[cfg(doc)]
 use super::NodeHandle;
 use crate::{
-    caller::Caller,
-    facts::{self, KnownFacts, MemberFacts},
+    cluster::facts::{self, KnownFacts, MemberFacts},
+    wiring::caller::Caller,
 };
 
 /// A member of the cluster, as this node knows it. Returned by [`NodeHandle::members`].

@@ -5,6 +5,7 @@
 //! Handles are cheap to clone and can be sent to other threads.
 
 mod answers;
+pub mod crossing;
 mod group;
 mod group_services;
 mod health;
@@ -22,4 +23,4 @@ pub use self::{
     members::{Member, TagMap, Tags},
     node::NodeHandle,
 };
-pub use crate::messages::{CallbackFuture, Lasting};
+pub use crate::wiring::messages::{CallbackFuture, Lasting};

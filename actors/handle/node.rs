@@ -16,13 +16,14 @@ use super::{
     members::{Member, TagMap, Tags},
 };
 use crate::{
-    caller::Caller,
-    doors::Doors,
-    events::Events,
+    cluster::events::Events,
     local::membership::Standing,
-    messages::{Evaluate, Install, InterruptScripts, Lasting, ScriptsIdle, Subscribe},
-    request::Origin,
-    script::Script,
+    request::{Origin, script::Script},
+    wiring::{
+        caller::Caller,
+        doors::Doors,
+        messages::{Evaluate, Install, InterruptScripts, Lasting, ScriptsIdle, Subscribe},
+    },
 };
 
 /// The handle of a running node of this program. Dropping it does not stop the node.

@@ -15,10 +15,10 @@ use chinwag_protocol::{
 
 use super::node::NodeHandle;
 use crate::{
-    admission,
-    events::Events,
-    messages::{Close, Drain, Farewell, FinishSaving, Inputs, Stop, Subscribe},
+    cluster::events::Events,
+    dispatch::admission,
     request::{Origin, Response},
+    wiring::messages::{Close, Drain, Farewell, FinishSaving, Inputs, Stop, Subscribe},
 };
 
 impl NodeHandle {
@@ -149,7 +149,7 @@ impl NodeHandle {
     #[doc(hidden)]
     pub fn connection_closed(&self, peer: NodeAddr) {
         let node = self.clone();
-        crate::task::spawn(async move { node.probe_closed(peer).await });
+        crate::runtime::task::spawn(async move { node.probe_closed(peer).await });
     }
 
     /// Does what [`connection_closed`](NodeHandle::connection_closed) does, for a caller on any thread. Returns once the node

@@ -33,16 +33,19 @@ use tokio::{
 };
 
 use crate::{
-    arguments::message_and_remote,
-    caller::Caller,
-    clock::Clock,
-    doors::Calls,
-    messages::{Inputs, SendCall},
-    permit::Permit,
-    places::{Places, Taken},
-    request::{ReplyFuture, Request, Response, answer_while_awaited, ready, unknown_method},
+    limits::{
+        permit::Permit,
+        places::{Places, Taken},
+    },
+    platform::transport::Transport,
+    request::{ReplyFuture, Request, Response, answer_while_awaited, arguments::message_and_remote, ready},
+    runtime::{clock::Clock, errors::unknown_method},
     settings::Settings,
-    transport::Transport,
+    wiring::{
+        caller::Caller,
+        doors::Calls,
+        messages::{Inputs, SendCall},
+    },
 };
 
 /// How long an unused lane is kept.

@@ -19,7 +19,10 @@ use actix::{Actor, Arbiter, Recipient};
 use tokio::runtime::{Handle, Id};
 
 use super::comm::{Comm, LaneBounds, Lanes};
-use crate::{caller::Caller, doors::Doors, messages::SendCall, transport::MakeTransport};
+use crate::{
+    platform::transport::MakeTransport,
+    wiring::{caller::Caller, doors::Doors, messages::SendCall},
+};
 
 /// What other threads need to make the calls of a node.
 pub(crate) struct CommHere {

@@ -24,12 +24,15 @@ use chinwag_protocol::{
 
 use super::gossip::Options;
 use crate::{
-    admission::is_code,
-    caller::Caller,
-    messages::{Change, Configuration, Enroll, Enter, GroupChanged, Meet, Members, Merge, OwnGroups, Reconcile},
-    request::{Request, Response, unknown_method, value},
+    dispatch::admission::is_code,
+    request::{Request, Response, value},
+    runtime::errors::unknown_method,
     scripts::keep,
-    state::NodeState,
+    wiring::{
+        caller::Caller,
+        messages::{Change, Configuration, Enroll, Enter, GroupChanged, Meet, Members, Merge, OwnGroups, Reconcile},
+        state::NodeState,
+    },
 };
 
 /// The actor that holds the map of groups.

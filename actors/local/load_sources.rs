@@ -9,10 +9,9 @@ use chinwag_protocol::{
 
 use super::{gossip::GossipState, membership::SharedMembership, routes::Table};
 use crate::{
-    doors::Doors,
-    load::{Fill, Load},
-    near::Near,
-    state::NodeState,
+    limits::load::{Fill, Load},
+    runtime::thread_bound::ThreadBound,
+    wiring::{doors::Doors, state::NodeState},
 };
 
 /// The parts of a node that hold something bounded.
@@ -37,7 +36,8 @@ impl LoadSources {
         };
         put("calls", Fill::new(edge, state.settings.calls_in_flight));
         put("relayedCalls", Fill::new(relayed, state.settings.relayed_calls_in_flight));
-        let (under_way, waiting) = self.doors.comm_near.get().and_then(Near::get).map_or((0, 0), |comm| comm.fullest());
+        let (under_way, waiting) =
+            self.doors.comm_near.get().and_then(ThreadBound::get).map_or((0, 0), |comm| comm.fullest());
         put("peer.calls", Fill::new(under_way, state.settings.calls_to_a_peer));
         put("peer.waitingCalls", Fill::new(waiting, state.settings.calls_waiting_for_a_peer));
         if let Some(fill) = state.scripts.load() {

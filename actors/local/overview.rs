@@ -12,7 +12,7 @@ use chinwag_protocol::{
 use serde::Serialize;
 
 use super::{gossip::Heard, load_sources::LoadSources, membership::wire::status_name, routes::Table};
-use crate::{facts::KnownFacts, metrics::Metrics, request::value, state::NodeState};
+use crate::{cluster::facts::KnownFacts, request::value, telemetry::metrics::Metrics, wiring::state::NodeState};
 
 /// The most offers in one answer, so that the answer of a node of a large cluster can be written. A guess.
 const MAX_OFFERS: usize = 4_096;

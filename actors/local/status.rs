@@ -32,13 +32,15 @@ use tokio::{
 
 use super::{load_sources::LoadSources, overview};
 use crate::{
-    caller::Caller,
-    launcher::{Heap, Launched},
-    messages::{AddCallback, CallbackFuture, Drain, Lasting, Meet, Stop},
-    permit::Permit,
-    request::{ReplyFuture, Request, Response, unknown_method, value},
-    state::NodeState,
-    stub,
+    limits::permit::Permit,
+    platform::launcher::{Heap, Launched},
+    request::{ReplyFuture, Request, Response, stub, value},
+    runtime::errors::unknown_method,
+    wiring::{
+        caller::Caller,
+        messages::{AddCallback, CallbackFuture, Drain, Lasting, Meet, Stop},
+        state::NodeState,
+    },
 };
 
 /// How long a node that failed to start may take to exit, so that its standard error output is complete.
@@ -167,7 +169,7 @@ async fn boot(state: &NodeState, caller: &Caller, mut config: Object, permit: Pe
                     if let Ok(node) = NodeAddr::from_value(&config) {
                         born(node);
                     }
-                    crate::task::spawn(async move {
+                    crate::runtime::task::spawn(async move {
                         died.await;
                         drop(permit);
                     });

@@ -30,14 +30,18 @@ use tokio::runtime::Handle;
 
 use super::receiver::{LocalAddress, RemoteMessage, Scoped, Sent, has_stopped};
 use crate::{
-    caller::Caller,
+    cluster::{
+        offered::Offered,
+        providers::{is_unlisted, offer_key},
+    },
     handle::NodeHandle,
-    offered::Offered,
-    providers::{is_unlisted, offer_key},
-    request::{crashed, deadline_exceeded},
+    runtime::{
+        errors::{crashed, deadline_exceeded},
+        supervise::Delivery,
+        time_limit::{TimeLimit, in_time},
+    },
     service::Scope,
-    supervise::Delivery,
-    time_limit::{TimeLimit, in_time},
+    wiring::caller::Caller,
 };
 
 /// How often a node is asked whether it still has an actor that was not offered under a name. A guess.

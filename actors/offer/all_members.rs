@@ -13,7 +13,7 @@ use super::{
     group::{GroupActor, Member, to_value},
     receiver::RemoteMessage,
 };
-use crate::{choice::UnderWay, handle::Answers, providers::Provider};
+use crate::{cluster::providers::Provider, handle::Answers, outbound::choice::UnderWay};
 
 /// The most members that get a message at once. A guess, as for the calls of a group's `comm`.
 const MAX_CONCURRENT_CALLS: usize = 512;

@@ -6,9 +6,11 @@ use chinwag_protocol::call::{CallError, ErrorKind};
 use tokio::sync::watch;
 
 use crate::{
-    facts::KnownFacts,
+    cluster::{
+        facts::KnownFacts,
+        providers::{Provider, providers},
+    },
     handle::Group,
-    providers::{Provider, providers},
 };
 
 impl Group {

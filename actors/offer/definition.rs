@@ -14,13 +14,17 @@ use super::{
     receiver::{Accepts, Created, Instance, RemoteMessage, Scoped},
 };
 use crate::{
-    doors::Doors,
+    cluster::{
+        offered::{Method, Offered},
+        providers::{name_in, offer_key},
+    },
     handle::NodeHandle,
-    messages::{AddOffer, RemoveOffer},
-    offered::{Method, Offered},
-    providers::{name_in, offer_key},
+    runtime::supervise::Supervised,
     service::Scope,
-    supervise::Supervised,
+    wiring::{
+        doors::Doors,
+        messages::{AddOffer, RemoveOffer},
+    },
 };
 
 /// An actor that a node offers: its name, and the messages that other nodes can send it.

@@ -18,10 +18,11 @@ use tokio::sync::{oneshot, watch};
 
 use super::{definition::AnyOffer, keeper::withdraw};
 use crate::{
-    doors::Doors,
-    messages::{AddOffer, OwnGroups, RemoveOffer},
-    offered::Offered,
-    providers::name_in,
+    cluster::{offered::Offered, providers::name_in},
+    wiring::{
+        doors::Doors,
+        messages::{AddOffer, OwnGroups, RemoveOffer},
+    },
 };
 
 /// The name that stands for all instances of an actor. No group has an empty name.
@@ -43,7 +44,7 @@ pub(super) async fn offer(doors: &Arc<Doors>, offer: AnyOffer) -> Result<(), Cal
         let all = Arc::new(Offered::new(all, Vec::new(), Box::new(|| true)));
         let changes = to.group_changes.subscribe();
         let instances = Instances { doors: to, offer, running: BTreeSet::new() };
-        crate::task::spawn(instances.keep(all.clone(), changes, begin));
+        crate::runtime::task::spawn(instances.keep(all.clone(), changes, begin));
         (all, Box::new(|| {}))
     };
     doors.lifecycle.deliver(AddOffer(Box::new(start))).await??;

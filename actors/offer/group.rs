@@ -20,13 +20,14 @@ use tokio::{
 
 use super::{address::RemoteRecipient, receiver::RemoteMessage};
 use crate::{
-    caller::Caller,
-    choice::{Choice, MAX_TRIES, UnderWay, no_offer},
-    facts::KnownFacts,
+    cluster::{
+        facts::KnownFacts,
+        providers::{OwnNames, Provider, providers},
+    },
     handle::Group,
-    messages::Broadcast,
-    options,
-    providers::{OwnNames, Provider, providers},
+    outbound::choice::{Choice, MAX_TRIES, UnderWay, no_offer},
+    request::options,
+    wiring::{caller::Caller, messages::Broadcast},
 };
 
 /// An actor that members of a group offer, as one address for messages of the type `M`. Returned by [`Group::actor`].

@@ -16,7 +16,7 @@ use super::{
     group::{GroupActor, Member, OneMember},
     receiver::RemoteMessage,
 };
-use crate::choice::{MAX_TRIES, UnderWay};
+use crate::outbound::choice::{MAX_TRIES, UnderWay};
 
 /// One member for each message, or another one if that fails. Returned by [`OneMember::idempotent`].
 ///

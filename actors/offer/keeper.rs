@@ -10,9 +10,11 @@ use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::sync::mpsc;
 
 use crate::{
-    doors::Doors,
-    messages::{MAX_POSTED, Posted, RemoveOffer},
-    providers::{is_unlisted, offer_key},
+    cluster::providers::{is_unlisted, offer_key},
+    wiring::{
+        doors::Doors,
+        messages::{MAX_POSTED, Posted, RemoveOffer},
+    },
 };
 
 /// How often a node checks whether the actors that it offers still run. A guess.

@@ -18,13 +18,13 @@ use super::{
     receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent},
 };
 use crate::{
-    caller::Caller,
-    choice::check_tags,
-    doors::{Doors, stopping},
+    cluster::offered::{Method, Place},
     handle::NodeHandle,
-    offered::{Method, Place},
+    outbound::choice::check_tags,
     request::{Request, Response},
+    runtime::errors::stopping,
     service::Scope,
+    wiring::{caller::Caller, doors::Doors},
 };
 
 /// The name of a method for errors, `inventory.reserve`.

@@ -55,12 +55,11 @@ pub use self::{
     receiver::{Accepts, Created, Instance, RemoteMessage, Scoped},
     singleton::{Singleton, Term},
 };
-pub use crate::providers::Provider;
+pub use crate::cluster::providers::Provider;
 use crate::{
+    cluster::{offered::Offered, providers::unlisted_name},
     handle::NodeHandle,
-    messages::{AddOffer, NameAndChance},
-    offered::Offered,
-    providers::unlisted_name,
+    wiring::messages::{AddOffer, NameAndChance},
 };
 
 impl NodeHandle {

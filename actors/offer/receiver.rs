@@ -10,9 +10,11 @@ use chinwag_protocol::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    request::crashed,
+    runtime::{
+        errors::crashed,
+        supervise::{Deliver, Delivery, Supervised},
+    },
     service::Scope,
-    supervise::{Deliver, Delivery, Supervised},
 };
 
 /// A message that can reach an actor of another node: its type and the type of its result derive `Serialize` and

@@ -33,11 +33,12 @@ use super::{
     receiver::{Accepts, Created, RemoteMessage},
 };
 use crate::{
-    doors::Doors,
+    cluster::{offered::Offered, providers::name_in},
     handle::Group,
-    messages::{AddOffer, OwnGroups, RemoveOffer},
-    offered::Offered,
-    providers::name_in,
+    wiring::{
+        doors::Doors,
+        messages::{AddOffer, OwnGroups, RemoveOffer},
+    },
 };
 
 /// The term of an instance of a singleton. Later instances have greater terms, as far as the members can know.
@@ -243,7 +244,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         let candidate = Candidate { doors: doors.clone(), gid, key, offer, term, machine, began: Instant::now() };
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::new(name, Vec::new(), Box::new(|| true)));
-            crate::task::spawn(candidate.keep(candidacy.clone()));
+            crate::runtime::task::spawn(candidate.keep(candidacy.clone()));
             (candidacy, Box::new(|| {}))
         };
         doors.lifecycle.deliver(AddOffer(Box::new(start))).await?

@@ -19,7 +19,11 @@ use serde_json::json;
 use tokio::time::{Duration, timeout};
 
 use super::Offer;
-use crate::{environment::Environment, handle::NodeHandle, node, service::Service};
+use crate::{
+    handle::NodeHandle,
+    node::{self, environment::Environment},
+    service::Service,
+};
 
 use inventory::{AskSilent, Fail, Inventory, Listener, Nested, OutOfStock, Reserve, Tell, Told, Total, Trace};
 

@@ -27,7 +27,7 @@ use super::{
     settings::ScriptSettings,
     turn::Turn,
 };
-use crate::clock::Clock;
+use crate::runtime::clock::Clock;
 
 /// How often the watchdog looks at the engine, and an answer is sent while its code continues.
 const TICK: Duration = Duration::from_millis(10);

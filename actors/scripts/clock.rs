@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::clock::Clock;
+use crate::runtime::clock::Clock;
 
 /// The time of day of a simulated node, and the clock that every node measures durations by.
 #[derive(Clone, Copy, Debug)]

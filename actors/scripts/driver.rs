@@ -13,7 +13,7 @@ use super::{
     process::EngineHandle,
     thread::EngineThread,
 };
-use crate::launcher::EngineStarter;
+use crate::platform::launcher::EngineStarter;
 
 /// What drives an engine. Dropping it ends the engine.
 pub(super) enum Driver {

@@ -17,12 +17,11 @@ use super::{
     directory::Directory, errors::scripts_disabled, host::Host, settings::ScriptSettings, shipped::ShippedService,
 };
 use crate::{
-    clock::Clock,
-    launcher::EngineStarter,
-    load::Fill,
-    metrics::ScriptCounts,
-    request::{Origin, ReplyFuture, ready},
-    script::Script,
+    limits::load::Fill,
+    platform::launcher::EngineStarter,
+    request::{Origin, ReplyFuture, ready, script::Script},
+    runtime::clock::Clock,
+    telemetry::metrics::ScriptCounts,
 };
 
 /// The shipped functions of a node. An engine starts with the first call. Clones share it.

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::launcher::LONGEST_FRAME;
+use crate::platform::launcher::LONGEST_FRAME;
 
 /// Appends a message as a frame.
 pub(super) fn write(message: &impl Serialize, out: &mut Vec<u8>) -> io::Result<()> {

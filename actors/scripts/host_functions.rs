@@ -24,7 +24,7 @@ use super::{
     settings::ConsoleLevel,
     state::EngineState,
 };
-use crate::stub;
+use crate::request::stub;
 
 /// A function of the host.
 type HostFunction = for<'js> fn(&Rc<EngineState>, &Ctx<'js>, &[Js<'js>]) -> Result<Js<'js>>;

@@ -19,7 +19,7 @@ impl InlineEngine {
     /// Starts a task with a new engine.
     pub(super) fn start(config: EngineConfig, outputs: UnboundedSender<Output>) -> InlineEngine {
         let (inputs, received) = unbounded_channel();
-        crate::task::spawn(run(config, received, outputs));
+        crate::runtime::task::spawn(run(config, received, outputs));
         InlineEngine { inputs }
     }
 

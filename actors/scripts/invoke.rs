@@ -19,7 +19,7 @@ use super::{
     state::EngineState,
     task::Task,
 };
-use crate::script::Script;
+use crate::request::script::Script;
 
 /// Runs code for a task.
 pub(super) fn run<'js>(

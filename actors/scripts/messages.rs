@@ -16,7 +16,7 @@ use super::{
     portable::{self, Portable},
     settings::{ConsoleLevel, ScriptSettings},
 };
-use crate::script::Script;
+use crate::request::script::Script;
 
 /// A message to an engine.
 #[derive(Debug, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use serde::Serialize;
 use tokio::sync::mpsc::{Receiver, UnboundedSender};
 
 use super::frames;
-use crate::launcher::EngineProcess;
+use crate::platform::launcher::EngineProcess;
 
 /// A handle to the process of an engine. The process ends when it is dropped.
 pub(super) struct EngineHandle {

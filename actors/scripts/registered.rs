@@ -15,7 +15,7 @@ use super::{
     account::{Account, Quota},
     realm::RealmName,
 };
-use crate::clock::Clock;
+use crate::runtime::clock::Clock;
 
 /// After this time without a call, a function gives way to others of its caller if a quota is used up. Callbacks of the node expire
 /// after the same time.

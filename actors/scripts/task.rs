@@ -5,7 +5,7 @@ use std::{cell::Cell, rc::Rc};
 use tokio::time::Instant;
 
 use super::{account::Account, realm::RealmName};
-use crate::clock::Clock;
+use crate::runtime::clock::Clock;
 
 /// An invocation, together with every timer and callback that results from it. They share its limits.
 #[derive(Debug)]

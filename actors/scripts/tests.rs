@@ -15,7 +15,11 @@ use chinwag_protocol::{
 use futures_util::future::LocalBoxFuture;
 
 use super::{Change, Host, ScriptSettings, Scripts, ShippedService, keep, run_without_node};
-use crate::{clock::Clock, request::Origin, script::Script, transport::Transport};
+use crate::{
+    platform::transport::Transport,
+    request::{Origin, script::Script},
+    runtime::clock::Clock,
+};
 
 /// A host that records every call, and answers it with the name of its method.
 #[derive(Default)]
@@ -286,7 +290,7 @@ fn a_function_without_a_node_can_call_another_node() {
     in_actix(false, async {
         let (me, parent) = (NodeAddr::new("127.0.0.1", 8081), NodeAddr::new("127.0.0.1", 8080));
         let transport = Rc::new(RecordingTransport::default());
-        let callback = crate::stub::function(&parent, "4f1c", "call");
+        let callback = crate::request::stub::function(&parent, "4f1c", "call");
         let source = format!(
             "(error) => {{ const tell = ({}); if (error) {{ tell(error, null, () => {{}}); return; }} }}",
             callback.source()

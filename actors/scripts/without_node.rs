@@ -11,7 +11,9 @@ use futures_util::future::LocalBoxFuture;
 
 use super::{directory::Change, entry::Scripts, host::Host, settings::ScriptSettings};
 use crate::{
-    arguments::message_and_remote, clock::Clock, launcher::EngineStarter, request::Origin, transport::Transport,
+    platform::{launcher::EngineStarter, transport::Transport},
+    request::{Origin, arguments::message_and_remote},
+    runtime::clock::Clock,
 };
 
 /// Runs one function while there is no node, so that a node that could not start can tell its parent. All that the

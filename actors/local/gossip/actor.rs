@@ -19,10 +19,12 @@ use super::{
     state::{GossipState, bound_retained},
 };
 use crate::{
-    caller::Caller,
     local::membership::LivenessObserver,
-    messages::{Deleted, SetFanout},
-    state::NodeState,
+    wiring::{
+        caller::Caller,
+        messages::{Deleted, SetFanout},
+        state::NodeState,
+    },
 };
 
 /// The shortest interval between two searches for groups in which this node has no state machine yet. A guess: the longest
@@ -125,7 +127,7 @@ impl Gossip {
     /// Calls the group's own fan-out function, in a task of its own.
     fn compute_fanout(&self, gid: &Gid) {
         let (caller, gid) = (self.caller.clone(), gid.clone());
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             if let Err(why) = compute_fanout(&caller, &gid).await {
                 log::warn!(
                     target: "chinwag::gossip", cause:% = why;

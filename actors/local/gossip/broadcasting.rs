@@ -19,7 +19,7 @@ use super::{
     pending::BroadcastReplies,
     performing::to_call,
 };
-use crate::{admission, messages::Broadcast, request::ready};
+use crate::{dispatch::admission, request::ready, wiring::messages::Broadcast};
 
 impl Handler<Broadcast> for Gossip {
     type Result = ResponseFuture<Reply>;

@@ -16,7 +16,7 @@ use chinwag_protocol::{
     rumor::{Gossip, Memory},
 };
 
-use crate::load::Fill;
+use crate::limits::load::Fill;
 
 /// The most memory for deleted groups, in bytes. A guess: enough for 10,000 groups with rumors of one node.
 const MAX_BYTES: usize = 4 << 20;

@@ -4,7 +4,7 @@ use actix::{Context, Handler, ResponseFuture};
 use chinwag_protocol::rumor::Input;
 
 use super::actor::Gossip;
-use crate::messages::{Differs, Enter};
+use crate::wiring::messages::{Differs, Enter};
 
 impl Handler<Enter> for Gossip {
     type Result = ResponseFuture<()>;

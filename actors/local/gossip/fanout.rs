@@ -7,7 +7,7 @@ use chinwag_protocol::{
 };
 
 use super::options::{FanoutOption, Options};
-use crate::{
+use crate::wiring::{
     caller::Caller,
     messages::{Configuration, SetFanout},
 };

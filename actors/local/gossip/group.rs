@@ -24,7 +24,7 @@ use super::{
     options::{FanoutOption, Options},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
 };
-use crate::{load::Fill, local::membership::KnownLives, state::NodeState};
+use crate::{limits::load::Fill, local::membership::KnownLives, wiring::state::NodeState};
 
 type RumorId = rumor::Id<Nid>;
 

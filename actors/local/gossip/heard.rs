@@ -12,7 +12,7 @@ use chinwag_protocol::{
     value::Text,
 };
 
-use crate::{meters::TimeCounts, metrics::Traffic};
+use crate::telemetry::{meters::TimeCounts, metrics::Traffic};
 
 /// The number of messages that are remembered. A guess: enough to find the one that somebody has just sent on a busy node.
 const MOST: usize = 64;

@@ -19,7 +19,7 @@ use chinwag_protocol::{
 };
 use tokio::sync::oneshot;
 
-use crate::load::Fill;
+use crate::limits::load::Fill;
 
 /// How long an outcome is kept. A guess: twice the default deadline of a call.
 const MAX_AGE: Duration = Duration::from_secs(10);
@@ -79,7 +79,7 @@ impl Outcomes {
         }
         let (sender, receiver) = oneshot::channel();
         let held = self.bytes.clone();
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             let Ok(reply) = outcome.await else { return };
             let bytes = memory_bytes(&reply);
             if sender.is_closed() || held.get() + bytes > MAX_BYTES {

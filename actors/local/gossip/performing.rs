@@ -21,11 +21,8 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::{actor::Gossip, group::GroupGossip, outcomes::PendingOutcome};
 use crate::{
-    arguments,
-    doors::{Doors, stopping},
-    performs::Performed,
-    providers::name_in,
-    saving::Performing,
+    cluster::providers::name_in, limits::performs::Performed, persistence::saving::Performing, request::arguments,
+    runtime::errors::stopping, wiring::doors::Doors,
 };
 
 /// How long a message is tried again while the node is too busy to perform it.
@@ -104,7 +101,7 @@ impl Gossip {
     ) -> oneshot::Receiver<Reply> {
         let (doors, gid) = (self.caller.doors().clone(), gid.clone());
         let (sender, receiver) = oneshot::channel();
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             performed.turn().await;
             let outcome = match prepared.await {
                 Ok((call, _performing)) => perform(&doors, &gid, call).await,

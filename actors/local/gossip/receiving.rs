@@ -14,7 +14,10 @@ use super::{
     heard::{Hearing, Way},
     outcomes::{PendingOutcome, not_finished},
 };
-use crate::request::{FromPeer, Request, Response, unknown_method};
+use crate::{
+    request::{FromPeer, Request, Response},
+    runtime::errors::unknown_method,
+};
 
 /// The methods that peers can call.
 pub(crate) const METHODS: [&str; 5] = ["compare", "enter", "offer", "pull", "recv"];

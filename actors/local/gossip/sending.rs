@@ -22,7 +22,7 @@ use super::{
     pending::{PendingRequest, SentRequest},
     writer::Writer,
 };
-use crate::{messages::Incoming, request::FromPeer};
+use crate::{request::FromPeer, wiring::messages::Incoming};
 
 impl Gossip {
     /// Carries out the outputs of a state machine. Returns the messages that this node now performs.

@@ -21,11 +21,10 @@ use super::{
     pending::PendingRequest,
 };
 use crate::{
-    load::Fill,
+    limits::load::Fill,
     local::membership::KnownLives,
-    messages::Incoming,
-    saving::{Performing, Saving},
-    state::NodeState,
+    persistence::saving::{Performing, Saving},
+    wiring::{messages::Incoming, state::NodeState},
 };
 
 /// The most requests that go on after their group was deleted. They are still delivered, because one of them may carry

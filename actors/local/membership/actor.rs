@@ -20,14 +20,19 @@ use super::{
     wire,
 };
 use crate::{
-    admission::{self, Kind},
-    caller::Caller,
-    events::{Event, Events},
+    cluster::events::{Event, Events},
+    dispatch::admission::{self, Kind},
     local::gossip::GossipState,
-    messages::{Change, Enroll, Enter, Farewell, GroupChanged, Inputs, Subscribe, Unreachable},
-    request::{FromPeer, Origin, Request, Response, unknown_method, value},
-    state::NodeState,
-    supervise::{Deliver, Delivery, Supervised},
+    request::{FromPeer, Origin, Request, Response, value},
+    runtime::{
+        errors::unknown_method,
+        supervise::{Deliver, Delivery, Supervised},
+    },
+    wiring::{
+        caller::Caller,
+        messages::{Change, Enroll, Enter, Farewell, GroupChanged, Inputs, Subscribe, Unreachable},
+        state::NodeState,
+    },
 };
 
 /// The longest time that a leaving node waits until the first peers have its farewell.
@@ -190,7 +195,7 @@ impl Membership {
         }
         membership.entered_all = true;
         let entering = self.handle.caller.doors().gossip.deliver(Enter { gid: Gid::all(), through: None });
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             // Delivery fails if the node has ended.
             let _ = entering.await;
         });
@@ -224,7 +229,7 @@ impl Membership {
     /// Runs `work` in a task and passes the resulting inputs to the state machine.
     pub(super) fn spawn_reporting(&self, work: impl Future<Output = Option<Inputs>> + 'static) {
         let handle = self.handle.clone();
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             if let Some(inputs) = work.await {
                 // Delivery fails if the node has ended.
                 let _ = handle.ask(inputs).await;
@@ -405,7 +410,7 @@ impl Membership {
         }
         if !additions.is_empty() {
             let enrolling = self.handle.caller.doors().groups.deliver(Enroll(additions));
-            crate::task::spawn(async move {
+            crate::runtime::task::spawn(async move {
                 // Delivery fails if the node has ended.
                 let _ = enrolling.await;
             });

@@ -23,11 +23,10 @@ use super::{
     wire::{self, NO_FROM},
 };
 use crate::{
-    events::Event,
-    messages::Inputs,
-    permit::Permit,
+    cluster::events::Event,
+    limits::permit::Permit,
     request::{FromPeer, Request, Response, value},
-    state::NodeState,
+    wiring::{messages::Inputs, state::NodeState},
 };
 
 /// How long a newcomer may take to answer at the address that it states.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::events::{Event, Peer};
+use crate::cluster::events::{Event, Peer};
 
 /// How long no further member has to come or go before a line is written. A guess: longer than the pause between two messages of
 /// news.

@@ -17,7 +17,7 @@ use super::{
     state::MembershipState,
     wire::{self, NO_FROM},
 };
-use crate::state::NodeState;
+use crate::wiring::state::NodeState;
 
 /// A comparison of views, and the request that carries it.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ impl Membership {
         let merge = MergeMode::IfPut;
         let first = self.sync_request(membership, sync, merge.of(membership, &peer), None);
         let (state, handle) = (self.state.clone(), self.handle.clone());
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             // A failed comparison is repeated with the next peer whose view differs.
             let _ = compare(&state, &handle, &to, first, merge, timeout).await;
             let _ = handle.ask(EndSync(peer)).await;

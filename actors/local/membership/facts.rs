@@ -25,7 +25,7 @@ use super::{
     news::NEWS_TIMEOUT,
     state::{FactsState, MembershipState},
 };
-use crate::{facts::tag_key, state::NodeState};
+use crate::{cluster::facts::tag_key, wiring::state::NodeState};
 
 /// How long a peer may take each time to answer a comparison. A request or an answer that is lost must cost little, because the
 /// node compares with one peer at a time; the last time is for peers that are slow.
@@ -76,7 +76,7 @@ impl Membership {
         membership.facts = FactsState { shown: view, announced: !alone, due };
         if let Some(changes) = changes {
             let broadcast = self.broadcast("changes", vec![peer::changes_to_value(&changes)], NEWS_TIMEOUT);
-            crate::task::spawn(broadcast);
+            crate::runtime::task::spawn(broadcast);
         }
     }
 
@@ -239,7 +239,7 @@ impl Handler<CompareFacts> for Membership {
         if compares && !membership.swim.expects_news(now) && membership.swim.status(&peer).is_some_and(Status::is_known)
         {
             let (state, handle, to) = (self.state.clone(), self.handle.clone(), to.clone());
-            crate::task::spawn(async move {
+            crate::runtime::task::spawn(async move {
                 // a failed comparison is repeated with the next peer whose facts differ
                 if let Err(why) = compare(&state, &handle, &to).await {
                     log::debug!(

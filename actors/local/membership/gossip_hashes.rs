@@ -7,7 +7,7 @@ use chinwag_protocol::{
 };
 
 use super::actor::Membership;
-use crate::messages::Differs;
+use crate::wiring::messages::Differs;
 
 /// The most groups that are checked for one probe. The next probe continues after them, so the cost of a probe does not
 /// depend on the number of groups.
@@ -59,7 +59,7 @@ impl Membership {
             return;
         }
         let doors = self.handle.caller.doors().clone();
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             for gid in differing {
                 // Delivery fails if the node has ended.
                 let _ = doors.gossip.deliver(Differs { gid, peer: nid }).await;

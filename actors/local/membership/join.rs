@@ -38,7 +38,7 @@ use super::{
 };
 use crate::{
     settings::Seed,
-    state::{NodeState, Returning},
+    wiring::state::{NodeState, Returning},
 };
 
 /// The pause after the first round in which no seed answered. It doubles after each further round. A guess.
@@ -295,7 +295,7 @@ enum SeedError {
 impl Membership {
     /// Joins the cluster, in a task of its own.
     pub(super) fn begin_joining(&self) {
-        let task = crate::task::spawn(join(self.state.clone(), self.handle.clone(), self.membership.clone()));
+        let task = crate::runtime::task::spawn(join(self.state.clone(), self.handle.clone(), self.membership.clone()));
         self.membership.borrow_mut().joining = Some(Task(task.abort_handle()));
     }
 
@@ -318,7 +318,7 @@ impl Membership {
             return;
         }
         let (state, handle, shared) = (self.state.clone(), self.handle.clone(), Rc::downgrade(&self.membership));
-        let task = crate::task::spawn(async move {
+        let task = crate::runtime::task::spawn(async move {
             let ask_again = first && join_through_welcoming_member(&state, &handle, &by).await;
             if let Some(membership) = shared.upgrade() {
                 if ask_again {

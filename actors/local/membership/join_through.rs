@@ -16,7 +16,7 @@ use super::{
     comparing::{EndSync, MergeMode, SyncRequest, TakePage, compared},
     facts,
 };
-use crate::{
+use crate::wiring::{
     messages::{Enter, Merge},
     state::NodeState,
 };

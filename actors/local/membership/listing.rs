@@ -12,7 +12,7 @@ use super::{
     actor::Membership,
     wire::{self, status_name},
 };
-use crate::facts::tags;
+use crate::cluster::facts::tags;
 
 /// The most bytes of tags in one list, so that the list of a large cluster can be written. Further members are listed without
 /// theirs. A guess: a quarter of the longest message.

@@ -15,7 +15,7 @@ use chinwag_protocol::{
 };
 
 use super::{state::SharedMembership, wire};
-use crate::{doors::Doors, messages::Inputs, state::NodeState};
+use crate::wiring::{doors::Doors, messages::Inputs, state::NodeState};
 
 /// What membership knows of the lives of nodes, for gossip, whose messages are numbered by life.
 pub(crate) struct KnownLives(Option<SharedMembership>);
@@ -63,7 +63,7 @@ impl LivenessObserver {
     pub(crate) fn life_raised(&self) {
         if self.membership.is_some() {
             let doors = self.doors.clone();
-            crate::task::spawn(async move {
+            crate::runtime::task::spawn(async move {
                 // Delivery fails if the node has ended.
                 let _ = doors.ask_membership(Inputs::of([])).await;
             });
@@ -94,7 +94,7 @@ impl LivenessObserver {
             None => Input::Answered(peer),
         };
         let doors = self.doors.clone();
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             // Delivery fails if the node has ended.
             let _ = doors.ask_membership(Inputs::of([input])).await;
         });

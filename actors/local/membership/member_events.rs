@@ -11,7 +11,7 @@ use chinwag_protocol::{
 };
 
 use super::{actor::Membership, state::MembershipState};
-use crate::events::Event;
+use crate::cluster::events::Event;
 
 impl Membership {
     pub(super) fn event(&self, membership: &mut MembershipState, event: MemberEvent<Nid>) {

@@ -77,6 +77,6 @@ pub(crate) use self::{
     state::SharedMembership,
 };
 pub use crate::{
-    events::{Event, Events, Peer},
+    cluster::events::{Event, Events, Peer},
     settings::{MembershipSettings as Settings, Seed},
 };

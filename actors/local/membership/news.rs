@@ -21,8 +21,8 @@ use super::{
     wire,
 };
 use crate::{
-    messages::{Broadcast, Inputs},
     request::Origin,
+    wiring::messages::{Broadcast, Inputs},
 };
 
 /// How long the news may take to reach the first peers.
@@ -58,7 +58,7 @@ impl Membership {
         }
         let (sender, receiver) = oneshot::channel();
         membership.farewell = Some(receiver);
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             futures_util::join!(join_all(broadcasts), join_all(passive));
             // `leave` may have timed out and dropped the receiver.
             let _ = sender.send(());

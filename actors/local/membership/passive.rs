@@ -37,7 +37,7 @@ impl Membership {
         let is_pending = |swim: &Swim<Nid>, node: &NodeAddr| swim.status(&node.key()) == Some(Status::Pending);
         passive.sort_by_key(|node| is_pending(&membership.swim, node));
         let (state, shared, gid, nodes) = (self.state.clone(), self.membership.clone(), gid.clone(), nodes.to_vec());
-        crate::task::spawn(async move {
+        crate::runtime::task::spawn(async move {
             let tell = async |to: NodeAddr| {
                 // Most members that have not been asked yet turn out not to be passive.
                 let end = state.now() + CALL_TIMEOUT;
@@ -67,7 +67,7 @@ impl Membership {
         method: impl Fn(&Sid) -> (&'static str, Value),
     ) {
         let calls = join_all(self.passive_calls(membership, groups, method));
-        crate::task::spawn(async move { drop(calls.await) });
+        crate::runtime::task::spawn(async move { drop(calls.await) });
     }
 
     /// Returns the calls that make passive members change their groups. `method` returns the method of `groups`, and its

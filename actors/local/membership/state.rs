@@ -25,11 +25,11 @@ use tokio::{
 
 use super::{bursts::Bursts, wire};
 use crate::{
-    events::{Event, Events, Peer, Subscribers},
-    load::Fill,
-    metrics::Change,
+    cluster::events::{Event, Events, Peer, Subscribers},
+    limits::load::Fill,
     settings::MembershipSettings,
-    state::{NodeState, Returning},
+    telemetry::metrics::Change,
+    wiring::state::{NodeState, Returning},
 };
 
 /// The most subscribers of one node, functions and streams together.

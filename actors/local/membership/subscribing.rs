@@ -9,10 +9,10 @@ use chinwag_protocol::{
 
 use super::{actor::Membership, state::Task};
 use crate::{
-    caller::Caller,
-    events::Events,
+    cluster::events::Events,
     request::{Origin, value},
     scripts::keep,
+    wiring::caller::Caller,
 };
 
 /// After how many consecutive failures a subscribed function is dropped, because its subscriber may be gone.
@@ -47,7 +47,7 @@ impl Membership {
             // Dropping the entry aborts this task, so it comes last.
             drop(ended);
         };
-        let task = crate::task::spawn(calling);
+        let task = crate::runtime::task::spawn(calling);
         membership.subscriptions.insert(id.clone(), Task(task.abort_handle()));
         value(id)
     }

@@ -44,14 +44,16 @@ pub(crate) use self::router::Router;
 pub use self::table::{MAX_CALLBACKS, MAX_SERVICES};
 pub(crate) use self::table::{Table, Target};
 use crate::{
-    caller::Caller,
-    messages::{
-        AddCallback, Admitted, Apply, CallbackFuture, Cross, Crossed, Evaluate, InterruptScripts, NameAndChance,
-        PerformMessage, ScriptsIdle, StartService,
-    },
-    near::Near,
     request::{Origin, ReplyFuture, Request, Response, answer_while_awaited},
+    runtime::thread_bound::ThreadBound,
     scripts::Host,
+    wiring::{
+        caller::Caller,
+        messages::{
+            AddCallback, Admitted, Apply, CallbackFuture, Cross, Crossed, Evaluate, InterruptScripts, NameAndChance,
+            PerformMessage, ScriptsIdle, StartService,
+        },
+    },
 };
 
 /// How long an unused callback that can be called once is kept. A guess: longer than any deadline.
@@ -96,7 +98,7 @@ impl Actor for Routes {
         }
         self.expire_callbacks(context);
         // an error means that the actor was replaced, which shares the router with this one
-        let _ = self.router.caller.doors().routes_near.set(Near::new(self.router.clone()));
+        let _ = self.router.caller.doors().routes_near.set(ThreadBound::new(self.router.clone()));
     }
 }
 
@@ -123,7 +125,7 @@ impl Handler<Cross> for Routes {
             call.context.time_left = call.context.time_left.saturating_sub(doors.clock.since(since));
             match doors.dispatch_here(call) {
                 Response::Now(reply) => answered.push((answer, reply)),
-                Response::Later(reply) => drop(crate::task::spawn(answer_while_awaited(reply, answer))),
+                Response::Later(reply) => drop(crate::runtime::task::spawn(answer_while_awaited(reply, answer))),
             }
         }
         actix::MessageResult(answered)

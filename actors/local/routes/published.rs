@@ -13,11 +13,9 @@ use tokio::sync::watch;
 
 use super::Table;
 use crate::{
-    doors::Doors,
-    facts::KnownFacts,
-    providers::offered_in,
+    cluster::{facts::KnownFacts, providers::offered_in},
     scripts::{Change, Directory},
-    state::NodeState,
+    wiring::{doors::Doors, state::NodeState},
 };
 
 /// The offered actors that shipped code sees.

@@ -25,18 +25,22 @@ use super::{
     table::{MAX_SERVICES, Table, Target},
 };
 use crate::{
-    caller::Caller,
-    choice,
-    doors::Answers,
-    messages::{Admitted, Lasting, Reconcile},
-    meters::Meter,
-    permit::Permit,
-    providers::{name_in, offer_key, offered_in},
-    request::{Origin, ReplyFuture, Request, Response, crashed, deadline_exceeded, ready, unknown_method, value},
+    cluster::providers::{name_in, offer_key, offered_in},
+    limits::permit::Permit,
+    outbound::choice,
+    request::{Origin, ReplyFuture, Request, Response, ready, stub, value},
+    runtime::{
+        errors::{crashed, deadline_exceeded, unknown_method},
+        time_limit::{TimeLimit, in_time},
+    },
     scripts::{Change, ShippedService},
-    state::NodeState,
-    stub,
-    time_limit::{TimeLimit, in_time},
+    telemetry::meters::Meter,
+    wiring::{
+        caller::Caller,
+        doors::Answers,
+        messages::{Admitted, Lasting, Reconcile},
+        state::NodeState,
+    },
 };
 
 /// Finds what answers a call.
@@ -432,7 +436,7 @@ impl Router {
         let doors = self.caller.doors();
         if gid.is_local() && doors.facts.set(doors.me.key(), &offer_key(name), methods)? {
             let doors = doors.clone();
-            crate::task::spawn(async move { doors.spread_facts().await });
+            crate::runtime::task::spawn(async move { doors.spread_facts().await });
         }
         Ok(())
     }

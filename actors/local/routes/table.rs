@@ -17,13 +17,13 @@ use chinwag_protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    load::Fill,
-    messages::{CallbackFuture, Lasting, RunsHere},
-    meters::Meter,
-    offered::Offered,
+    cluster::offered::Offered,
+    limits::load::Fill,
     request::Request,
     scripts::{Change, Directory, ShippedService},
     settings::Settings,
+    telemetry::meters::Meter,
+    wiring::messages::{CallbackFuture, Lasting, RunsHere},
 };
 
 /// The most callbacks that a node keeps. Each is a closure and a name.

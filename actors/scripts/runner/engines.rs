@@ -40,7 +40,7 @@ impl Runner {
         let since = self.turn.borrow().as_ref().map(|turn| turn.since);
         if let (Some(number), Some(since)) = (number, since) {
             let (runner, grace) = (Rc::downgrade(self), self.settings.grace);
-            crate::task::spawn(async move {
+            crate::runtime::task::spawn(async move {
                 tokio::time::sleep(grace).await;
                 let Some(runner) = runner.upgrade() else { return };
                 // a built-in function does not check for interrupts
@@ -91,9 +91,9 @@ impl Runner {
         };
         let (driver, outputs) = Driver::start(config, self.starter.as_deref())
             .map_err(|why| CallError::new(ErrorKind::Busy, format!("a script engine did not start: {why}")))?;
-        crate::task::spawn(handle_outputs(Rc::downgrade(self), number, outputs));
+        crate::runtime::task::spawn(handle_outputs(Rc::downgrade(self), number, outputs));
         if self.settings.inline.is_none() {
-            crate::task::spawn(watch(Rc::downgrade(self), number));
+            crate::runtime::task::spawn(watch(Rc::downgrade(self), number));
         }
         Ok(RunningEngine { number, driver, turn })
     }

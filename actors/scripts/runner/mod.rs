@@ -40,10 +40,9 @@ use super::{
     turn::Turn,
 };
 use crate::{
-    launcher::EngineStarter,
-    metrics::ScriptCounts,
-    request::{Origin, ReplyFuture, Sender, ready},
-    script::Script,
+    platform::launcher::EngineStarter,
+    request::{Origin, ReplyFuture, Sender, ready, script::Script},
+    telemetry::metrics::ScriptCounts,
 };
 
 /// The most senders that are remembered for the calls that their code makes after its answer.

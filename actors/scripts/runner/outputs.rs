@@ -47,7 +47,7 @@ impl Runner {
                     }
                 };
                 let runner = Rc::downgrade(self);
-                crate::task::spawn(async move {
+                crate::runtime::task::spawn(async move {
                     let reply = reply.await;
                     let Some(runner) = runner.upgrade() else { return };
                     if let Some(waiter) = runner.callers.borrow_mut().get_mut(&task)

@@ -1,0 +1,186 @@
+//! What the members say of themselves, as this node knows it: tags, offers, and whatever else is kept as a fact.
+//!
+//! A *fact* is a key and a value. Only its own node writes it. Every node keeps the facts of all members, so that reading them
+//! needs no request, from whichever thread. The facts of a member disappear with the member. [`chinwag_protocol::facts`]
+//! describes how they spread, and the membership actor carries them.
+//!
+//! | keys | facts |
+//! |---|---|
+//! | `tag/NAME` | the tags that a node's owner has set |
+//! | `offer/NAME`, `offer/NAME@GID` | the actors that a node offers: everywhere, or in one group |
+//! | `draining` | the node is about to stop |
+//! | `singleton/GID/NAME` | the fencing term of an actor that runs once in a group |
+
+use std::{
+    collections::BTreeMap,
+    ops::Bound,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    time::Duration,
+};
+
+pub(crate) use chinwag_protocol::facts::NodeFacts as MemberFacts;
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    facts::{FactStore, MAX_NODE_BYTES, MAX_TOTAL_BYTES},
+    identity::{Nid, NodeAddr},
+    value::Value,
+};
+use tokio::sync::watch;
+
+use crate::limits::load::Fill;
+
+/// The facts of all members, shared by the node's actors and its handles.
+pub(crate) struct Facts {
+    store: Mutex<FactStore>,
+    known: watch::Sender<Arc<KnownFacts>>,
+    /// What the last answer of each member showed.
+    answers: RwLock<BTreeMap<Nid, LastAnswer>>,
+}
+
+/// What the last answer of a member showed.
+#[derive(Clone, Copy, Debug, Default)]
+struct LastAnswer {
+    /// How many calls it had under way.
+    calls: Option<u32>,
+    /// How long it took to answer a probe, in microseconds.
+    round_trip: Option<u32>,
+}
+
+/// The facts of all members at one time, by the [`key`](NodeAddr::key) of the member. This node is one of them. Any other
+/// member that has no facts is left out.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KnownFacts {
+    pub members: BTreeMap<Nid, Arc<MemberFacts>>,
+}
+
+/// Iterates over the tags of a member, in the order of their names.
+pub(crate) fn tags(facts: &MemberFacts) -> impl Iterator<Item = (&str, &Value)> {
+    let from_tags = facts.entries.range::<str, _>((Bound::Included(TAG), Bound::Unbounded));
+    from_tags.map_while(|(key, value)| Some((key.strip_prefix(TAG)?, value)))
+}
+
+/// The beginning of the key of every tag.
+const TAG: &str = "tag/";
+
+/// Returns the key of the fact that is the tag of this name.
+pub(crate) fn tag_key(name: &str) -> String {
+    format!("{TAG}{name}")
+}
+
+impl Facts {
+    /// The facts of a node that has none and knows nobody.
+    pub(crate) fn new(me: &NodeAddr) -> Facts {
+        // the membership says in which life the node is
+        let store = FactStore::new(me, 1);
+        let known =
+            KnownFacts { members: store.facts_of(&me.key()).map(|own| (me.key(), own.clone())).into_iter().collect() };
+        Facts { store: Mutex::new(store), known: watch::Sender::new(Arc::new(known)), answers: RwLock::default() }
+    }
+
+    /// The facts as they are now.
+    pub(crate) fn known(&self) -> Arc<KnownFacts> {
+        self.known.borrow().clone()
+    }
+
+    /// Reports each change from now on. Changes that follow each other quickly can be reported as one.
+    #[allow(dead_code)]
+    pub(crate) fn changes(&self) -> watch::Receiver<Arc<KnownFacts>> {
+        self.known.subscribe()
+    }
+
+    fn store(&self) -> MutexGuard<'_, FactStore> {
+        self.store.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Works on the facts of all members. The closure also returns the members whose facts have changed.
+    pub(crate) fn update<T>(&self, work: impl FnOnce(&mut FactStore) -> (T, Vec<Nid>)) -> T {
+        // the lock is held until the change is reported, so that changes are reported in order
+        let mut store = self.store();
+        let (result, changed) = work(&mut store);
+        if !changed.is_empty() {
+            self.known.send_modify(|known| {
+                let members = &mut Arc::make_mut(known).members;
+                for nid in changed {
+                    match store.facts_of(&nid).filter(|facts| !facts.entries.is_empty() || members.contains_key(&nid)) {
+                        Some(facts) => drop(members.insert(nid, facts.clone())),
+                        None => drop(members.remove(&nid)),
+                    }
+                }
+            });
+        }
+        result
+    }
+
+    /// The life in which this node states its facts.
+    pub(crate) fn life(&self) -> u64 {
+        self.store().life()
+    }
+
+    /// The latest life that a node can state at present.
+    pub(crate) fn latest_life(&self) -> u64 {
+        self.store().latest_life()
+    }
+
+    /// The hash of the facts of all members, which members compare.
+    pub(crate) fn hash(&self) -> u64 {
+        self.store().hash()
+    }
+
+    /// Whether a member that states this hash holds other facts than this node.
+    pub(crate) fn differ(&self, theirs: u64) -> bool {
+        self.store().differs(theirs)
+    }
+
+    /// Sets a fact of this node, or removes it. Returns whether that changed anything.
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`] if the fact is too large.
+    pub(crate) fn set(&self, me: Nid, key: &str, value: Option<Value>) -> Result<bool, CallError> {
+        let refused = |why: chinwag_protocol::facts::FactError| CallError::new(ErrorKind::BadArgument, why.to_string());
+        self.update(|store| {
+            let set = store.set(key, value).map_err(refused);
+            let changed = if set == Ok(true) { vec![me] } else { Vec::new() };
+            (set, changed)
+        })
+    }
+
+    /// How many calls a member has under way, as it last said; `None` if it has not said.
+    pub(crate) fn load_of(&self, member: &Nid) -> Option<u32> {
+        self.answers.read().unwrap_or_else(PoisonError::into_inner).get(member)?.calls
+    }
+
+    /// Takes note of how many calls a member has under way.
+    pub(crate) fn note_load(&self, member: Nid, calls: Option<u32>) {
+        if let Some(calls) = calls {
+            self.answers.write().unwrap_or_else(PoisonError::into_inner).entry(member).or_default().calls = Some(calls);
+        }
+    }
+
+    /// How long a member took to answer this node's last probe; `None` if this node has not probed it.
+    pub(crate) fn round_trip_of(&self, member: &Nid) -> Option<Duration> {
+        let answers = self.answers.read().unwrap_or_else(PoisonError::into_inner);
+        answers.get(member)?.round_trip.map(|micros| Duration::from_micros(micros.into()))
+    }
+
+    /// Takes note of how long a member took to answer a probe.
+    pub(crate) fn note_round_trip(&self, member: Nid, took: Duration) {
+        let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
+        let mut answers = self.answers.write().unwrap_or_else(PoisonError::into_inner);
+        answers.entry(member).or_default().round_trip = Some(micros);
+    }
+
+    /// Forgets what nodes said that are no members any more.
+    pub(crate) fn retain_answers(&self, is_member: impl Fn(&Nid) -> bool) {
+        self.answers.write().unwrap_or_else(PoisonError::into_inner).retain(|nid, _| is_member(nid));
+    }
+
+    /// Returns how much the node holds, by name.
+    pub(crate) fn fills(&self) -> [(&'static str, Fill); 2] {
+        let (own, others) = self.store().bytes();
+        // each member past the bound takes a little more
+        [
+            ("facts.ownBytes", Fill::new(own, MAX_NODE_BYTES)),
+            ("facts.memberBytes", Fill::new(others, 2 * MAX_TOTAL_BYTES)),
+        ]
+    }
+}

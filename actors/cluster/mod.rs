@@ -1,0 +1,6 @@
+//! What a node knows of the members: their events, their facts, and the actors that they offer.
+
+pub(crate) mod events;
+pub(crate) mod facts;
+pub(crate) mod offered;
+pub(crate) mod providers;

@@ -1,0 +1,267 @@
+//! The actors that this node offers, by name, and the calls that it makes on those of other members.
+//!
+//! Every thread of the program reads the registry, so that a message to an actor of the same node needs no message to the node.
+
+use std::{
+    any::Any,
+    collections::BTreeMap,
+    fmt,
+    sync::{
+        Arc, Mutex, PoisonError, RwLock,
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+    },
+};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    identity::Nid,
+    routing::{STEP, mix},
+    value::{Object, Text, Value},
+};
+use tokio::sync::watch;
+
+use crate::{
+    request::{Request, Response, span::Span},
+    runtime::errors::unknown_method,
+};
+
+/// The most messages in a row that an actor can leave unanswered until their callers give up. Then it gets one message at a time,
+/// so that its mailbox takes no more memory. A guess: more than a node admits at a time by default.
+pub(crate) const MAX_ABANDONED: usize = 4_096;
+
+/// The actors that a node offers.
+pub(crate) struct Offers {
+    offered: RwLock<BTreeMap<Text, Arc<Offered>>>,
+    /// How many calls of this node each member has under way.
+    calls: Mutex<BTreeMap<Nid, Arc<AtomicUsize>>>,
+    draws: AtomicU64,
+    is_closed: AtomicBool,
+}
+
+impl Offers {
+    /// Returns the registry of a node that offers nothing yet. The seed decides the random choices between members.
+    pub(crate) fn new(seed: &[u8; 32]) -> Offers {
+        let seed = seed.iter().fold(0, |seed: u64, byte| mix(seed ^ u64::from(*byte)).wrapping_add(STEP));
+        Offers {
+            offered: RwLock::default(),
+            calls: Mutex::default(),
+            draws: AtomicU64::new(seed),
+            is_closed: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the actor that is offered under a name.
+    pub(crate) fn find(&self, name: &str) -> Option<Arc<Offered>> {
+        self.offered.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+    }
+
+    /// Adds an actor, in place of one that had its name.
+    pub(crate) fn add(&self, offered: Arc<Offered>) {
+        let replaced =
+            self.offered.write().unwrap_or_else(PoisonError::into_inner).insert(offered.name.clone(), offered);
+        if let Some(replaced) = replaced {
+            replaced.withdraw();
+        }
+    }
+
+    /// Removes an actor.
+    pub(crate) fn remove(&self, name: &str) {
+        let removed = self.offered.write().unwrap_or_else(PoisonError::into_inner).remove(name);
+        if let Some(removed) = removed {
+            removed.withdraw();
+        }
+    }
+
+    /// Removes all actors, because the node ends.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+        let removed = std::mem::take(&mut *self.offered.write().unwrap_or_else(PoisonError::into_inner));
+        removed.into_values().for_each(|removed| removed.withdraw());
+    }
+
+    /// Whether the node has ended.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::Relaxed)
+    }
+
+    /// Returns the names of the actors that have stopped.
+    pub(crate) fn stopped(&self) -> Vec<Text> {
+        let offered = self.offered.read().unwrap_or_else(PoisonError::into_inner);
+        offered.values().filter(|offered| !offered.is_connected()).map(|offered| offered.name.clone()).collect()
+    }
+
+    /// Whether the node offers nothing.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.offered.read().unwrap_or_else(PoisonError::into_inner).is_empty()
+    }
+
+    /// Returns the counter of the calls that this node has under way on a member.
+    pub(crate) fn calls_on(&self, member: Nid) -> Arc<AtomicUsize> {
+        let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(calls) = calls.get(&member) {
+            return calls.clone();
+        }
+        // members come and go, and their counters with them
+        calls.retain(|_, calls| Arc::strong_count(calls) > 1);
+        calls.entry(member).or_default().clone()
+    }
+
+    /// Draws a random number.
+    pub(crate) fn draw(&self) -> u64 {
+        mix(self.draws.fetch_add(STEP, Ordering::Relaxed))
+    }
+}
+
+/// An actor that a node offers.
+pub(crate) struct Offered {
+    /// The name under which the actor is one of the node's own services.
+    pub name: Text,
+    pub methods: Vec<Method>,
+    is_connected: Box<dyn Fn() -> bool + Send + Sync>,
+    is_withdrawn: AtomicBool,
+    withdrawn: watch::Sender<bool>,
+    under_way: AtomicUsize,
+    abandoned: AtomicUsize,
+}
+
+/// A type of message that an offered actor handles.
+pub(crate) struct Method {
+    pub name: Text,
+    /// Performs a call, which holds the message as a value.
+    pub perform: Perform,
+    /// The JSON schemas of the message and its result, `{message, result}`, if the offer states them.
+    pub schema: Option<Value>,
+    /// The address for messages of the same program, a `LocalAddress<M>`.
+    pub local: Arc<dyn Any + Send + Sync>,
+}
+
+/// Performs a call, which holds the message as a value.
+pub(crate) type Perform = Box<dyn Fn(Request, Place) -> Response + Send + Sync>;
+
+impl Offered {
+    pub(crate) fn new(name: Text, methods: Vec<Method>, is_connected: Box<dyn Fn() -> bool + Send + Sync>) -> Offered {
+        Offered {
+            name,
+            methods,
+            is_connected,
+            is_withdrawn: AtomicBool::new(false),
+            withdrawn: watch::Sender::new(false),
+            under_way: AtomicUsize::new(0),
+            abandoned: AtomicUsize::new(0),
+        }
+    }
+
+    /// Performs a call on the thread of the node.
+    pub(crate) fn perform(self: &Arc<Offered>, request: Request) -> Response {
+        let Some(method) = self.methods.iter().find(|method| method.name == request.call.method) else {
+            return Response::Now(Err(unknown_method(&request.call.service, &request.call.method)));
+        };
+        match self.enter() {
+            Ok(place) => {
+                let span = Span::of(&request.call);
+                span.around(|| (method.perform)(request, place))
+            }
+            Err(error) => Response::Now(Err(error)),
+        }
+    }
+
+    /// Returns the schemas of the methods, by their names.
+    pub(crate) fn schemas(&self) -> Value {
+        let schema = |method: &Method| (method.name.clone(), method.schema.clone().unwrap_or(Value::Null));
+        Value::Object(self.methods.iter().map(schema).collect::<Object>())
+    }
+
+    /// Whether the actor runs.
+    pub(crate) fn is_connected(&self) -> bool {
+        (self.is_connected)()
+    }
+
+    /// Whether the node no longer offers the actor.
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.is_withdrawn.load(Ordering::Relaxed)
+    }
+
+    /// Waits until the node no longer offers the actor.
+    pub(crate) async fn withdrawn(&self) {
+        // the sender lives as long as this
+        let _ = self.withdrawn.subscribe().wait_for(|withdrawn| *withdrawn).await;
+    }
+
+    /// Reports when the actor is withdrawn, and when it has been removed.
+    pub(crate) fn changes(&self) -> watch::Receiver<bool> {
+        self.withdrawn.subscribe()
+    }
+
+    /// Tells those who use the actor that the node no longer offers it.
+    pub(crate) fn withdraw(&self) {
+        self.is_withdrawn.store(true, Ordering::Relaxed);
+        self.withdrawn.send_replace(true);
+    }
+
+    /// Takes a place among the messages that the actor has yet to answer.
+    fn enter(self: &Arc<Offered>) -> Result<Place, CallError> {
+        let others = self.under_way.fetch_add(1, Ordering::Relaxed);
+        let place = Place { offered: self.clone(), was_sent: true };
+        if self.abandoned.load(Ordering::Relaxed) >= MAX_ABANDONED && others > 0 {
+            place.refused();
+            let message = format!("{} has left {MAX_ABANDONED} messages unanswered", self.name);
+            return Err(CallError::new(ErrorKind::Busy, message));
+        }
+        Ok(place)
+    }
+}
+
+impl fmt::Debug for Offered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Offered({})", self.name)
+    }
+}
+
+/// The place of a message among those that an actor has yet to answer. If it is dropped before the answer, the caller has given up,
+/// and the message may still take memory in the mailbox.
+pub(crate) struct Place {
+    offered: Arc<Offered>,
+    was_sent: bool,
+}
+
+impl Place {
+    /// Gives the place back, because the actor has answered. It had then taken all earlier messages out of its mailbox.
+    pub(crate) fn answered(mut self) {
+        self.was_sent = false;
+        self.offered.abandoned.store(0, Ordering::Relaxed);
+    }
+
+    /// Gives the place back, because the message was not sent to the actor.
+    pub(crate) fn refused(mut self) {
+        self.was_sent = false;
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.offered.under_way.fetch_sub(1, Ordering::Relaxed);
+        if self.was_sent {
+            self.offered.abandoned.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_actor_that_answers_nobody_gets_one_message_at_a_time_until_it_answers() {
+        let silent = Arc::new(Offered::new("silent".into(), Vec::new(), Box::new(|| true)));
+        for _ in 0..MAX_ABANDONED {
+            drop(silent.enter().ok().unwrap());
+        }
+        let first = silent.enter().ok().unwrap();
+        for _ in 0..3 {
+            assert_eq!(silent.enter().err().map(|error| error.kind), Some(ErrorKind::Busy));
+        }
+        first.answered();
+        let both = [silent.enter(), silent.enter()];
+        assert!(both.iter().all(Result::is_ok));
+    }
+}

@@ -1,0 +1,139 @@
+//! Which members offer an actor, by what they say of themselves.
+//!
+//! | fact | value |
+//! |---|---|
+//! | `offer/NAME` | the names of the methods of an actor that is offered in every group |
+//! | `offer/NAME@GID` | the same, of an actor that is offered in one group, where it comes before the other |
+//! | `draining` | the node is about to stop, and takes only messages that no other member can take |
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    sync::Arc,
+};
+
+use chinwag_protocol::{
+    group::Group,
+    identity::{Gid, Nid, NodeAddr, Sid},
+    routing::{DRAINING, Filters, is_tagged},
+    value::{Text, Value},
+};
+
+use crate::cluster::facts::{KnownFacts, MemberFacts};
+
+/// The key of the fact by which a node says that it offers an actor under this name.
+pub(crate) fn offer_key(service: &str) -> Text {
+    Text::from("offer/") + service
+}
+
+/// The name of an actor that is offered in one group.
+pub(crate) fn name_in(gid: &Gid, name: &str) -> Text {
+    Text::from(name) + "@" + gid.as_str()
+}
+
+/// Finds the names by which members have an actor, or any other service, that is called by this name in a group.
+pub(crate) struct OwnNames<'a> {
+    known: &'a KnownFacts,
+    everywhere: &'a Text,
+    in_group: Text,
+    /// The key of the fact by which a member says that it has the actor in this group alone.
+    key: Text,
+}
+
+impl<'a> OwnNames<'a> {
+    pub(crate) fn new(known: &'a KnownFacts, gid: &Gid, name: &'a Text) -> OwnNames<'a> {
+        let in_group = name_in(gid, name);
+        OwnNames { known, everywhere: name, key: offer_key(&in_group), in_group }
+    }
+
+    /// The name among this member's own services. An actor that it offers in this group comes before one that it offers everywhere.
+    pub(crate) fn on(&self, member: &Nid) -> &Text {
+        let is_in_group = self.known.members.get(member).is_some_and(|member| member.entries.contains_key(&self.key));
+        if is_in_group { &self.in_group } else { self.everywhere }
+    }
+}
+
+/// Returns the name of an actor that can be called only by those who have its address. No offer has such a name.
+pub(crate) fn unlisted_name(unique: &str) -> Text {
+    Text::from("@") + unique
+}
+
+/// Whether an actor of this name can be called only by those who have its address, because the node does not say that it has it.
+pub(crate) fn is_unlisted(service: &str) -> bool {
+    service.starts_with('@')
+}
+
+/// A member that offers an actor.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Provider {
+    /// The member's identifier in the group.
+    pub sid: Sid,
+    /// The member's address.
+    pub node: NodeAddr,
+    /// The names of the actor's methods.
+    pub methods: Vec<String>,
+    /// Whether the member is about to stop. It gets no message that another member could get.
+    pub draining: bool,
+    /// The member's [`key`](NodeAddr::key).
+    pub(crate) key: Nid,
+    /// The name of the actor among the member's own services.
+    pub(crate) service: Text,
+}
+
+/// The members of a group that offer an actor and have these tags, in the order of their keys. Those that are about to stop come last.
+pub(crate) fn providers(
+    known: &KnownFacts,
+    members: &Group,
+    gid: &Gid,
+    name: &str,
+    filters: &Filters,
+) -> Vec<Provider> {
+    let own_name = name_in(gid, name);
+    let provider = |(key, member): (&Nid, &Arc<MemberFacts>)| {
+        let sid = members.sid_of(key)?;
+        let offer = |service: &str| Some((Text::from(service), member.entries.get(offer_key(service).as_str())?));
+        let (service, methods) = offer(&own_name).or_else(|| offer(name))?;
+        has_tags(member, filters).then(|| Provider {
+            sid: sid.clone(),
+            node: member.node.clone(),
+            methods: names(methods),
+            draining: member.entries.contains_key(DRAINING),
+            key: *key,
+            service,
+        })
+    };
+    let mut providers: Vec<Provider> = known.members.iter().filter_map(provider).collect();
+    providers.sort_by_key(|provider| provider.draining);
+    providers
+}
+
+/// The names of all actors that members of a group offer, with the names of their methods.
+pub(crate) fn offered_in(known: &KnownFacts, members: &Group, gid: &Gid) -> BTreeMap<String, BTreeSet<String>> {
+    let mut offered: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for member in known.members.iter().filter(|(key, _)| members.contains(key)).map(|(_, member)| member) {
+        let offers = member
+            .entries
+            .range::<str, _>((Bound::Included("offer/"), Bound::Unbounded))
+            .map_while(|(key, methods)| Some((key.strip_prefix("offer/")?, methods)));
+        for (service, methods) in offers {
+            let name = match service.split_once('@') {
+                None => service,
+                Some((name, group)) if group == gid.as_str() => name,
+                Some(_) => continue,
+            };
+            offered.entry(name.to_owned()).or_default().extend(names(methods));
+        }
+    }
+    offered
+}
+
+/// Whether a member has all of these tags.
+pub(crate) fn has_tags(member: &MemberFacts, filters: &Filters) -> bool {
+    is_tagged(filters, |tag| member.entries.get((Text::from("tag/") + tag).as_str()))
+}
+
+fn names(methods: &Value) -> Vec<String> {
+    let methods = methods.as_array().into_iter().flat_map(|methods| methods.iter());
+    methods.filter_map(|method| method?.as_str().map(str::to_owned)).collect()
+}

@@ -1,0 +1,3 @@
+//! The path of a call into a node.
+
+pub(crate) mod admission;

@@ -1,0 +1,101 @@
+//! Calls from a thread of an application on a node that runs on another thread.
+//!
+//! ```text
+//! a thread that answers requests                      the thread of the node
+//! Crossing::dispatch   the call waits
+//!                      all that is ready has run  ->  Cross: performs the calls that have come together
+//!                      the callers continue       <-  the answers that were there at once
+//! ```
+//!
+//! It costs more to wake a thread than to perform a usual call. Calls that a thread makes at the same moment therefore cross together, and
+//! so do their answers. An answer that takes longer crosses alone.
+
+use std::{
+    cell::{Cell, RefCell},
+    fmt,
+    rc::Rc,
+    sync::Arc,
+};
+
+use chinwag_protocol::call::{Call, Reply};
+use tokio::{sync::oneshot, time::Instant};
+
+use crate::{
+    dispatch::admission::{Kind, classify},
+    handle::NodeHandle,
+    request::Response,
+    runtime::errors::crashed,
+    wiring::{
+        doors::Doors,
+        messages::{Cross, Crossed},
+    },
+};
+
+/// Makes the calls of one thread on a node. Clones share what waits.
+#[derive(Clone)]
+pub struct Crossing(Rc<Waiting>);
+
+struct Waiting {
+    doors: Arc<Doors>,
+    calls: RefCell<Vec<Crossed>>,
+    has_task: Cell<bool>,
+}
+
+impl fmt::Debug for Crossing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Crossing").field("calls", &self.0.calls.borrow().len()).finish_non_exhaustive()
+    }
+}
+
+impl Crossing {
+    /// Begins with no calls. The threads of a program each have a value of their own.
+    ///
+    /// ```
+    /// use chinwag_actors::crossing::Crossing;
+    /// use chinwag_protocol::{call::Call, identity::Gid};
+    /// # use chinwag_actors::{environment::Environment, node};
+    /// # actix::System::new().block_on(async {
+    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+    /// let crossing = Crossing::new(&node);
+    /// let call = Call::new(Gid::local(), "status", "get", vec!["port".into()]);
+    /// assert_eq!(crossing.dispatch(call).reply().await?.into_value(), 8080.into());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn new(node: &NodeHandle) -> Crossing {
+        let doors = node.caller().doors().clone();
+        Crossing(Rc::new(Waiting { doors, calls: RefCell::default(), has_task: Cell::new(false) }))
+    }
+
+    /// Answers a call from outside, as [`NodeHandle::dispatch`] does. On the thread of the node, the answer of a service written in Rust is
+    /// there at once in most cases.
+    pub fn dispatch(&self, call: Call) -> Response {
+        let waiting = &self.0;
+        if let Some(routes) = waiting.doors.routes_for(&call) {
+            return waiting.doors.dispatch_to(&*routes, call);
+        }
+        if matches!(classify(&call), Kind::Gossip | Kind::Membership) {
+            return waiting.doors.dispatch_here(call);
+        }
+        let (answer, answered) = oneshot::channel();
+        waiting.calls.borrow_mut().push(Crossed { call, since: Instant::now(), answer });
+        if !waiting.has_task.replace(true) {
+            let waiting = waiting.clone();
+            // tasks run in the order in which they are woken
+            crate::runtime::task::spawn(async move { waiting.cross().await });
+        }
+        // a node that ends may have begun the call
+        Response::Later(Box::pin(async move { answered.await.unwrap_or_else(|_| Err(crashed(&"routes"))) }))
+    }
+}
+
+impl Waiting {
+    async fn cross(&self) {
+        self.has_task.set(false);
+        let calls = self.calls.take();
+        // an error means that the node has ended, which the callers learn from the end of their channels
+        for (answer, reply) in self.doors.routes.deliver(Cross(calls)).await.unwrap_or_default() {
+            // an error means that the caller no longer waits
+            let _: Result<(), Reply> = answer.send(reply);
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! The actor that starts and ends what a node runs: the services of groups, the services that users install, and the
+//! node's own actors when the node ends.
+
+use std::{cell::RefCell, collections::BTreeMap, fmt, rc::Rc, sync::Arc, time::Duration};
+
+use actix::{Actor, Context, Handler, ResponseFuture};
+use chinwag_protocol::{call::CallError, identity::Gid, routing::DRAINING, value::Text};
+
+use crate::{
+    handle::NodeHandle,
+    local::routes::Table,
+    node::supervisor::{Ready, Supervisor, add_route},
+    offer::keep,
+    runtime::supervise::{Deliver, Supervised},
+    service::{AnyService, Scope},
+    wiring::{
+        messages::{AddOffer, Close, Deleted, Drain, FinishSaving, Install, Keep, Reconcile, RemoveOffer, Stop},
+        state::NodeState,
+    },
+};
+
+/// Starts and ends what the node runs.
+pub(crate) struct Lifecycle {
+    state: Rc<NodeState>,
+    node: NodeHandle,
+    table: Rc<RefCell<Table>>,
+    /// The services of every group.
+    services: Arc<[AnyService]>,
+    running: Rc<RefCell<Running>>,
+}
+
+/// What runs. It is kept outside the actor, so that a panic loses none of it.
+#[derive(Default)]
+pub(crate) struct Running {
+    groups: BTreeMap<Gid, Supervised<Supervisor>>,
+    services: BTreeMap<String, Box<dyn Fn()>>,
+    /// Called once, when the node is told to stop.
+    on_stop: Option<Box<dyn FnOnce()>>,
+    /// Each ends one of the node's own actors.
+    closers: Vec<Box<dyn Fn()>>,
+    /// Whether the node has been told to drain.
+    draining: bool,
+}
+
+impl Running {
+    /// Nothing runs yet. `on_stop` is called once, when the node is told to stop.
+    pub(crate) fn new(on_stop: Box<dyn FnOnce()>) -> Running {
+        Running { on_stop: Some(on_stop), ..Running::default() }
+    }
+
+    /// Adds closures that are called when the node is closed. Each ends one of the node's own actors.
+    pub(crate) fn close_with(&mut self, closers: impl IntoIterator<Item = Box<dyn Fn()>>) {
+        self.closers.extend(closers);
+    }
+}
+
+impl fmt::Debug for Lifecycle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Lifecycle({})", self.state.me)
+    }
+}
+
+impl Lifecycle {
+    pub(crate) fn new(
+        state: Rc<NodeState>,
+        node: NodeHandle,
+        table: Rc<RefCell<Table>>,
+        services: Arc<[AnyService]>,
+        running: Rc<RefCell<Running>>,
+    ) -> Lifecycle {
+        Lifecycle { state, node, table, services, running }
+    }
+
+    /// Returns the supervisor of a group, and starts it unless it runs.
+    fn open(&self, gid: &Gid) -> Supervised<Supervisor> {
+        if let Some(supervisor) = self.running.borrow().groups.get(gid) {
+            return supervisor.clone();
+        }
+        self.table.borrow_mut().open_group(gid);
+        let (table, services) = (self.table.clone(), self.services.clone());
+        let scope = Scope::new(self.node.clone(), gid.clone());
+        let supervisor = Supervised::new(gid.as_str());
+        supervisor.start(move || Supervisor::new(table.clone(), services.clone(), scope.clone()), |_| {});
+        self.running.borrow_mut().groups.insert(gid.clone(), supervisor.clone());
+        supervisor
+    }
+
+    /// Runs a service of the node itself, in place of a service of the same name.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Reserved`](chinwag_protocol::call::ErrorKind::Reserved) if a built-in service has the name.
+    pub(crate) fn install(&self, Install { name, methods, start }: Install) -> Result<(), CallError> {
+        self.table.borrow().check_free(&Gid::local(), &name)?;
+        let replaced = self.running.borrow_mut().services.remove(&name);
+        if let Some(close) = replaced {
+            close();
+        }
+        let scope = Scope::new(self.node.clone(), Gid::local());
+        let methods = methods.into_iter().map(Text::from).collect();
+        // only nodes may call this service, so a tool must not replace it
+        let is_built_in = name == "keyring";
+        let close = start(add_route(&self.table, &scope, &name, methods, is_built_in));
+        self.running.borrow_mut().services.insert(name, close);
+        Ok(())
+    }
+}
+
+impl Actor for Lifecycle {
+    type Context = Context<Lifecycle>;
+}
+
+impl Handler<Reconcile> for Lifecycle {
+    type Result = ResponseFuture<()>;
+
+    fn handle(&mut self, Reconcile(gid): Reconcile, _: &mut Context<Lifecycle>) -> Self::Result {
+        // the map decides as it is now, because messages can overtake each other
+        let config = self.state.groups.borrow().entry(&gid).ok().map(|entry| entry.config.clone());
+        if let Some(config) = config {
+            self.state.scripts.directory().configure(&config);
+            let ready = self.open(&gid).deliver(Ready);
+            return Box::pin(async move {
+                // an answer means that the services run; on an error, the supervisor panicked and is replaced
+                let _ = ready.await;
+            });
+        }
+        self.table.borrow_mut().remove_group(&gid);
+        let supervisor = self.running.borrow_mut().groups.remove(&gid);
+        if let Some(supervisor) = supervisor {
+            supervisor.close();
+        }
+        let deleting = self.node.caller().doors().gossip.deliver(Deleted(gid));
+        Box::pin(async move {
+            // on an error, the replacement of the gossip actor finds out by itself
+            let _ = deleting.await;
+        })
+    }
+}
+
+impl Handler<Install> for Lifecycle {
+    type Result = Result<(), CallError>;
+
+    fn handle(&mut self, install: Install, _: &mut Context<Lifecycle>) -> Self::Result {
+        self.install(install)
+    }
+}
+
+impl Handler<AddOffer> for Lifecycle {
+    type Result = Result<(), CallError>;
+
+    fn handle(&mut self, AddOffer(start): AddOffer, _: &mut Context<Lifecycle>) -> Self::Result {
+        let (offered, close) = start();
+        if let Err(refused) = self.table.borrow_mut().offer(offered.clone()) {
+            close();
+            return Err(refused);
+        }
+        self.running.borrow_mut().services.insert(offered.name.to_string(), close);
+        self.node.caller().doors().offers.add(offered);
+        Ok(())
+    }
+}
+
+impl Handler<Keep> for Lifecycle {
+    type Result = ();
+
+    fn handle(&mut self, Keep(posted): Keep, _: &mut Context<Lifecycle>) {
+        let keeping = crate::runtime::task::spawn(keep(self.node.caller().doors().clone(), posted));
+        self.running.borrow_mut().close_with([Box::new(move || keeping.abort()) as Box<dyn Fn()>]);
+    }
+}
+
+impl Handler<RemoveOffer> for Lifecycle {
+    type Result = ();
+
+    fn handle(&mut self, RemoveOffer(name): RemoveOffer, _: &mut Context<Lifecycle>) {
+        self.table.borrow_mut().withdraw(&name);
+        self.node.caller().doors().offers.remove(&name);
+        let close = self.running.borrow_mut().services.remove(name.as_str());
+        if let Some(close) = close {
+            close();
+        }
+    }
+}
+
+/// How long a node that drains still performs whatever it is sent. Meanwhile the other members hear that it drains. A guess: facts
+/// take less than half a second. Those that hear it later send their messages to another member when this one refuses them.
+const NOTICE: Duration = Duration::from_millis(500);
+
+/// How long the calls under way may take to finish: more than the default deadline of a call. With the notice, the farewell and the
+/// last changes of the state, a node ends within the ten seconds after which container runtimes kill a process.
+const WORK: Duration = Duration::from_secs(6);
+
+/// How often the node checks whether it has finished.
+const WORK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Takes a node out of the members that get messages for any member or by key, lets it finish its work, and stops it.
+async fn drain(state: Rc<NodeState>, node: NodeHandle) {
+    let doors = node.caller().doors().clone();
+    let facts = doors.facts.known();
+    let offers =
+        facts.members.get(&state.nid).is_some_and(|own| own.entries.keys().any(|key| key.starts_with("offer/")));
+    let has_company = state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1);
+    if offers && has_company {
+        if let Err(why) = doors.set_fact(DRAINING, Some(true.into())).await {
+            log::warn!(
+                target: "chinwag::node", cause:% = why;
+                "the other members do not hear that this node drains: {why}"
+            );
+        }
+        state.clock.sleep(NOTICE).await;
+    }
+    node.refuse_calls();
+    let end = state.clock.after(WORK);
+    let has_work = || state.admission.under_way() != (0, 0) || !state.performs.is_empty();
+    while has_work() && state.clock.until(end) > Duration::ZERO {
+        // what the calls under way change is still stored
+        if let Some(saving) = state.saving.as_ref().filter(|_| state.admission.under_way() == (0, 0)) {
+            saving.freeze();
+        }
+        state.clock.sleep(WORK_INTERVAL).await;
+    }
+    // an error means that the node has ended
+    let _ = node.begin_stop().await;
+}
+
+impl Handler<Drain> for Lifecycle {
+    type Result = ();
+
+    fn handle(&mut self, _: Drain, _: &mut Context<Lifecycle>) {
+        let mut running = self.running.borrow_mut();
+        if !std::mem::replace(&mut running.draining, true) && !self.node.is_stopping() {
+            let draining = crate::runtime::task::spawn(drain(self.state.clone(), self.node.clone()));
+            running.close_with([Box::new(move || draining.abort()) as Box<dyn Fn()>]);
+        }
+    }
+}
+
+impl Handler<Stop> for Lifecycle {
+    type Result = ();
+
+    fn handle(&mut self, _: Stop, _: &mut Context<Lifecycle>) {
+        // this happens before the answer, so that a node performs no call of a caller that has the answer
+        self.node.refuse_calls();
+        let on_stop = self.running.borrow_mut().on_stop.take();
+        if let Some(on_stop) = on_stop {
+            on_stop();
+        }
+    }
+}
+
+impl Handler<FinishSaving> for Lifecycle {
+    type Result = ResponseFuture<()>;
+
+    fn handle(&mut self, _: FinishSaving, _: &mut Context<Lifecycle>) -> Self::Result {
+        let saving = self.state.saving.clone();
+        Box::pin(async move {
+            if let Some(saving) = saving {
+                saving.finish().await;
+            }
+        })
+    }
+}
+
+impl Handler<Close> for Lifecycle {
+    type Result = ();
+
+    fn handle(&mut self, _: Close, _: &mut Context<Lifecycle>) {
+        self.table.borrow_mut().clear();
+        self.node.caller().doors().offers.close();
+        // wakes the callers that wait for a change: there will be none
+        self.state.groups.changes.report();
+        self.state.scripts.close();
+        let Running { groups, services, closers, .. } = std::mem::take(&mut *self.running.borrow_mut());
+        groups.into_values().for_each(|supervisor| supervisor.close());
+        services.into_values().chain(closers).for_each(|close| close());
+    }
+}

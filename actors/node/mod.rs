@@ -1,0 +1,495 @@
+//! Starts the actors of one node.
+//!
+//! ```text
+//! start(environment)                  starts the services that every node needs; the others start with the first call on them
+//! the first call on a known group     -> Reconcile: starts the group's supervisor, so that a group that is never called costs nothing
+//! groups.put, groups.del              -> Reconcile: starts the group's supervisor, or ends it
+//! NodeHandle::install                 -> Install: starts an actor that holds the service's state
+//! status.stop, NodeHandle::begin_stop -> Stop: calls Environment::on_stop; the caller of start closes the node once calls are answered
+//! ```
+
+pub mod environment;
+pub(crate) mod lifecycle;
+pub(crate) mod supervisor;
+
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    future::pending,
+    rc::{Rc, Weak},
+    sync::{Arc, OnceLock, atomic::AtomicBool},
+    thread,
+};
+
+use actix::{Actor, Addr, Context, Handler};
+use chinwag_protocol::{
+    call::Rights,
+    durable::{self, Recorder},
+    group::{Group, GroupConfig, Groups, Sharing},
+    identity::{Gid, NodeAddr},
+    peer::MAX_GROUPS,
+    value::{Object, Text, Value},
+};
+use tokio::sync::{mpsc, watch};
+
+use crate::{
+    cluster::{
+        facts::{Facts, tag_key},
+        offered::Offers,
+    },
+    handle::NodeHandle,
+    limits::budget::Budgets,
+    local::{
+        comm::{self, Comm, Lanes},
+        comm_here::CommHere,
+        gossip::{self, FormerGossip, Gossip, GossipState},
+        groups,
+        load_sources::LoadSources,
+        membership::{self, LivenessObserver, Membership, SharedMembership},
+        routes::{self, Router, Routes, ScriptHost, Table},
+        status::{self, Status},
+    },
+    node::{
+        environment::{Environment, OnLost},
+        lifecycle::{Lifecycle, Running},
+    },
+    persistence::saving::Saving,
+    platform::durable::Durable,
+    request::Request,
+    runtime::{
+        clock::Clock,
+        supervise::{StartOnDemand, Supervised},
+        thread_bound::ThreadBound,
+    },
+    service::Scope,
+    wiring::{
+        caller::Caller,
+        doors::{Doors, FindComm, MembershipDoor, RoutesDoor},
+        messages::{MAX_INCOMING, StartService},
+        state::{Given, NodeState, Returning},
+    },
+};
+
+/// Starts a node's actors on the current thread, which must run a local task set, as every actix runtime does. The actors end
+/// with the thread's runtime, or when the node is closed.
+///
+/// ```
+/// use chinwag_actors::{environment::Environment, node};
+/// # actix::System::new().block_on(async {
+/// let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+/// assert_eq!(node.group("all").members().await?.len(), 1);
+/// node.close().await;
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
+pub fn start(environment: Environment) -> NodeHandle {
+    let Environment { me, seed, clock, settings, services, group_services, on_stop, on_lost, .. } = environment;
+    let (mut known, founded) = known_groups(&me, environment.groups, environment.sharing, environment.founding);
+    let Restored { saving, returning, former, epoch, tags, permanent } = match environment.durable {
+        Some(durable) => restore(&me, clock, durable, &mut known),
+        None => Restored::default(),
+    };
+    let (own_services, permanent): (Vec<_>, Vec<_>) = permanent.into_iter().partition(|service| service.gid.is_local());
+    let given = Given {
+        transport: environment.transport,
+        launcher: environment.launcher,
+        engines: environment.engines,
+        heap: environment.heap,
+        about: environment.about,
+        load: environment.load,
+        incarnation: environment.incarnation,
+        acquainted: environment.acquainted,
+        returning,
+        permanent: own_services,
+        saving,
+        reachable: environment.reachable,
+        groups: known,
+        founded,
+        group_services: group_services.names,
+    };
+    let state = Rc::new(NodeState::new(me, settings, seed, clock, given));
+    let table = Rc::new(RefCell::new(Table::new(state.scripts.directory().clone(), (&state.settings).into())));
+    table.borrow_mut().open_group(&Gid::local());
+    let (send, incoming) = mpsc::channel(MAX_INCOMING);
+    let offering = environment.offering;
+    let (started, starting) = (offering.is_some() || !permanent.is_empty()).then(|| watch::channel(())).unzip();
+    let (membership_state, gossip_state) =
+        (membership::create_state(&state), GossipState::new(incoming, starting, former, epoch));
+    let gossip_state = Rc::new(gossip_state);
+
+    // the addresses exist before the actors, because the actors have each other's addresses
+    let routes = Supervised::new("routes");
+    let routes_door: Arc<dyn RoutesDoor> = Arc::new(routes.clone());
+    let (groups, comm, status) = (
+        Supervised::on_demand("groups", ask_routes_to_start(&routes_door, "groups")),
+        Supervised::on_demand("comm", ask_routes_to_start(&routes_door, "comm")),
+        // only the route table sends it messages
+        Supervised::<Status>::new("status"),
+    );
+    let (gossip, lifecycle) = (Supervised::new("gossip"), Supervised::new("node"));
+    let members = membership_state.as_ref().map(|_| Supervised::<Membership>::new("membership"));
+    let doors = Arc::new(Doors {
+        me: state.me.clone(),
+        nid: state.me.nid(),
+        clock,
+        fanout_rights: state.settings.rumors.and(Rights::TOOL),
+        routes: routes_door,
+        routes_near: OnceLock::new(),
+        comm: Arc::new(comm.clone()),
+        comm_near: OnceLock::new(),
+        comm_here: environment.transports.map(|transports| -> FindComm {
+            let here = CommHere { node: thread::current().id(), transports, lanes: (&state.settings).into() };
+            Box::new(move |doors| here.find(doors))
+        }),
+        groups: Arc::new(groups.clone()),
+        gossip: Arc::new(gossip.clone()),
+        incoming: send,
+        membership: members.clone().map(|members| Arc::new(members) as Arc<dyn MembershipDoor>),
+        lifecycle: Arc::new(lifecycle.clone()),
+        facts: Arc::new(Facts::new(&state.me)),
+        group_changes: state.groups.changes.clone(),
+        offers: Offers::new(&seed),
+        budgets: Budgets::new(),
+        posted: OnceLock::new(),
+        unheard: state.unheard.clone(),
+        joined: state.joined.clone(),
+        stopping: AtomicBool::new(false),
+    });
+    for (name, value) in tags.iter().chain(&state.settings.membership.tags) {
+        if let Err(why) = doors.facts.set(state.nid, &tag_key(name), Some(value.clone())) {
+            log::error!(target: "chinwag::node", cause:% = why; "this node starts without the tag {name:?}: {why}");
+        }
+    }
+    let (caller, node) = (Caller::new(doors.clone()), NodeHandle::new(doors.clone()));
+
+    let router = Rc::new(Router::new(state.clone(), caller.clone(), table.clone()));
+    routes.start(move || Routes::new(router.clone()), add_local_route(&table, "routes", named(&routes::METHODS)));
+    let lazy = Lazy { state: Rc::downgrade(&state), table: Rc::downgrade(&table), caller: caller.clone() };
+    lazy.reserve(&groups, "groups", &groups::METHODS, |state, caller, _| groups::Groups::new(state, caller));
+    lazy.reserve(&comm, "comm", &comm::METHODS, |state, caller, _| {
+        let doors = caller.doors().clone();
+        let lanes = Rc::new(Lanes::new(state.transport.clone(), (&state.settings).into(), caller));
+        // an error means that the actor was replaced; callers then send it messages
+        let _ = doors.comm_near.set(ThreadBound::new(lanes.clone()));
+        Comm::new(lanes)
+    });
+    let (r, o) = (gossip_state.clone(), membership_state.clone());
+    lazy.reserve(&status, "status", &status::METHODS, move |state, caller, table| {
+        let doors = caller.doors().clone();
+        Status::new(state, caller, LoadSources { table, gossip: r.clone(), membership: o.clone(), doors })
+    });
+    let keeping = keep_saving(&state, &gossip_state, &membership_state, &caller);
+    // a node that does not take part in membership answers that its methods do not exist
+    let mut gossip_methods = gossip::METHODS.to_vec();
+    gossip_methods.extend(membership_state.iter().flat_map(|_| membership::wire::METHODS));
+    let (s, c, r, liveness) =
+        (state.clone(), caller.clone(), gossip_state.clone(), LivenessObserver::new(membership_state.clone(), doors));
+    gossip.start(
+        move || Gossip::new(s.clone(), c.clone(), r.clone(), liveness.clone()),
+        add_local_route(&table, "gossip", named(&gossip_methods)),
+    );
+    if let (Some(membership_state), Some(members)) = (membership_state.clone(), &members) {
+        let (s, c, own) = (state.clone(), caller.clone(), members.clone());
+        members.start(
+            move || Membership::new(s.clone(), c.clone(), own.clone(), membership_state.clone(), gossip_state.clone()),
+            add_local_route(&table, "membership", named(&membership::METHODS)),
+        );
+    }
+    let running = Rc::new(RefCell::new(Running::new(on_stop)));
+    let (s, n, t, r) = (state.clone(), node.clone(), table.clone(), running.clone());
+    let definitions = group_services.definitions;
+    let make = move || Lifecycle::new(s.clone(), n.clone(), t.clone(), definitions.clone(), r.clone());
+    let installer = make();
+    let closers: [Box<dyn Fn()>; 7] = [
+        Box::new(move || routes.close()),
+        Box::new(move || groups.close()),
+        Box::new(move || comm.close()),
+        Box::new(move || status.close()),
+        Box::new(move || gossip.close()),
+        Box::new({
+            let lifecycle = lifecycle.clone();
+            move || lifecycle.close()
+        }),
+        Box::new(move || {
+            if let Some(membership_state) = &membership_state {
+                membership_state.borrow_mut().end();
+            }
+            if let Some(members) = &members {
+                members.close();
+            }
+        }),
+    ];
+    running.borrow_mut().close_with(closers.into_iter().chain(keeping));
+    if let Some(on_lost) = on_lost {
+        let last = LastMembers { state: state.clone(), on_lost: Some(on_lost) };
+        let holding = crate::runtime::task::spawn(async move {
+            let _last = last;
+            pending::<()>().await;
+        });
+        let close: Box<dyn Fn()> = Box::new(move || holding.abort());
+        running.borrow_mut().close_with([close]);
+    }
+    lifecycle.start(make, |_| {});
+    state.scripts.attach(Rc::new(ScriptHost { caller: caller.clone(), table }));
+    if let Some(started) = started {
+        crate::runtime::task::spawn(async move {
+            put_again(caller, permanent).await;
+            if let Some(mut offering) = offering {
+                while offering.changed().await.is_ok() {}
+            }
+            drop(started);
+        });
+    }
+
+    for service in services {
+        // a service with the name of a built-in one is not installed
+        let _ = installer.install(service.prepare(Scope::new(node.clone(), Gid::local())));
+    }
+    node
+}
+
+/// What a node continues with after a restart. A node that does not remember begins with nothing.
+#[derive(Default)]
+struct Restored {
+    saving: Option<Rc<Saving>>,
+    returning: Option<Returning>,
+    former: FormerGossip,
+    epoch: i64,
+    tags: BTreeMap<String, Value>,
+    permanent: Vec<durable::Service>,
+}
+
+/// Continues with what the former process of a node has left: its groups, and the groups that it is in from the start.
+fn restore(me: &NodeAddr, clock: Clock, Durable { memory, epoch, storage }: Durable, known: &mut Groups) -> Restored {
+    let recorder = Recorder::new(&memory, epoch);
+    if memory.performing > 0 {
+        log::warn!(
+            target: "chinwag::data",
+            "{me} ended while it performed {} messages of gossip, which it may not have performed to the end; it does not perform \
+             them again",
+            memory.performing
+        );
+    }
+    let own_groups: Vec<Gid> = memory.groups_of(&me.key()).take(MAX_GROUPS).cloned().collect();
+    for (config, members) in memory.groups {
+        let gid = config.gid.clone();
+        if let Err(why) = known.put(config, members) {
+            log::error!(target: "chinwag::data", cause:% = why; "{me} continues without the group {gid}: {why}");
+        }
+    }
+    let all = known.get(&Gid::all()).unwrap_or_default();
+    let members = all.iter().map(|(_, member)| member.node.clone()).filter(|node| !node.is_same_node(me)).collect();
+    let groups = own_groups.iter().filter_map(|gid| Some(known.entry(gid).ok()?.config.clone())).collect();
+    let saving = Saving::new(storage, clock, recorder, memory.performing);
+    let returning = Returning { lives: memory.lives, cluster: memory.cluster, members, groups, left: memory.left };
+    Restored {
+        saving: Some(Rc::new(saving)),
+        // a node that starts for the first time does not join members again
+        returning: memory.node.is_some().then_some(returning),
+        former: FormerGossip { life: memory.former_life, groups: memory.gossip },
+        epoch,
+        tags: memory.tags,
+        permanent: memory.services,
+    }
+}
+
+/// Saves the node's state from now on, if it remembers it. Returns what ends that.
+fn keep_saving(
+    state: &Rc<NodeState>,
+    gossip: &Rc<GossipState>,
+    membership: &Option<SharedMembership>,
+    caller: &Caller,
+) -> Option<Box<dyn Fn()>> {
+    let saving = state.saving.clone()?;
+    let (doors, gossip, membership) = (caller.doors().clone(), gossip.clone(), membership.clone());
+    let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
+    // the state owns what saves it
+    let weak = Rc::downgrade(state);
+    saving.collect_with(move |recorder| {
+        let Some(state) = weak.upgrade() else { return };
+        recorder.life(state.life.get());
+        let membership = membership.as_ref().map(|membership| membership.borrow());
+        for gid in recorder.groups(&state.groups.borrow(), membership.as_ref().map(|membership| &membership.list)) {
+            log::error!(target: "chinwag::data", "the group {gid} is too large to be saved");
+        }
+        if let Some(membership) = membership {
+            recorder.members(&membership.swim);
+        }
+        if let Some(own) = doors.facts.known().members.get(&state.nid) {
+            recorder.tags(own, &state.settings.membership.tags);
+        }
+        gossip.record(recorder, state.now());
+    });
+    let (ending, saver) = (saving.clone(), saving.clone());
+    let running = crate::runtime::task::spawn(async move {
+        let noticed = async || {
+            tokio::select! {
+                biased;
+                Ok(()) = facts.changed() => {}
+                Ok(()) = groups.changed() => {}
+                else => pending().await,
+            }
+        };
+        saver.run(noticed).await;
+    });
+    Some(Box::new(move || {
+        running.abort();
+        ending.close();
+    }))
+}
+
+/// Puts the services of groups again that were put permanently.
+async fn put_again(caller: Caller, services: Vec<durable::Service>) {
+    for durable::Service { gid, name, service, rights, .. } in services {
+        let place = [("service", Value::from(name.as_str())), ("gid", gid.as_str().into()), ("permanent", true.into())];
+        let place: Object = place.into_iter().collect();
+        if let Err(why) = caller.limited_to(rights).call_local("routes", "put", vec![service, place.into()]).await {
+            log::error!(
+                target: "chinwag::data", cause:% = why;
+                "the permanent service {name} of {gid} cannot be put again: {why}"
+            );
+        }
+    }
+}
+
+/// Tells the members of `all` when it is dropped, as a task of the node's thread is when the thread's runtime ends.
+struct LastMembers {
+    state: Rc<NodeState>,
+    on_lost: Option<OnLost>,
+}
+
+impl Drop for LastMembers {
+    fn drop(&mut self) {
+        let members = self.state.groups.try_borrow().and_then(|groups| groups.get(&Gid::all()).ok());
+        if let (Some(on_lost), Some(members)) = (self.on_lost.take(), members) {
+            on_lost(members);
+        }
+    }
+}
+
+/// The groups that a node knows when it starts, and those of them that it has been in since their beginning.
+fn known_groups(
+    me: &NodeAddr,
+    groups: Vec<(Arc<GroupConfig>, Arc<Group>)>,
+    sharing: Option<Sharing>,
+    founding: bool,
+) -> (Groups, Vec<Gid>) {
+    let (mut known, mut founded) = (Groups::new(me.clone()), Vec::new());
+    if let Some(sharing) = sharing {
+        known = known.sharing(sharing);
+    }
+    for (config, members) in groups {
+        let gid = config.gid.clone();
+        match known.share(config, members) {
+            Ok(()) if founding => founded.extend([gid, Gid::all()]),
+            Ok(()) => {}
+            Err(why) => log::warn!(target: "chinwag::groups", cause:% = why; "{me} does not start with a group: {why}"),
+        }
+    }
+    founded.sort_unstable();
+    founded.dedup();
+    (known, founded)
+}
+
+/// Starts the built-in actor of this name by a message to the route table, which runs on the node's own thread.
+fn ask_routes_to_start(routes: &Arc<dyn RoutesDoor>, name: &'static str) -> StartOnDemand {
+    let routes = routes.clone();
+    Arc::new(move || {
+        let starting = routes.deliver(StartService(name));
+        Box::pin(async move {
+            // on an error the actor never starts, and the message that needs it fails
+            let _ = starting.await;
+        })
+    })
+}
+
+/// Reserves names for built-in actors that start when they are first needed, because most of many nodes in one process never
+/// need most of them. The route table holds the closures that start them, so these must not keep the table or the state alive.
+struct Lazy {
+    state: Weak<NodeState>,
+    table: Weak<RefCell<Table>>,
+    caller: Caller,
+}
+
+impl Lazy {
+    fn reserve<A>(
+        &self,
+        address: &Supervised<A>,
+        name: &'static str,
+        methods: &[&str],
+        make: impl Fn(Rc<NodeState>, Caller, Rc<RefCell<Table>>) -> A + 'static,
+    ) where
+        A: Actor<Context = Context<A>> + Handler<Request>,
+    {
+        let (methods, make, caller, address) = (named(methods), Rc::new(make), self.caller.clone(), address.clone());
+        let (m, state, table) = (methods.clone(), self.state.clone(), self.table.clone());
+        let begin = move || {
+            // a node that ends starts no actor
+            let (Some(state), Some(table)) = (state.upgrade(), table.upgrade()) else { return };
+            let (on_start, make, caller) = (add_local_route(&table, name, m.clone()), make.clone(), caller.clone());
+            address.start(move || make(state.clone(), caller.clone(), table.clone()), on_start);
+        };
+        if let Some(table) = self.table.upgrade() {
+            table.borrow_mut().reserve(name, &methods, Rc::new(begin));
+        }
+    }
+}
+
+fn named(methods: &[&str]) -> Rc<[Text]> {
+    methods.iter().map(|&method| method.into()).collect()
+}
+
+/// Keeps the address of a built-in service's current instance in the route table.
+fn add_local_route<A>(
+    table: &Rc<RefCell<Table>>,
+    name: &'static str,
+    methods: Rc<[Text]>,
+) -> impl Fn(&Addr<A>) + 'static
+where
+    A: Actor<Context = Context<A>> + Handler<Request>,
+{
+    let table = table.clone();
+    move |addr| table.borrow_mut().set_actor(&Gid::local(), name, addr.clone().recipient(), None, &methods, true)
+}
+
+#[cfg(test)]
+mod tests {
+    use chinwag_protocol::call::{Call, PROTOCOL_METHODS};
+
+    use super::*;
+
+    #[test]
+    fn calls_of_built_in_methods_are_protocol_or_repeatable_as_declared() {
+        let protocol: Vec<&str> = [&gossip::METHODS[..], &membership::wire::METHODS].concat();
+        let services: [(&str, &[&str]); 6] = [
+            ("comm", &comm::METHODS),
+            ("gossip", &protocol),
+            ("groups", &groups::METHODS),
+            ("membership", &membership::METHODS),
+            ("routes", &routes::METHODS),
+            ("status", &status::METHODS),
+        ];
+        for (service, methods) in services {
+            for method in methods {
+                let call = Call::new(Gid::local(), service, *method, Vec::new());
+                let read =
+                    matches!((service, *method), ("groups" | "routes" | "status", "get") | ("membership", "list"));
+                assert_eq!(call.is_protocol(), service == "gossip", "{call}");
+                assert_eq!(call.is_repeatable(), service == "gossip" || read, "{call}");
+                let call = Call::new(Gid::all(), service, *method, Vec::new());
+                assert_eq!(
+                    (call.is_protocol(), call.is_repeatable()),
+                    (false, read && service != "membership"),
+                    "{call}"
+                );
+            }
+        }
+        let mut sorted = protocol;
+        sorted.sort_unstable();
+        assert_eq!(sorted, PROTOCOL_METHODS);
+        for call in
+            [Call::new(Gid::local(), "counter", "get", Vec::new()), Call::new(Gid::local(), "x", "ping", Vec::new())]
+        {
+            assert!(!call.is_repeatable() && !call.is_protocol(), "{call}");
+        }
+    }
+}

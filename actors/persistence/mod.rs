@@ -1,0 +1,3 @@
+//! The state that outlives a process.
+
+pub(crate) mod saving;

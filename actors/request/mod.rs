@@ -1,0 +1,268 @@
+//! The message that every service's actor handles: a call, and the time by which it must be answered.
+
+pub(crate) mod arguments;
+pub(crate) mod options;
+pub mod script;
+pub(crate) mod span;
+pub mod stub;
+
+use std::{
+    fmt,
+    future::poll_fn,
+    net::SocketAddr,
+    task::{Poll, ready},
+    time::Duration,
+};
+
+use actix::{
+    Actor, Message, ResponseFuture,
+    dev::{MessageResponse, OneshotSender},
+};
+use chinwag_protocol::{
+    call::{Answer, Call, CallContext, CallError, Client, ErrorKind, MAX_DEADLINE, Reply, Rights},
+    peer,
+    value::Value,
+};
+use tokio::time::Instant;
+
+use crate::runtime::clock::Clock;
+
+/// A call on its way to the actor that answers it.
+#[derive(Clone, Debug)]
+pub(crate) struct Request {
+    pub call: Call,
+    /// The caller stops waiting at this time.
+    pub deadline: Instant,
+    clock: Clock,
+}
+
+impl Message for Request {
+    type Result = Reply;
+}
+
+/// A reply that is not there yet.
+pub(crate) type ReplyFuture = ResponseFuture<Reply>;
+
+/// A request of a peer's gossip or membership, on its way to the actor that answers it.
+#[derive(Debug)]
+pub(crate) struct FromPeer {
+    pub request: peer::Request,
+    /// The origin of the calls that are made to answer it.
+    pub origin: Origin,
+}
+
+impl Message for FromPeer {
+    type Result = peer::Reply;
+}
+
+impl FromPeer {
+    /// A request that was made on behalf of no call, and whose time starts now.
+    pub(crate) fn new(request: peer::Request, time_left: Duration, clock: Clock) -> FromPeer {
+        FromPeer { request, origin: Origin::starting(time_left.min(MAX_DEADLINE), clock) }
+    }
+
+    /// Reads the request that a call carries.
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`].
+    pub(crate) fn read(method: peer::Method, request: &Request) -> Result<FromPeer, CallError> {
+        Ok(FromPeer { request: peer::Request::read(method, &request.call.arguments)?, origin: request.origin() })
+    }
+}
+
+/// What an actor's handler returns, so that the actor handles the next call while it answers this one. An answer that is
+/// there at once needs no task of its own. An answer that is not there yet is dropped when nobody waits for it any more.
+pub enum Response<T = Answer> {
+    /// The answer is there.
+    Now(Result<T, CallError>),
+    /// The answer is not there yet.
+    Later(ResponseFuture<Result<T, CallError>>),
+}
+
+impl<T: 'static> Response<T> {
+    /// Waits for the answer.
+    ///
+    /// # Errors
+    /// What the call was answered with.
+    pub async fn reply(self) -> Result<T, CallError> {
+        match self {
+            Response::Now(reply) => reply,
+            Response::Later(reply) => reply.await,
+        }
+    }
+
+    /// Converts the answer.
+    pub(crate) fn map<U: 'static>(self, make: impl FnOnce(T) -> U + 'static) -> Response<U> {
+        match self {
+            Response::Now(reply) => Response::Now(reply.map(make)),
+            Response::Later(reply) => Response::Later(Box::pin(async move { reply.await.map(make) })),
+        }
+    }
+}
+
+impl<A, M, T> MessageResponse<A, M> for Response<T>
+where
+    A: Actor,
+    M: Message<Result = Result<T, CallError>>,
+    T: 'static,
+{
+    fn handle(self, context: &mut A::Context, caller: Option<OneshotSender<M::Result>>) {
+        match (self, caller) {
+            (Response::Now(reply), Some(caller)) => {
+                // an error means that the caller no longer waits
+                let _ = caller.send(reply);
+            }
+            (Response::Now(_), None) => {}
+            (Response::Later(reply), Some(caller)) => drop(actix::spawn(answer_while_awaited(reply, caller))),
+            (Response::Later(reply), None) => {
+                <ResponseFuture<M::Result> as MessageResponse<A, M>>::handle(reply, context, None);
+            }
+        }
+    }
+}
+
+/// Waits for an answer, unless its caller gives up before. What the answer needs is dropped then: calls on other nodes end, and
+/// the place among the calls under way is free.
+pub(crate) async fn answer_while_awaited<T>(mut reply: ResponseFuture<T>, mut caller: OneshotSender<T>) {
+    let answer = poll_fn(|task| match reply.as_mut().poll(task) {
+        Poll::Ready(answer) => Poll::Ready(Some(answer)),
+        Poll::Pending => {
+            ready!(caller.poll_closed(task));
+            Poll::Ready(None)
+        }
+    });
+    if let Some(answer) = answer.await {
+        // an error means that the caller has just given up
+        let _ = caller.send(answer);
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for Response<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Response::Now(reply) => f.debug_tuple("Now").field(reply).finish(),
+            Response::Later(_) => f.write_str("Later"),
+        }
+    }
+}
+
+impl Request {
+    /// A call whose time starts now, by the clock of the node that answers it.
+    pub(crate) fn new(call: Call, clock: Clock) -> Request {
+        let deadline = clock.after(call.context.time_left.min(MAX_DEADLINE));
+        Request { call, deadline, clock }
+    }
+
+    /// When the time of the call started.
+    pub(crate) fn began(&self) -> Instant {
+        let whole = self.clock.to_real(self.call.context.time_left.min(MAX_DEADLINE));
+        self.deadline.checked_sub(whole).unwrap_or(self.deadline)
+    }
+
+    /// The origin of the calls that are made to answer this one.
+    pub(crate) fn origin(&self) -> Origin {
+        Origin { context: self.call.context.clone(), deadline: self.deadline, clock: self.clock }
+    }
+}
+
+/// The client that asked for a call, and for what is done after its answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sender {
+    /// The address that the call came from, if it came over the network.
+    pub peer: Option<SocketAddr>,
+    /// Who it is, if it has proved that.
+    pub identity: Option<Client>,
+    pub rights: Rights,
+}
+
+impl Default for Sender {
+    /// This program.
+    fn default() -> Sender {
+        Sender { peer: None, identity: None, rights: Rights::ALL }
+    }
+}
+
+/// The call on whose behalf other calls are made. They inherit its id, its depth, and the time that it has left.
+#[derive(Clone, Debug)]
+pub(crate) struct Origin {
+    context: CallContext,
+    deadline: Instant,
+    clock: Clock,
+}
+
+impl Origin {
+    /// The origin of calls that are made on behalf of no other call.
+    pub(crate) fn starting(time_left: Duration, clock: Clock) -> Origin {
+        let context = CallContext::new(time_left);
+        Origin { context, deadline: clock.after(time_left), clock }
+    }
+
+    /// The origin of what is done within this context.
+    pub(crate) fn within(context: CallContext, clock: Clock) -> Origin {
+        let deadline = clock.after(context.time_left);
+        Origin { context, deadline, clock }
+    }
+
+    /// The same origin, for what this sender asked for.
+    #[cfg(feature = "scripts")]
+    pub(crate) fn of(mut self, sender: Sender) -> Origin {
+        (self.context.peer, self.context.identity, self.context.rights) = (sender.peer, sender.identity, sender.rights);
+        self
+    }
+
+    /// The same origin, with these rights at the most.
+    pub(crate) fn limited_to(mut self, rights: Rights) -> Origin {
+        self.context.rights = self.context.rights.and(rights);
+        self
+    }
+
+    /// The client that asked for the call.
+    pub(crate) fn sender(&self) -> Sender {
+        Sender { peer: self.context.peer, identity: self.context.identity, rights: self.context.rights }
+    }
+
+    /// The context of the call.
+    pub(crate) fn context(&self) -> &CallContext {
+        &self.context
+    }
+
+    /// The context of a call that is made now.
+    ///
+    /// # Errors
+    /// [`ErrorKind::DeadlineExceeded`] if the deadline has passed, and an error if calls are nested too deep.
+    pub(crate) fn nested(&self) -> Result<CallContext, CallError> {
+        match self.time_for_a_call() {
+            Duration::ZERO => {
+                Err(CallError::new(ErrorKind::DeadlineExceeded, "the deadline passed before the call was made"))
+            }
+            left => self.context.nested(left),
+        }
+    }
+
+    /// How long a call can take that is made now: an eighth less than the time that is left, and at least 10 ms less, so that even a
+    /// busy machine can report its failure within the deadline.
+    pub(crate) fn time_for_a_call(&self) -> Duration {
+        let left = self.time_left();
+        left.saturating_sub((left / 8).max(Duration::from_millis(10)))
+    }
+
+    /// The caller stops waiting at this time.
+    pub(crate) fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    /// The time that is left, by the node's clock.
+    pub(crate) fn time_left(&self) -> Duration {
+        self.clock.until(self.deadline)
+    }
+}
+
+/// A reply that is there at once.
+pub(crate) fn ready(reply: Reply) -> ReplyFuture {
+    Box::pin(std::future::ready(reply))
+}
+
+/// A reply that is a value.
+pub(crate) fn value(value: impl Into<Value>) -> Reply {
+    Ok(Answer::Value(value.into()))
+}

@@ -1,0 +1,8 @@
+//! What actors need of their runtime: a clock, time limits, tasks and supervision.
+
+pub mod clock;
+pub(crate) mod errors;
+pub(crate) mod supervise;
+pub(crate) mod task;
+pub(crate) mod thread_bound;
+pub mod time_limit;

@@ -1,0 +1,89 @@
+//! What a node counts and holds, for monitoring: the answer of `status.get("metrics")`.
+//!
+//! The node counts as it works, and puts the figures together when somebody asks. HTTP serves them at `/metrics`, in the format of
+//! Prometheus.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    limits::load::Load,
+    telemetry::meters::{Metered, Times},
+};
+
+/// The figures of a node. Counts begin with its start.
+///
+/// ```
+/// # use chinwag_actors::{environment::Environment, metrics::Metrics, node};
+/// # actix::System::new().block_on(async {
+/// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+/// let metrics: Metrics = node.status().get("metrics").await?.deserialize()?;
+/// assert_eq!((metrics.members["alive"], metrics.gossip.received), (1, 0));
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Metrics {
+    /// When the node started, in milliseconds since 1970.
+    pub started: u64,
+    /// The calls that the node's services answered.
+    pub calls: Metered,
+    /// The messages of gossip.
+    pub gossip: Traffic,
+    /// The requests that gossip and membership have made on other nodes, by method.
+    #[serde(default)]
+    pub requests: BTreeMap<String, u64>,
+    /// How many nodes have each status, this node included. Statuses have the names that `membership.list` returns.
+    pub members: BTreeMap<String, u64>,
+    /// What happened to members.
+    pub changes: Vec<Change>,
+    /// What functions did that other nodes ship.
+    pub scripts: ScriptCounts,
+    /// How full the bounded parts of the node are.
+    pub load: Load,
+    /// The memory that the allocator of the process holds, in bytes, if the platform says so.
+    pub heap_total: Option<u64>,
+    /// How much of it is in use.
+    pub heap_used: Option<u64>,
+}
+
+/// How many messages of gossip there were. The news of membership do not count.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Traffic {
+    /// Messages that this node started.
+    pub started: u64,
+    /// Messages that this node sent to a peer, once for each peer.
+    pub sent: u64,
+    /// Messages that peers brought, and that were new.
+    pub received: u64,
+    /// Messages that peers brought again.
+    pub repeated: u64,
+    /// Messages that this node lacked, and asked a peer for.
+    pub pulled: u64,
+    /// How long nodes had held the messages that were new here. Time in transit is not included.
+    pub ages: Times,
+}
+
+/// How often something happened to members.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Change {
+    /// The [name](crate::cluster::events::Event::name) of the event.
+    pub event: String,
+    /// For `failed`: `refused` or `silent` if this node noticed it, and `reported` if another one did. Otherwise empty.
+    pub cause: String,
+    /// The number of times this happened.
+    pub count: u64,
+}
+
+/// What functions did that other nodes ship.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ScriptCounts {
+    /// The processor time that they took, in microseconds.
+    pub micros: u64,
+    /// How many script engines were started. More than one means that engines ended, or had to be ended.
+    pub engines: u64,
+}

@@ -1,0 +1,4 @@
+//! What a node counts and reports.
+
+pub mod meters;
+pub mod metrics;

@@ -1,0 +1,225 @@
+//! Calls on one node, made by the program or on behalf of another call.
+
+use std::{
+    collections::BTreeSet,
+    future::Future,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use chinwag_protocol::{
+    call::{
+        Call, CallContext, CallError, Client, DEFAULT_DEADLINE, IntoArguments, MAX_DEADLINE, Reply, Rights, TraceParent,
+    },
+    group::Group,
+    identity::{Gid, Nid, NodeAddr},
+    value::{Function, Value},
+};
+use tokio::sync::oneshot;
+
+use crate::{
+    request::{Origin, Sender, stub},
+    runtime::{
+        errors::{crashed, stopping},
+        thread_bound::ThreadBound,
+        time_limit::TimeLimit,
+    },
+    wiring::{
+        doors::Doors,
+        messages::{AddCallback, Apply, CallbackFuture, Lasting, Members, SendCall, Unreachable},
+    },
+};
+
+/// Makes calls on a node. The call on whose behalf it makes them, if there is one, bounds their time and their depth.
+#[derive(Clone)]
+pub(crate) struct Caller {
+    doors: Arc<Doors>,
+    origin: Option<Origin>,
+    /// The client on whose behalf calls are made when `origin` is `None`.
+    sender: Sender,
+    /// The trace to which calls belong when `origin` is `None`.
+    trace: Option<TraceParent>,
+    deadline: Duration,
+}
+
+impl Caller {
+    /// Makes calls on behalf of no other call.
+    pub(crate) fn new(doors: Arc<Doors>) -> Caller {
+        Caller { doors, origin: None, sender: Sender::default(), trace: None, deadline: DEFAULT_DEADLINE }
+    }
+
+    /// The node's doors.
+    pub(crate) fn doors(&self) -> &Arc<Doors> {
+        &self.doors
+    }
+
+    /// Returns a caller on the same node whose calls are made on behalf of another call.
+    pub(crate) fn on_behalf_of(&self, origin: Origin) -> Caller {
+        Caller { origin: Some(origin), ..self.clone() }
+    }
+
+    /// Returns a caller on the same node whose calls are made on behalf of no other call. They still count as those of
+    /// the peer that asked for them, and have no more rights.
+    pub(crate) fn on_its_own(&self) -> Caller {
+        let sender = self.origin.as_ref().map_or(self.sender, Origin::sender);
+        Caller { origin: None, sender, ..self.clone() }
+    }
+
+    /// Returns a caller on the same node whose calls have these rights at the most.
+    pub(crate) fn limited_to(&self, rights: Rights) -> Caller {
+        let origin = self.origin.clone().map(|origin| origin.limited_to(rights));
+        Caller { origin, sender: Sender { rights: self.sender.rights.and(rights), ..self.sender }, ..self.clone() }
+    }
+
+    /// Returns a caller on the same node whose calls have this much time.
+    pub(crate) fn with_deadline(&self, deadline: Duration) -> Caller {
+        Caller { deadline: deadline.min(MAX_DEADLINE), ..self.clone() }
+    }
+
+    /// Returns a caller on the same node whose calls belong to a trace, unless they are made on behalf of another call.
+    pub(crate) fn with_trace(&self, trace: TraceParent) -> Caller {
+        Caller { trace: Some(trace), ..self.clone() }
+    }
+
+    /// How much time calls have.
+    pub(crate) fn deadline(&self) -> Duration {
+        self.deadline
+    }
+
+    /// The context of the call on whose behalf calls are made, if there is one.
+    pub(crate) fn served(&self) -> Option<&CallContext> {
+        self.origin.as_ref().map(Origin::context)
+    }
+
+    /// The client to which the calls are charged.
+    pub(crate) fn client(&self) -> Client {
+        self.served().map_or(Client::NODE, CallContext::client)
+    }
+
+    /// Calls a service of this node, or of a group that it knows.
+    pub(crate) async fn call(&self, gid: Gid, service: &str, method: &str, arguments: impl IntoArguments) -> Reply {
+        let call = Call::new(gid, service, method, arguments.into_arguments()?);
+        let call = call.within(self.context()?);
+        match self.origin {
+            None => self.doors.dispatch(call).await,
+            // the call that makes it has been admitted
+            Some(_) => self.doors.perform(call).await,
+        }
+    }
+
+    /// Calls one of the node's own services.
+    pub(crate) async fn call_local(
+        &self,
+        service: &str,
+        method: &str,
+        arguments: Vec<Value>,
+    ) -> Result<Value, CallError> {
+        Ok(self.call(Gid::local(), service, method, arguments).await?.into_value())
+    }
+
+    /// Calls a service of another node.
+    pub(crate) async fn call_on(&self, to: &NodeAddr, call: Call) -> Reply {
+        self.refuse_new_work()?;
+        let call = call.within(self.context()?);
+        let message = SendCall { to: to.clone(), call };
+        let message = match self.begin(message) {
+            Ok(answered) => return answered.await.map_err(|_| crashed(&"comm"))?,
+            Err(message) => message,
+        };
+        match self.doors.comm_here.as_ref().and_then(|find| find(&self.doors)) {
+            Some(comm) => comm.send(message).await.map_err(|_| crashed(&"comm"))?,
+            None => self.doors.comm.deliver(message).await?,
+        }
+    }
+
+    /// Sends a call to another node at once, on the node's own thread. Returns it unsent on any other.
+    #[allow(
+        clippy::result_large_err,
+        reason = "the call is sent in another way at once, and a box would cost an allocation"
+    )]
+    fn begin(&self, message: SendCall) -> Result<oneshot::Receiver<Reply>, SendCall> {
+        match self.doors.comm_near.get().and_then(ThreadBound::get) {
+            Some(comm) => Ok(comm.begin(message)),
+            None => Err(message),
+        }
+    }
+
+    /// Calls a function that arrived as text: the stub of a callback, or shipped code.
+    pub(crate) async fn apply(&self, function: Function, arguments: Vec<Value>) -> Reply {
+        self.refuse_new_work()?;
+        self.run(function, arguments).await
+    }
+
+    /// Calls a function on the node's own initiative, which a node does until it has ended.
+    pub(crate) async fn run(&self, function: Function, arguments: Vec<Value>) -> Reply {
+        let message = Apply { function, arguments, origin: self.origin() };
+        self.doors.routes.deliver(message).await?
+    }
+
+    /// Registers a closure as a function that other nodes can call.
+    pub(crate) async fn create_rpc<F, Fut>(&self, lasting: Lasting, callback: F) -> Result<Function, CallError>
+    where
+        F: Fn(Vec<Value>) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<Value, CallError>> + Send + 'static,
+    {
+        let callback = move |arguments| -> CallbackFuture { Box::pin(callback(arguments)) };
+        let message = AddCallback { lasting, callback: Box::new(callback) };
+        let name = self.doors.routes.deliver(message).await??;
+        Ok(stub::function(&self.doors.me, &name, "call"))
+    }
+
+    /// The members of a group, as this node sees it.
+    pub(crate) async fn members(&self, gid: &Gid) -> Result<Arc<Group>, CallError> {
+        self.doors.groups.deliver(Members(gid.clone())).await?
+    }
+
+    /// The members that have never answered anybody, although they were asked.
+    pub(crate) async fn unreachable(&self) -> BTreeSet<Nid> {
+        match self.doors.unheard.load(Ordering::Relaxed) {
+            true => self.doors.ask_membership(Unreachable).await.unwrap_or_default(),
+            false => BTreeSet::new(),
+        }
+    }
+
+    /// Refuses work that no call under way has asked for, on a node that has been told to stop.
+    pub(crate) fn refuse_new_work(&self) -> Result<(), CallError> {
+        if self.doors.is_stopping() && self.origin.is_none() { Err(stopping(&"this call")) } else { Ok(()) }
+    }
+
+    /// The call on whose behalf calls are made, or one that begins now.
+    pub(crate) fn origin(&self) -> Origin {
+        self.origin.clone().unwrap_or_else(|| Origin::within(self.new_context(), self.doors.clock))
+    }
+
+    /// How long a message that is sent now can wait for its answer.
+    pub(crate) fn time_limit(&self) -> TimeLimit {
+        match &self.origin {
+            None => TimeLimit::After(self.doors.clock.to_real(self.deadline)),
+            Some(origin) => TimeLimit::At(self.doors.clock.after(origin.time_for_a_call().min(self.deadline))),
+        }
+    }
+
+    /// Returns the origin of the calls that are made to answer a message sent now.
+    pub(crate) fn nested_origin(&self) -> Result<Origin, CallError> {
+        Ok(Origin::within(self.context()?, self.doors.clock))
+    }
+
+    /// The context of a call that is made on behalf of no other call.
+    fn new_context(&self) -> CallContext {
+        let mut context = CallContext::new(self.deadline);
+        let Sender { peer, identity, rights } = self.sender;
+        (context.peer, context.identity, context.rights, context.trace) = (peer, identity, rights, self.trace);
+        context
+    }
+
+    fn context(&self) -> Result<CallContext, CallError> {
+        match &self.origin {
+            None => Ok(self.new_context()),
+            Some(origin) => {
+                let mut context = origin.nested()?;
+                context.time_left = context.time_left.min(self.deadline);
+                Ok(context)
+            }
+        }
+    }
+}

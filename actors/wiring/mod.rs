@@ -1,0 +1,6 @@
+//! What connects the actors of one node: their messages, their addresses and the state that they share.
+
+pub(crate) mod caller;
+pub(crate) mod doors;
+pub(crate) mod messages;
+pub(crate) mod state;
