@@ -30,25 +30,22 @@ use std::{
     sync::Arc,
 };
 
-use actix::{Actor, Context, Handler, Message, WeakAddr};
+use actix::{Actor, Context, Handler, Message};
 use chinwag_protocol::{
-    call::{Answer, CallContext, CallError, FromArguments, TraceParent},
+    call::{Answer, CallContext, CallError, FromArguments, Reply, TraceParent},
     identity::Gid,
-    value::Value,
+    value::{Text, Value},
 };
 use serde::Serialize;
 
 use crate::{
     handle::{Group, NodeHandle},
-    request::{ReplyFuture, Request, Response, ready, span::Span},
+    request::{Invoke, ReplyFuture, Request, Response, ready, span::Span},
     runtime::{
         errors::{crashed, unknown_method},
-        supervise::Supervised,
+        supervise::{Deliver as _, Supervised},
     },
-    wiring::{
-        caller::Caller,
-        messages::{Install, OnStart, RunsHere},
-    },
+    wiring::{caller::Caller, messages::Install},
 };
 
 /// The context of a method: its node, its group, and the call that it answers. Calls that the method makes through the scope
@@ -258,8 +255,8 @@ impl<S: 'static> Service<S> {
         self.try_method(name, move |state, arguments| Ok::<R, CallError>(method(state, arguments)))
     }
 
-    /// Adds a method that can fail. An error that is text becomes a [`CallError`] with that message; a [`CallError`] stays as
-    /// it is.
+    /// Adds a method that can fail. An error that is text becomes a [`CallError`] with that message; a [`CallError`] keeps its
+    /// kind. Either way, the caller learns that the method was [performed](CallError::performed).
     ///
     /// ```
     /// use chinwag_actors::service::Service;
@@ -280,10 +277,7 @@ impl<S: 'static> Service<S> {
         E: Into<CallError>,
     {
         self.insert(name, move |state, _, arguments, name| {
-            Response::Now(A::from_arguments(name, arguments).and_then(|arguments| {
-                let result = method(state, arguments).map_err(Into::into)?;
-                Ok(Answer::Value(Value::from_serialize(&result)?))
-            }))
+            Response::Now(A::from_arguments(name, arguments).and_then(|arguments| reply_of(method(state, arguments))))
         })
     }
 
@@ -313,10 +307,7 @@ impl<S: 'static> Service<S> {
             Err(error) => ready(Err(error)),
             Ok(arguments) => {
                 let future = method(state, scope, arguments);
-                Box::pin(async move {
-                    let result = future.await.map_err(Into::into)?;
-                    Ok(Answer::Value(Value::from_serialize(&result)?))
-                })
+                Box::pin(async move { reply_of(future.await) })
             }
         })
     }
@@ -338,6 +329,12 @@ impl<S: 'static> Service<S> {
         Arc::make_mut(&mut self.methods).insert(name.into(), Arc::new(method));
         self
     }
+}
+
+/// Returns the reply of a method that has run.
+fn reply_of<R: Serialize, E: Into<CallError>>(result: Result<R, E>) -> Reply {
+    let reply = result.map_err(Into::into).and_then(|result| Ok(Answer::Value(Value::from_serialize(&result)?)));
+    reply.map_err(CallError::of_handler)
 }
 
 /// The definition of a service without the type of its state, as a node keeps it.
@@ -363,7 +360,7 @@ impl fmt::Debug for AnyService {
 trait Definition: Send + Sync {
     fn name(&self) -> &str;
     fn methods(&self) -> Vec<String>;
-    fn start(&self, scope: Scope, on_start: OnStart) -> Box<dyn Fn()>;
+    fn start(&self, scope: Scope) -> (Rc<dyn Invoke>, Box<dyn Fn()>);
 }
 
 impl AnyService {
@@ -390,13 +387,8 @@ impl AnyService {
 
     /// A message that starts an instance in this scope.
     pub(crate) fn prepare(self, scope: Scope) -> Install {
-        let (name, methods) = (self.name().to_owned(), self.methods());
-        Install { name, methods, start: Box::new(move |on_start| self.start(scope, on_start)) }
-    }
-
-    /// Starts an instance. `on_start` is called with its address, and with that of each replacement. The result ends it.
-    pub(crate) fn start(&self, scope: Scope, on_start: OnStart) -> Box<dyn Fn()> {
-        self.0.start(scope, on_start)
+        let (name, methods) = (self.name().to_owned(), self.methods().into_iter().map(Text::from).collect());
+        Install { name, methods, start: Box::new(move || self.0.start(scope)) }
     }
 }
 
@@ -415,24 +407,20 @@ impl<S: 'static> Definition for Service<S> {
         self.methods.keys().cloned().collect()
     }
 
-    fn start(&self, scope: Scope, on_start: OnStart) -> Box<dyn Fn()> {
-        let actor: Supervised<ServiceActor<S>> = Supervised::new(format!("{}.{}", scope.gid, self.name));
-        let instance =
-            Rc::new(Instance { definition: self.clone(), scope, state: RefCell::default(), actor: RefCell::default() });
-        let (made, started, closed) = (instance.clone(), instance.clone(), instance);
-        let make = move || {
+    fn start(&self, scope: Scope) -> (Rc<dyn Invoke>, Box<dyn Fn()>) {
+        let actor = Supervised::new(format!("{}.{}", scope.gid, self.name));
+        let instance = Rc::new(Instance { definition: self.clone(), scope, state: RefCell::default(), actor });
+        let (made, closed) = (instance.clone(), instance.clone());
+        instance.actor.start(move || {
             let state = (made.definition.make)(&made.scope);
             made.state.replace(Some(Box::new(state)));
             ServiceActor(made.clone())
-        };
-        actor.start(make, move |addr| {
-            started.actor.replace(Some(addr.downgrade()));
-            on_start(addr.clone().recipient(), started.clone());
         });
-        Box::new(move || {
-            closed.actor.take();
-            actor.close();
-        })
+        let close = move || {
+            closed.actor.close();
+            closed.state.take();
+        };
+        (instance, Box::new(close))
     }
 }
 
@@ -464,10 +452,9 @@ impl NodeHandle {
 struct Instance<S: 'static> {
     definition: Service<S>,
     scope: Scope,
-    /// `None` until the actor has started, while a method runs, and from a panic until the actor is replaced.
+    /// `None` until the actor has started, while a method runs, from a panic until the actor is replaced, and once it is closed.
     state: RefCell<Option<Box<S>>>,
-    /// `None` before the actor is started, and once it is closed.
-    actor: RefCell<Option<WeakAddr<ServiceActor<S>>>>,
+    actor: Supervised<ServiceActor<S>>,
 }
 
 impl<S: 'static> Instance<S> {
@@ -491,24 +478,21 @@ impl<S: 'static> Instance<S> {
     }
 }
 
-impl<S: 'static> RunsHere for Instance<S> {
-    fn is_ready(&self) -> bool {
-        self.state.borrow().is_some() && self.actor.borrow().is_some()
-    }
-
-    fn run(&self, request: Request) -> Response {
+impl<S: 'static> Invoke for Instance<S> {
+    fn invoke(&self, request: Request) -> Response {
+        if self.state.borrow().is_none() {
+            return Response::delivered(self.actor.deliver(request));
+        }
         let method = request.call.method.clone();
         let panic = match catch_unwind(AssertUnwindSafe(|| self.perform(request))) {
             Ok(response) => return response,
             Err(panic) => panic,
         };
         let failed = self.crashed(&method);
-        let actor = self.actor.borrow().as_ref().and_then(WeakAddr::upgrade);
-        let Some(actor) = actor else { return Response::Now(Err(failed)) };
         // The actor panics, too, so that it is replaced as after any other panic. The second message is never handled: the caller
         // waits until the mailbox has ended with the actor, so that its next call reaches the replacement.
-        actor.do_send(Panicked(panic));
-        let ended = actor.send(Panicked(Box::new(())));
+        self.actor.tell(Panicked(panic));
+        let ended = self.actor.deliver(Panicked(Box::new(())));
         Response::Later(Box::pin(async move {
             let _ = ended.await;
             Err(failed)

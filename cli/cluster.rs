@@ -165,7 +165,7 @@ pub(crate) fn ask_each_through<'a>(
     let asking = stream::iter(targets).map(move |target| async move {
         let mut answer = client.ask_member(&target.node, remote, arguments.to_vec()).await;
         for relay in relays.iter().filter(|relay| !relay.is_same_node(&target.node)).take(most) {
-            if !answer.as_ref().is_err_and(|why| !why.kind.is_answer()) {
+            if !answer.as_ref().is_err_and(|why| !why.is_answer()) {
                 break;
             }
             let (send, remote) = (Remote::new("comm", "send"), remote.clone().on(target.node.clone()));

@@ -102,6 +102,7 @@ pub mod fanout;
 pub mod group;
 pub mod host;
 pub mod identity;
+pub mod join;
 pub mod life;
 pub mod member_list;
 pub mod overlay;

@@ -13,7 +13,10 @@
 //!
 //! The node itself has no share: only the size of the pool bounds it.
 
-use std::fmt;
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    fmt,
+};
 
 use crate::call::Client;
 
@@ -37,6 +40,8 @@ pub struct Pool {
     held: usize,
     places: Vec<(Client, usize)>,
     vacant: Vec<usize>,
+    /// What each client holds that holds anything.
+    shares: BTreeMap<Client, usize>,
 }
 
 /// What a client holds of a pool.
@@ -78,10 +83,10 @@ impl std::error::Error for Refused {}
 impl Pool {
     /// Creates a pool of this size.
     pub const fn new(most: usize) -> Pool {
-        Pool { most, held: 0, places: Vec::new(), vacant: Vec::new() }
+        Pool { most, held: 0, places: Vec::new(), vacant: Vec::new(), shares: BTreeMap::new() }
     }
 
-    /// Takes an amount for a client. While less than half of the pool is in use, this takes constant time.
+    /// Takes an amount for a client.
     ///
     /// # Errors
     /// [`Refused`], and nothing has changed.
@@ -96,9 +101,15 @@ impl Pool {
                 return Err(Refused::Share { held, most: self.most });
             }
         }
+        Ok(self.charge(client, amount))
+    }
+
+    /// Takes an amount that cannot be refused any more, even if the pool is then more than full.
+    pub fn charge(&mut self, client: Client, amount: usize) -> Place {
         self.held += amount;
+        *self.shares.entry(client).or_default() += amount;
         let taken = (client, amount);
-        Ok(Place(match self.vacant.pop() {
+        Place(match self.vacant.pop() {
             Some(vacant) => {
                 if let Some(place) = self.places.get_mut(vacant) {
                     *place = taken;
@@ -109,7 +120,7 @@ impl Pool {
                 self.places.push(taken);
                 self.places.len() - 1
             }
-        }))
+        })
     }
 
     /// Adds an amount to what was taken, or as much of it as is free.
@@ -117,6 +128,7 @@ impl Pool {
         let amount = amount.min(self.most.saturating_sub(self.held));
         if let Some(place) = self.places.get_mut(*number) {
             place.1 += amount;
+            *self.shares.entry(place.0).or_default() += amount;
             self.held += amount;
         }
     }
@@ -125,10 +137,16 @@ impl Pool {
     pub fn give_back(&mut self, Place(number): Place) {
         if let Some(place) = self.places.get_mut(number) {
             self.held -= place.1;
+            if let Entry::Occupied(mut share) = self.shares.entry(place.0) {
+                *share.get_mut() -= place.1;
+                if *share.get() == 0 {
+                    share.remove();
+                }
+            }
             *place = (Client::NODE, 0);
             self.vacant.push(number);
         }
-        if self.held == 0 && self.places.len() > 64 {
+        if self.vacant.len() == self.places.len() && self.places.len() > 64 {
             // a burst leaves no memory behind
             (self.places, self.vacant) = (Vec::new(), Vec::new());
         }
@@ -146,7 +164,7 @@ impl Pool {
 
     /// Returns how much a client holds.
     pub fn held_by(&self, client: Client) -> usize {
-        self.places.iter().filter(|(of, _)| *of == client).map(|(_, amount)| amount).sum()
+        self.shares.get(&client).copied().unwrap_or_default()
     }
 }
 

@@ -100,6 +100,11 @@ impl<T> Turns<T> {
         started
     }
 
+    /// Returns the places of the work that is being done.
+    pub const fn pool(&mut self) -> &mut Pool {
+        &mut self.running
+    }
+
     /// Returns how much work is being done.
     pub const fn running(&self) -> usize {
         self.running.held()

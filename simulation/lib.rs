@@ -313,6 +313,17 @@ impl Simulation {
         self
     }
 
+    /// Makes the nodes take part in membership, as real nodes do. They need it to learn which actors other members offer, to run
+    /// singletons, and to notice failures. It is off by default, because each node then keeps the status of every other one. The nodes
+    /// start [acquainted](Simulation::acquainted), and hear of an offer within about half a second.
+    #[must_use]
+    pub fn with_membership(mut self) -> Simulation {
+        if !self.settings.membership.on {
+            self.settings.membership = Membership::default();
+        }
+        self.acquainted()
+    }
+
     /// Disables shipped code on all nodes. Each node then needs some kilobytes less.
     #[must_use]
     pub fn without_scripts(mut self) -> Simulation {

@@ -150,6 +150,7 @@ impl Net {
         // a restarted node is new in the group
         environment.founding = life == 0;
         environment.clock = skew.clock();
+        environment.threads = false;
         environment.settings = settings;
         environment.services = self.0.services.iter().cloned().chain([record]).collect();
         environment.group_services = self.0.group_services.clone();

@@ -40,7 +40,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_actors::{clock::Clock, request::Response, transport::Transport};
+use chinwag_actors::{clock::Clock, transport::Transport};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, MAX_DEADLINE, Reply},
     identity::NodeAddr,
@@ -48,8 +48,7 @@ use chinwag_protocol::{
     value::Value,
 };
 use futures_util::{FutureExt as _, future::LocalBoxFuture};
-use rand::RngExt as _;
-use rand::rngs::ChaCha8Rng;
+use rand::{RngExt as _, rngs::ChaCha8Rng};
 use tokio::{
     sync::Notify,
     task::LocalSet,
@@ -446,15 +445,20 @@ impl Network {
             // nobody waits for the second answer
             tokio::task::spawn_local(async move { drop(again.performed(&node).await) });
         }
-        let performing = Performing { network: self, key: Some(key), to: info.to, life };
-        match outbound {
-            Outbound::Request(request, time_left) => {
-                node.enter(request.into_request(), time_left, move |response| performing.answered(response));
+        let (network, to) = (self.clone(), info.to);
+        // not a task of the node, which may be paused
+        self.spawn(async move {
+            let performed = async {
+                let reply = outbound.performed(&node).await;
+                network.running(to).await;
+                reply
+            };
+            tokio::select! {
+                biased;
+                () = network.died(to, life) => network.break_off(key, to),
+                reply = performed => network.reply(key, reply),
             }
-            call => {
-                performing.answered(Response::Later(Box::pin(async move { call.performed(&node).await })));
-            }
-        }
+        });
     }
 
     /// The answer leaves the node.
@@ -484,50 +488,6 @@ impl Network {
         self.note(key, Direction::Answer, outcome);
         self.calls.settle(key, reply);
         self.calls.end(key);
-    }
-}
-
-/// A call that a node performs. If it is dropped before it is answered, the node has broken it off.
-struct Performing {
-    network: Rc<Network>,
-    key: Option<Key>,
-    to: usize,
-    /// The life of the node.
-    life: u32,
-}
-
-impl Performing {
-    fn answered(mut self, response: Response<peer::Answer>) {
-        let (Some(key), network, to, life) = (self.key.take(), self.network.clone(), self.to, self.life) else {
-            return;
-        };
-        let later = match response {
-            // only a node that runs answers at once
-            Response::Now(reply) => return network.reply(key, reply),
-            Response::Later(reply) => reply,
-        };
-        let tasks = network.clone();
-        // Not a task of the node, although an actor of the node may run this code.
-        tasks.spawn(async move {
-            let performed = async {
-                let reply = later.await;
-                network.running(to).await;
-                reply
-            };
-            tokio::select! {
-                biased;
-                () = network.died(to, life) => network.break_off(key, to),
-                reply = performed => network.reply(key, reply),
-            }
-        });
-    }
-}
-
-impl Drop for Performing {
-    fn drop(&mut self) {
-        if let Some(key) = self.key.take() {
-            self.network.break_off(key, self.to);
-        }
     }
 }
 

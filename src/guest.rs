@@ -29,6 +29,7 @@ use chinwag_actors::{
     handle::NodeHandle,
     local::membership,
     node,
+    offer::AnyOffer,
     settings::{MembershipSettings, Settings},
     transport::Transport as _,
 };
@@ -46,8 +47,6 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-#[cfg(feature = "dashboard")]
-use crate::http::dashboard::access::Dashboard;
 use crate::{
     data,
     ending::{RuntimeGuard, SAVING, drain},
@@ -55,11 +54,14 @@ use crate::{
     keys::Keys,
     mount::{Mount, REPLACEMENT},
     node::Node,
-    plan::{FirstOffers, Plan, enter_groups, incarnation, seed_of},
+    plan::{Plan, enter_groups, incarnation, offer_all, seed_of},
     serve::{Setup, StartError, checked_address, say_open},
     server_handle::ServerHandle,
     tls::Tls,
 };
+
+#[cfg(feature = "dashboard")]
+use crate::http::dashboard::access::Dashboard;
 
 /// How long a node waits for a server before it logs that it has none.
 const UNSERVED: Duration = Duration::from_secs(10);
@@ -109,7 +111,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let entry = setup.open_keys()?;
     let tls = setup.open_tls()?;
     let faults = setup.allow_faults();
-    let Setup { mut config, services, distributed, children, seed, offering, .. } = setup;
+    let Setup { mut config, services, distributed, children, seed, .. } = setup;
     // the same rules apply as if the node bound the address itself
     (config.ip, config.port) = (Some(me.ip().to_owned()), Some(me.port()));
     config.advertise = Some(me.clone());
@@ -142,7 +144,6 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
         faults,
         stop: stop.clone(),
         reachable: Some(served.subscribe()),
-        offering,
         lost: None,
         server: state.clone(),
         store,
@@ -173,7 +174,11 @@ pub(crate) async fn start(setup: Setup, me: NodeAddr) -> Result<Node, StartError
 }
 
 /// Makes the first worker that serves a node start it.
-pub(crate) async fn start_on_worker(setup: Setup, me: NodeAddr, offers: FirstOffers) -> Result<WorkerNode, StartError> {
+pub(crate) async fn start_on_worker(
+    setup: Setup,
+    me: NodeAddr,
+    offers: Vec<AnyOffer>,
+) -> Result<WorkerNode, StartError> {
     let Ready { mut plan, mount, server, end } = prepare(setup, me)?;
     let (say, lost) = oneshot::channel();
     plan.lost = Some(say);
@@ -242,7 +247,7 @@ impl End {
     async fn wait_on_worker(
         mut self,
         mut lost: oneshot::Receiver<Arc<Group>>,
-        offers: FirstOffers,
+        offers: Vec<AnyOffer>,
         offered: watch::Sender<Option<Offered>>,
     ) {
         let served = tokio::select! {
@@ -257,7 +262,7 @@ impl End {
             return self.over();
         };
         enter_groups(&node, &self.settings.membership).await;
-        let outcome = offers.offer(&node).await;
+        let outcome = offer_all(offers, &node).await;
         if let Err(why) = &outcome {
             log::error!(
                 target: "chinwag::node", cause:% = why;

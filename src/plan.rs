@@ -52,8 +52,6 @@ pub(crate) struct Plan {
     pub stop: mpsc::UnboundedSender<()>,
     /// Whether other nodes can reach the node, or `None` if they can from the start.
     pub reachable: Option<watch::Receiver<bool>>,
-    /// Closes once the node offers the actors that it starts with.
-    pub offering: Option<watch::Receiver<()>>,
     /// Gets the members of `all` if the thread ends while the node runs.
     pub lost: Option<oneshot::Sender<Arc<Group>>>,
     /// The state of the node's server, which knows how full the server is.
@@ -91,7 +89,6 @@ impl Plan {
         environment.services = services;
         environment.group_services = GroupServices::with(distributed);
         environment.reachable = reachable;
-        environment.offering = self.offering;
         environment.on_lost = lost.map(|lost| -> Box<dyn FnOnce(Arc<Group>)> {
             Box::new(move |members| {
                 // an error means that the node was stopped before
@@ -115,28 +112,12 @@ pub(crate) async fn enter_groups(node: &NodeHandle, settings: &MembershipSetting
     }
 }
 
-/// The actors that a node offers from its start.
-pub(crate) struct FirstOffers {
-    offers: Vec<AnyOffer>,
-    /// The node performs no gossip of others until this is dropped.
-    _pending: watch::Sender<()>,
-}
-
-impl FirstOffers {
-    /// Returns the offers, and the channel for [`Plan::offering`].
-    pub(crate) fn new(offers: Vec<AnyOffer>) -> (FirstOffers, Option<watch::Receiver<()>>) {
-        let (_pending, offering) = watch::channel(());
-        let offering = (!offers.is_empty()).then_some(offering);
-        (FirstOffers { offers, _pending }, offering)
+/// Makes a node offer the actors that it starts with.
+pub(crate) async fn offer_all(offers: Vec<AnyOffer>, node: &NodeHandle) -> Result<(), Box<CallError>> {
+    for offer in offers {
+        node.offer(offer).await?;
     }
-
-    /// Makes a node offer them.
-    pub(crate) async fn offer(self, node: &NodeHandle) -> Result<(), Box<CallError>> {
-        for offer in self.offers {
-            node.offer(offer).await?;
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// The seed of a node's generator. `None` draws it from the operating system.

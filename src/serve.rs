@@ -68,8 +68,6 @@ pub(crate) struct Setup {
     /// Seeds the node's generator; `None` draws the seed from the operating system.
     pub seed: Option<u64>,
     pub report: Report,
-    /// See [`Plan::offering`].
-    pub offering: Option<watch::Receiver<()>>,
 }
 
 impl Setup {
@@ -149,7 +147,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let entry = setup.open_keys()?;
     let tls = setup.open_tls()?;
     let faults = setup.allow_faults();
-    let Setup { mut config, services, distributed, children, seed, report, offering } = setup;
+    let Setup { mut config, services, distributed, children, seed, report } = setup;
     let asked = checked_address(&mut config, &entry)?;
     let bind = |why: io::Error| match why.kind() {
         io::ErrorKind::AddrInUse => StartError::PortTaken(asked),
@@ -193,7 +191,6 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
         faults,
         stop: stop.clone(),
         reachable: None,
-        offering,
         lost: None,
         server: state.clone(),
         store,

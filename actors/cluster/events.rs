@@ -9,19 +9,16 @@
 //! Each subscriber gets each event once, in the order in which this node saw it happen. A slow subscriber delays no other:
 //! it loses the oldest events, and gets an event that says how many it missed.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::fmt;
 
 use chinwag_protocol::{
-    call::Client,
     identity::{Gid, Nid, NodeAddr},
-    pool::{Place, Pool, Refused},
     swim::{ClusterId, Incarnation},
     value::{Object, Value},
 };
 use tokio::sync::broadcast::{Receiver, error::RecvError};
+
+use crate::limits::limiter::Permit;
 
 /// Something that happened to the members or to the groups, as this node sees it.
 ///
@@ -204,49 +201,11 @@ impl Event {
 #[must_use = "events are received with `next`"]
 pub struct Events {
     receiver: Receiver<Event>,
-    _place: Subscriber,
-}
-
-/// The subscribers of a node. Clones share them.
-#[derive(Clone)]
-pub(crate) struct Subscribers(Arc<Mutex<Pool>>);
-
-/// The place of a subscriber. Dropping it makes room for another one.
-pub(crate) struct Subscriber {
-    of: Subscribers,
-    place: Option<Place>,
-}
-
-impl Subscribers {
-    pub(crate) fn new(most: usize) -> Subscribers {
-        Subscribers(Arc::new(Mutex::new(Pool::new(most))))
-    }
-
-    fn pool(&self) -> MutexGuard<'_, Pool> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn count(&self) -> usize {
-        self.pool().held()
-    }
-
-    /// Takes a place for a client, unless there is none, or the others need the rest.
-    pub(crate) fn add(&self, client: Client) -> Result<Subscriber, Refused> {
-        let place = self.pool().take(client, 1)?;
-        Ok(Subscriber { of: self.clone(), place: Some(place) })
-    }
-}
-
-impl Drop for Subscriber {
-    fn drop(&mut self) {
-        if let Some(place) = self.place.take() {
-            self.of.pool().give_back(place);
-        }
-    }
+    _place: Permit,
 }
 
 impl Events {
-    pub(crate) fn new(receiver: Receiver<Event>, place: Subscriber) -> Events {
+    pub(crate) fn new(receiver: Receiver<Event>, place: Permit) -> Events {
         Events { receiver, _place: place }
     }
 
@@ -283,13 +242,16 @@ impl fmt::Debug for Events {
 mod tests {
     use tokio::sync::broadcast;
 
+    use chinwag_protocol::call::Client;
+
     use super::*;
+    use crate::limits::limiter::Limiter;
 
     #[tokio::test]
     async fn a_slow_subscriber_gets_the_number_of_events_that_it_missed() {
         let (tell, told) = broadcast::channel(2);
         let names = ["a", "b", "c", "d", "e"].map(|name| Event::GroupChanged { gid: Gid::new(name).unwrap() });
-        let mut events = Events::new(told, Subscribers::new(1).add(Client::NODE).unwrap());
+        let mut events = Events::new(told, Limiter::new(1).charge(Client::NODE, 1));
         for event in &names {
             tell.send(event.clone()).unwrap();
         }

@@ -156,7 +156,7 @@ impl Offered {
         let Some(method) = self.methods.iter().find(|method| method.name == request.call.method) else {
             return Response::Now(Err(unknown_method(&request.call.service, &request.call.method)));
         };
-        match self.enter() {
+        match self.enter(request.is_one_way) {
             Ok(place) => {
                 let span = Span::of(&request.call);
                 span.around(|| (method.perform)(request, place))
@@ -198,11 +198,11 @@ impl Offered {
         self.withdrawn.send_replace(true);
     }
 
-    /// Takes a place among the messages that the actor has yet to answer.
-    fn enter(self: &Arc<Offered>) -> Result<Place, CallError> {
+    /// Takes a place among the messages that the actor has yet to answer. Nobody abandons a one-way message.
+    fn enter(self: &Arc<Offered>, is_one_way: bool) -> Result<Place, CallError> {
         let others = self.under_way.fetch_add(1, Ordering::Relaxed);
         let place = Place { offered: self.clone(), was_sent: true };
-        if self.abandoned.load(Ordering::Relaxed) >= MAX_ABANDONED && others > 0 {
+        if self.abandoned.load(Ordering::Relaxed) >= MAX_ABANDONED && others > 0 && !is_one_way {
             place.refused();
             let message = format!("{} has left {MAX_ABANDONED} messages unanswered", self.name);
             return Err(CallError::new(ErrorKind::Busy, message));
@@ -254,14 +254,14 @@ mod tests {
     fn an_actor_that_answers_nobody_gets_one_message_at_a_time_until_it_answers() {
         let silent = Arc::new(Offered::new("silent".into(), Vec::new(), Box::new(|| true)));
         for _ in 0..MAX_ABANDONED {
-            drop(silent.enter().ok().unwrap());
+            drop(silent.enter(false).ok().unwrap());
         }
-        let first = silent.enter().ok().unwrap();
+        let first = silent.enter(false).ok().unwrap();
         for _ in 0..3 {
-            assert_eq!(silent.enter().err().map(|error| error.kind), Some(ErrorKind::Busy));
+            assert_eq!(silent.enter(false).err().map(|error| error.kind), Some(ErrorKind::Busy));
         }
         first.answered();
-        let both = [silent.enter(), silent.enter()];
+        let both = [silent.enter(false), silent.enter(false)];
         assert!(both.iter().all(Result::is_ok));
     }
 }

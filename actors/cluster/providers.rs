@@ -128,6 +128,12 @@ pub(crate) fn offered_in(known: &KnownFacts, members: &Group, gid: &Gid) -> BTre
     offered
 }
 
+/// Whether any node says that it offers an actor of this name, everywhere or in this group.
+pub(crate) fn is_offered(known: &KnownFacts, gid: &Gid, name: &str) -> bool {
+    let keys = [offer_key(name), offer_key(&name_in(gid, name))];
+    known.members.values().any(|member| keys.iter().any(|key| member.entries.contains_key(key)))
+}
+
 /// Whether a member has all of these tags.
 pub(crate) fn has_tags(member: &MemberFacts, filters: &Filters) -> bool {
     is_tagged(filters, |tag| member.entries.get((Text::from("tag/") + tag).as_str()))

@@ -15,19 +15,19 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, FromArguments, Remote, Reply},
-    pool::Pool,
     rumor::Urgency,
     value::{Function, Object, Text, Value},
 };
 use tokio::task::AbortHandle;
 
 use crate::{
-    cluster::providers::{name_in, offer_key},
-    limits::{budget::Spent, permit::Permit},
+    cluster::providers::is_offered,
+    limits::limiter::{Limiter, Permit},
     local::gossip::compute_fanout,
     request::{arguments::message_and_remote, options, stub, value},
     scripts::keep,
     service::{AnyService, Scope, Service},
+    settings::defaults,
     wiring::{
         caller::Caller,
         messages::{Broadcast, NameAndChance},
@@ -42,12 +42,6 @@ const MAX_INTERVAL: f64 = 2_147_483_647.0;
 
 /// The largest share by which an interval varies in either direction. A guess.
 const JITTER: f64 = 0.1;
-
-/// The most timers of one group on one node, of which the clients have shares.
-const MAX_TIMERS: usize = 1_024;
-
-/// The memory of a timer beside the text of its function, in bytes. A guess at the size of its task.
-const TIMER_BYTES: usize = 4 << 10;
 
 /// Returns the definition of the service.
 pub(crate) fn service() -> AnyService {
@@ -126,9 +120,7 @@ impl SendOptions {
 /// Returns the arguments of a message that only members with these tags perform. Each member compares its own tags when it gets the
 /// message, which offered actors do.
 fn filtered(scope: &Scope, remote: &Remote, message: Vec<Value>, with: &[(Text, Value)]) -> Result<Value, CallError> {
-    let keys = [offer_key(&remote.service), offer_key(&name_in(scope.gid(), &remote.service))];
-    let known = scope.caller().doors().facts.known();
-    if !known.members.values().any(|member| keys.iter().any(|key| member.entries.contains_key(key))) {
+    if !is_offered(&scope.caller().doors().facts.known(), scope.gid(), &remote.service) {
         let why = format!("with: only offered actors can be filtered by tags, and nobody offers {}", remote.service);
         return Err(CallError::argument("gossip.send", 3, "options", why));
     }
@@ -139,19 +131,19 @@ fn filtered(scope: &Scope, remote: &Remote, message: Vec<Value>, with: &[(Text, 
 #[derive(Clone)]
 struct Timers {
     running: Rc<RefCell<BTreeMap<String, Timer>>>,
-    places: Rc<RefCell<Pool>>,
+    places: Limiter,
 }
 
 /// A running timer. Dropping it stops it.
 struct Timer {
     interval: f64,
     task: AbortHandle,
-    _held: (Permit, Spent),
+    _held: [Permit; 2],
 }
 
 impl Default for Timers {
     fn default() -> Timers {
-        Timers { running: Rc::default(), places: Rc::new(RefCell::new(Pool::new(MAX_TIMERS))) }
+        Timers { running: Rc::default(), places: Limiter::new(defaults::TIMERS) }
     }
 }
 
@@ -169,11 +161,16 @@ impl Timers {
         }
         let client = scope.caller().client();
         let full = |why| CallError::new(ErrorKind::Busy, format!("there are too many timers of the group: {why}"));
-        let place = Permit::take(&self.places, client).map_err(full)?;
+        let place = self.places.take(client, 1).map_err(full)?;
         let large =
             |why| CallError::new(ErrorKind::Busy, format!("the timers of this node take too many bytes: {why}"));
-        let memory =
-            scope.caller().doors().budgets.timers.take(client, TIMER_BYTES + function.source().len()).map_err(large)?;
+        let memory = scope
+            .caller()
+            .doors()
+            .budgets
+            .timers
+            .take(client, defaults::TASK_BYTES + function.source().len())
+            .map_err(large)?;
         let (name, phases) = scope.caller().doors().routes.deliver(NameAndChance).await?;
         let caller = scope.caller().on_its_own();
         // the task must not keep the timers of a group that is gone
@@ -184,7 +181,7 @@ impl Timers {
                 running.borrow_mut().remove(&own);
             }
         });
-        let timer = Timer { interval, task: task.abort_handle(), _held: (place, memory) };
+        let timer = Timer { interval, task: task.abort_handle(), _held: [place, memory] };
         self.running.borrow_mut().insert(name.clone(), timer);
         value(name)
     }
@@ -203,7 +200,7 @@ async fn run_timer(caller: Caller, interval: f64, mut phases: rand::rngs::ChaCha
         }
         let failure = caller.apply(function.clone(), Vec::new()).await.err();
         if let Some(error) = &failure {
-            if is_callback && error.kind == ErrorKind::UnknownService {
+            if is_callback && error.is_refused_as(&ErrorKind::UnknownService) {
                 log::info!(
                     target: "chinwag::gossip", cause:% = error;
                     "a timer ends, because its function is gone: {error}"

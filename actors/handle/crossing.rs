@@ -18,13 +18,12 @@ use std::{
 };
 
 use chinwag_protocol::call::{Call, Reply};
-use tokio::{sync::oneshot, time::Instant};
+use tokio::sync::oneshot;
 
 use crate::{
-    dispatch::admission::{Kind, classify},
     handle::NodeHandle,
-    request::Response,
-    runtime::errors::crashed,
+    request::{Request, Response, Source},
+    runtime::{errors::crashed, thread_bound::ThreadBound},
     wiring::{
         doors::Doors,
         messages::{Cross, Crossed},
@@ -70,14 +69,12 @@ impl Crossing {
     /// there at once in most cases.
     pub fn dispatch(&self, call: Call) -> Response {
         let waiting = &self.0;
-        if let Some(routes) = waiting.doors.routes_for(&call) {
-            return waiting.doors.dispatch_to(&*routes, call);
-        }
-        if matches!(classify(&call), Kind::Gossip | Kind::Membership) {
-            return waiting.doors.dispatch_here(call);
+        let request = Request::new(call, waiting.doors.clock);
+        if let Some(pipeline) = waiting.doors.pipeline.get().and_then(ThreadBound::get) {
+            return pipeline.run(Source::Server, request);
         }
         let (answer, answered) = oneshot::channel();
-        waiting.calls.borrow_mut().push(Crossed { call, since: Instant::now(), answer });
+        waiting.calls.borrow_mut().push(Crossed { request, answer });
         if !waiting.has_task.replace(true) {
             let waiting = waiting.clone();
             // tasks run in the order in which they are woken

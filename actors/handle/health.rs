@@ -10,7 +10,10 @@ use chinwag_protocol::{
 use tokio::time::timeout;
 
 use super::NodeHandle;
-use crate::limits::load::{Fill, Load};
+use crate::{
+    limits::load::{Fill, Load},
+    request::Source,
+};
 
 /// How long a node may take to say how full it is. A node that takes longer counts as dead. A guess: the time that most
 /// watchers wait by default.
@@ -77,7 +80,7 @@ impl NodeHandle {
         let doors = self.caller().doors();
         let call = Call::new(Gid::local(), "status", "get", vec!["load".into()]).within(CallContext::new(ANSWER_TIME));
         // this bypasses the check that refuses the calls of a node that is stopping
-        let load = match timeout(ANSWER_TIME, doors.perform(call)).await {
+        let load = match timeout(ANSWER_TIME, doors.dispatch(Source::Nested, call)).await {
             Ok(Ok(load)) => load.into_value().deserialize::<Load>().ok(),
             _ => None,
         };

@@ -4,8 +4,6 @@
 
 use std::time::Duration;
 
-#[cfg(doc)]
-use chinwag_protocol::call::ErrorKind;
 use chinwag_protocol::{
     call::{Call, CallError, Client, Reply},
     identity::NodeAddr,
@@ -16,10 +14,13 @@ use chinwag_protocol::{
 use super::node::NodeHandle;
 use crate::{
     cluster::events::Events,
-    dispatch::admission,
-    request::{Origin, Response},
+    dispatch::rights::check_rights,
+    request::{FromPeer, Origin, Source},
     wiring::messages::{Close, Drain, Farewell, FinishSaving, Inputs, Stop, Subscribe},
 };
+
+#[cfg(doc)]
+use chinwag_protocol::call::ErrorKind;
 
 impl NodeHandle {
     /// Answers a call that has a context of its own: one that arrived over the wire, for example.
@@ -37,7 +38,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn dispatch(&self, call: Call) -> Reply {
-        self.doors().dispatch(call).await
+        self.doors().dispatch(Source::Handle, call).await
     }
 
     /// Does what [`events`](NodeHandle::events) does, for a client of the node, which has a share of the places for subscribers.
@@ -64,7 +65,7 @@ impl NodeHandle {
     /// ```
     pub async fn pass_on(&self, to: &NodeAddr, call: Call) -> Reply {
         self.check_admits(&call)?;
-        admission::check_rights(&call)?;
+        check_rights(&call)?;
         let origin = Origin::within(call.context.clone(), self.doors().clock);
         self.on_behalf_of(origin).call_on(to, call).await
     }
@@ -75,20 +76,7 @@ impl NodeHandle {
     /// [`ErrorKind::UnknownMethod`] if the node does not take part in membership, and any error of gossip and membership.
     #[doc(hidden)]
     pub async fn answer(&self, request: peer::Request, time_left: Duration) -> peer::Reply {
-        self.doors().answer(request, time_left).await
-    }
-
-    /// Does what [`answer`](NodeHandle::answer) does, for a caller on the node's own thread. `take` gets the response. A
-    /// response that is there at once, as those of gossip are, needs no task and no channel. If the node ends first, `take`
-    /// is dropped.
-    #[doc(hidden)]
-    pub fn enter(
-        &self,
-        request: peer::Request,
-        time_left: Duration,
-        take: impl FnOnce(Response<peer::Answer>) + 'static,
-    ) {
-        self.doors().enter(request, time_left, take);
+        self.doors().answer(FromPeer::new(request, time_left, self.doors().clock)).await?
     }
 
     /// Whether the node has been told to stop. From then on it performs no call that arrives. The calls under way finish, with
@@ -141,7 +129,7 @@ impl NodeHandle {
     /// ```
     #[doc(hidden)]
     pub fn check_admits(&self, call: &Call) -> Result<(), CallError> {
-        self.doors().check_admits(call)
+        self.doors().check_admits(Source::Server, call)
     }
 
     /// Tells the node that a peer's kept connection to it has closed. The node probes the peer at once, because a process that

@@ -17,6 +17,7 @@
 //! | `gossip.retained` … `gossip.strangers` | the fullest group's | [`rumor::GossipConfig`](chinwag_protocol::rumor::GossipConfig) |
 //! | `gossip.totalBytes`, `gossip.deletedGroupBytes`, `gossip.outcomes`, `gossip.outcomeBytes` | those of all groups together | constants of the gossip service |
 //! | `gossip.performing`, `gossip.performs`, `gossip.performBytes` | messages that are being performed, those and the ones that wait for it, and the memory of both | [`Settings`](crate::settings::Settings), constants of the gossip service |
+//! | `gossip.unroutedBytes`, `postedBytes` | the memory of rumors that wait for their service, and of the messages that `do_send` has accepted and not yet delivered | 64 MiB each |
 //! | `facts.ownBytes`, `facts.memberBytes` | what this node and the other members say of themselves: tags and offers | constants of [`facts`](chinwag_protocol::facts) |
 //! | `unauthorizedRequests` | requests without a valid signature since the start, on a node with a secret | nothing |
 //! | `sessions` | sessions of those that sign their requests | a constant of the HTTP server |

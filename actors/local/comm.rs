@@ -1,245 +1,62 @@
-//! `local.comm`: calls on other nodes. All outgoing calls pass through it; the requests of gossip and membership do not.
+//! `local.comm`: calls on other nodes, and one-way messages from them.
 //!
-//! | method | answers |
-//! |---|---|
-//! | `send(args, {node, service, method[, gid]})` | the answer of the called method |
-//!
-//! A call on this node itself goes to its route table and uses no socket. Each peer has a *lane*: a bounded number of calls
-//! under way, and a bounded queue of calls that wait. Past both bounds the caller gets `Busy`, so a slow peer delays no calls
-//! on other peers. The clients on whose behalf the node makes the calls have shares of both, so that nobody can fill a lane with calls
-//! that hang.
+//! | method | answers | error |
+//! |---|---|---|
+//! | `send(args, {node, service, method[, gid]})` | the answer of the called method | its error |
+//! | `accept(args, {service, method[, gid]})` | `null`, once the message is in this node's inbox, where it waits without a deadline | the inbox is full, or the method is unknown |
 
-use std::{
-    cell::{Cell, RefCell},
-    collections::{BTreeMap, btree_map},
-    rc::Rc,
-    sync::atomic::Ordering,
-    time::Duration,
-};
+use std::rc::Rc;
 
-use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
-    call::{Call, CallError, Client, ErrorKind, Reply},
-    host,
+    call::{Call, CallError, DEFAULT_DEADLINE},
     identity::NodeAddr,
-    pool::Pool,
-    swim::Input,
-    value::Text,
-};
-use futures_util::FutureExt as _;
-use tokio::{
-    sync::oneshot,
-    time::{Instant, timeout_at},
+    value::Value,
 };
 
 use crate::{
-    limits::{
-        permit::Permit,
-        places::{Places, Taken},
-    },
-    platform::transport::Transport,
-    request::{ReplyFuture, Request, Response, answer_while_awaited, arguments::message_and_remote, ready},
-    runtime::{clock::Clock, errors::unknown_method},
-    settings::Settings,
-    wiring::{
-        caller::Caller,
-        doors::Calls,
-        messages::{Inputs, SendCall},
-    },
+    dispatch::inbox::Inbox,
+    outbound::lanes::Lanes,
+    request::{Invoke, Request, Response, arguments::message_and_remote, value},
 };
 
-/// How long an unused lane is kept.
-const LANE_IDLE: Duration = Duration::from_secs(60);
-
-/// The actor that makes calls on other nodes.
-pub(crate) struct Comm(Rc<Lanes>);
-
-/// Makes calls on other nodes, for the actor and for callers on its thread.
-pub(crate) struct Lanes {
-    transport: Rc<dyn Transport>,
-    bounds: LaneBounds,
-    caller: Caller,
-    lanes: RefCell<BTreeMap<Peer, Rc<Lane>>>,
-    last_sweep: Cell<Instant>,
-}
-
-/// A node, identified by the canonical form of its address. Unlike the node's key, this needs no hashing.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Peer {
-    port: u16,
-    host: Text,
-}
-
-impl From<&NodeAddr> for Peer {
-    fn from(node: &NodeAddr) -> Peer {
-        Peer { port: node.port(), host: host::canonical(node.ip()).into() }
-    }
-}
-
-/// How many calls on one peer there can be.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LaneBounds {
-    pub under_way: usize,
-    pub waiting: usize,
-}
-
-impl From<&Settings> for LaneBounds {
-    fn from(settings: &Settings) -> LaneBounds {
-        LaneBounds { under_way: settings.calls_to_a_peer, waiting: settings.calls_waiting_for_a_peer }
-    }
-}
-
-/// The calls on one peer.
-struct Lane {
-    /// The places of the calls under way.
-    under_way: Places,
-    /// The calls that wait for such a place.
-    waiting: Rc<RefCell<Pool>>,
-}
-
-impl Comm {
-    pub(crate) fn new(lanes: Rc<Lanes>) -> Comm {
-        Comm(lanes)
-    }
-}
-
-impl Calls for Lanes {
-    fn begin(&self, SendCall { to, call }: SendCall) -> oneshot::Receiver<Reply> {
-        let (answer, answered) = oneshot::channel();
-        let mut reply = self.send(&to, call);
-        // This sends the call, which would otherwise wait until the task runs. The task asks again, so that the answer wakes it.
-        match (&mut reply).now_or_never() {
-            // an error means that the caller no longer waits
-            Some(reply) => drop(answer.send(reply)),
-            None => drop(actix::spawn(answer_while_awaited(reply, answer))),
-        }
-        answered
-    }
-
-    fn fullest(&self) -> (usize, usize) {
-        self.lanes.borrow().values().fold((0, 0), |(under_way, waiting), lane| {
-            (under_way.max(lane.under_way.taken()), waiting.max(lane.waiting.borrow().held()))
-        })
-    }
-}
-
-impl Lanes {
-    pub(crate) fn new(transport: Rc<dyn Transport>, bounds: LaneBounds, caller: Caller) -> Lanes {
-        Lanes { transport, bounds, caller, lanes: RefCell::default(), last_sweep: Cell::new(Instant::now()) }
-    }
-
-    fn send(&self, to: &NodeAddr, call: Call) -> ReplyFuture {
-        if let Err(error) = call.check_names() {
-            return ready(Err(error));
-        }
-        if to.is_same_node(&self.caller.doors().me) {
-            let doors = self.caller.doors().clone();
-            return Box::pin(async move { doors.perform(call).await });
-        }
-        self.drop_unused_lanes();
-        let LaneBounds { under_way, waiting } = self.bounds;
-        let new_lane = || {
-            let waiting = Rc::new(RefCell::new(Pool::new(waiting)));
-            Rc::new(Lane { under_way: Places::new(under_way), waiting })
-        };
-        let lane = match self.lanes.borrow_mut().entry(Peer::from(to)) {
-            btree_map::Entry::Occupied(lane) => lane.get().clone(),
-            btree_map::Entry::Vacant(vacant) => {
-                // An address from the wire has been checked already, but one from this program has not.
-                if let Err(why) = to.check() {
-                    return ready(Err(CallError::argument("comm.send", 2, "remote", why)));
-                }
-                vacant.insert(new_lane()).clone()
-            }
-        };
-        let (to, transport, doors) = (to.clone(), self.transport.clone(), self.caller.doors().clone());
-        Box::pin(async move {
-            let reply = lane.make_call(&to, call, doors.clock, |to, call| transport.call(to, call)).await;
-            // An answer is a sign of life of a node that no member has heard from yet.
-            let answered = reply.as_ref().err().is_none_or(|error| error.kind.is_answer());
-            if answered && doors.unheard.load(Ordering::Relaxed) {
-                // A node with membership off returns an error, which is ignored.
-                let _ = doors.ask_membership(Inputs::of([Input::Answered(to.key())])).await;
-            }
-            reply
-        })
-    }
-
-    /// Drops unused lanes from time to time.
-    fn drop_unused_lanes(&self) {
-        if self.last_sweep.get().elapsed() > LANE_IDLE {
-            self.last_sweep.set(Instant::now());
-            self.lanes.borrow_mut().retain(|_, lane| Rc::strong_count(lane) > 1);
-        }
-    }
-}
-
-impl Lane {
-    /// Waits for a place within the call's deadline, and makes the call in the time that is left.
-    async fn make_call<F>(
-        &self,
-        to: &NodeAddr,
-        mut call: Call,
-        clock: Clock,
-        send: impl FnOnce(&NodeAddr, Call) -> F,
-    ) -> Reply
-    where
-        F: Future<Output = Reply>,
-    {
-        let client = call.context.client();
-        let _taken = match self.under_way.take(client) {
-            Some(taken) => taken,
-            None => {
-                let deadline = clock.after(call.context.time_left);
-                let taken = self.wait(to, client, deadline).await?;
-                call.context.time_left = clock.until(deadline);
-                taken
-            }
-        };
-        send(to, call).await
-    }
-
-    async fn wait(&self, to: &NodeAddr, client: Client, deadline: Instant) -> Result<Taken, CallError> {
-        let busy = |why: String| CallError::new(ErrorKind::Busy, why);
-        let full = |why| busy(format!("too many calls to {to} are waiting: {why}"));
-        let _waits = Permit::take(&self.waiting, client).map_err(full)?;
-        let taken = match self.under_way.ask(client) {
-            Ok(taken) => Some(taken),
-            Err(mut waiting) => timeout_at(deadline, waiting.turn()).await.ok().flatten(),
-        };
-        let in_time = taken.filter(|_| Instant::now() < deadline);
-        in_time.ok_or_else(|| busy(format!("no call to {to} finished within the deadline to make room for this one")))
-    }
-}
-
-impl Actor for Comm {
-    type Context = Context<Comm>;
-}
-
-impl Handler<SendCall> for Comm {
-    type Result = Response;
-
-    fn handle(&mut self, message: SendCall, _: &mut Context<Comm>) -> Response {
-        Response::Later(self.0.send(&message.to, message.call))
-    }
-}
-
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 1] = ["send"];
+pub(crate) const METHODS: [&str; 2] = ["accept", "send"];
 
-impl Handler<Request> for Comm {
-    type Result = Response;
+/// Returns the service.
+pub(crate) fn service(lanes: Rc<Lanes>, inbox: Rc<Inbox>) -> Rc<dyn Invoke> {
+    Rc::new(move |request: Request| {
+        let response = match request.call.method.as_str() {
+            "accept" => read_accept(&request.call)
+                .and_then(|call| inbox.accept(call))
+                .map(|()| Response::Now(value(Value::Null))),
+            _ => read_send(&request)
+                .and_then(|(to, call)| Ok(Response::Later(lanes.send(&to, call.within(request.origin().nested()?))))),
+        };
+        response.unwrap_or_else(|why| Response::Now(Err(why)))
+    })
+}
 
-    fn handle(&mut self, request: Request, _: &mut Context<Comm>) -> Response {
-        if request.call.method != "send" {
-            return Response::Now(Err(unknown_method("comm", &request.call.method)));
-        }
-        let prepared = read_send(&request).and_then(|(to, call)| Ok((to, call.within(request.origin().nested()?))));
-        match prepared {
-            Ok((to, call)) => Response::Later(self.0.send(&to, call)),
-            Err(error) => Response::Now(Err(error)),
-        }
+/// Reads the arguments of `comm.accept(args, remote)`.
+fn read_accept(accept: &Call) -> Result<Call, CallError> {
+    let (arguments, remote) = message_and_remote("comm.accept", &accept.arguments)?;
+    if remote.node.is_some() {
+        return Err(CallError::argument(
+            "comm.accept",
+            2,
+            "remote",
+            "a node accepts messages for itself, and the remote names a node",
+        ));
     }
+    let call = Call::new(remote.gid, remote.service, remote.method, arguments);
+    if call.is_protocol() {
+        return Err(CallError::argument(
+            "comm.accept",
+            2,
+            "remote",
+            "the requests of gossip and membership need an answer",
+        ));
+    }
+    Ok(call.within(accept.context.nested(DEFAULT_DEADLINE)?))
 }
 
 /// Reads the arguments of `comm.send(args, remote)`.

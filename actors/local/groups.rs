@@ -24,7 +24,7 @@ use chinwag_protocol::{
 
 use super::gossip::Options;
 use crate::{
-    dispatch::admission::is_code,
+    dispatch::rights::is_code,
     request::{Request, Response, value},
     runtime::errors::unknown_method,
     scripts::keep,

@@ -7,10 +7,11 @@ use chinwag_protocol::{
     value::Value,
 };
 
-use super::{gossip::GossipState, membership::SharedMembership, routes::Table};
+use super::{gossip::GossipState, membership::SharedMembership};
 use crate::{
+    dispatch::table::Table,
     limits::load::{Fill, Load},
-    runtime::thread_bound::ThreadBound,
+    outbound::lanes::Lanes,
     wiring::{doors::Doors, state::NodeState},
 };
 
@@ -21,6 +22,7 @@ pub(crate) struct LoadSources {
     pub gossip: Rc<GossipState>,
     pub membership: Option<SharedMembership>,
     pub doors: Arc<Doors>,
+    pub lanes: Rc<Lanes>,
 }
 
 impl LoadSources {
@@ -36,8 +38,7 @@ impl LoadSources {
         };
         put("calls", Fill::new(edge, state.settings.calls_in_flight));
         put("relayedCalls", Fill::new(relayed, state.settings.relayed_calls_in_flight));
-        let (under_way, waiting) =
-            self.doors.comm_near.get().and_then(ThreadBound::get).map_or((0, 0), |comm| comm.fullest());
+        let (under_way, waiting) = self.lanes.fullest();
         put("peer.calls", Fill::new(under_way, state.settings.calls_to_a_peer));
         put("peer.waitingCalls", Fill::new(waiting, state.settings.calls_waiting_for_a_peer));
         if let Some(fill) = state.scripts.load() {
@@ -59,9 +60,6 @@ impl LoadSources {
         put("gossip.totalBytes", self.gossip.load());
         put("gossip.deletedGroupBytes", self.gossip.deleted_groups.borrow().load());
         for (name, fill) in self.gossip.outcomes.borrow().load() {
-            put(name, fill);
-        }
-        for (name, fill) in state.performs.load() {
             put(name, fill);
         }
         if let Some(membership) = &self.membership {

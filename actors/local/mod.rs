@@ -1,7 +1,7 @@
 //! A node's own services, which are found under the group `local`.
 
 pub mod comm;
-pub(crate) mod comm_here;
+
 pub mod gossip;
 pub mod groups;
 pub(crate) mod load_sources;

@@ -8,11 +8,13 @@ use chinwag_protocol::{
     swim::Status,
     value::{Object, Text, Value},
 };
-
 use serde::Serialize;
 
-use super::{gossip::Heard, load_sources::LoadSources, membership::wire::status_name, routes::Table};
-use crate::{cluster::facts::KnownFacts, request::value, telemetry::metrics::Metrics, wiring::state::NodeState};
+use super::{gossip::Heard, load_sources::LoadSources, membership::wire::status_name};
+use crate::{
+    cluster::facts::KnownFacts, dispatch::table::Table, request::value, telemetry::metrics::Metrics,
+    wiring::state::NodeState,
+};
 
 /// The most offers in one answer, so that the answer of a node of a large cluster can be written. A guess.
 const MAX_OFFERS: usize = 4_096;
@@ -39,6 +41,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         calls: state.meters.read(),
         gossip: sources.gossip.heard.borrow().traffic(),
         requests: state.requests.borrow().iter().map(|(method, count)| ((*method).to_owned(), *count)).collect(),
+        message_failures: sources.doors.reports.failures(),
         members,
         changes,
         scripts: state.scripts.counts(),

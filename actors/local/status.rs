@@ -32,7 +32,7 @@ use tokio::{
 
 use super::{load_sources::LoadSources, overview};
 use crate::{
-    limits::permit::Permit,
+    limits::limiter::Permit,
     platform::launcher::{Heap, Launched},
     request::{ReplyFuture, Request, Response, stub, value},
     runtime::errors::unknown_method,

@@ -80,9 +80,8 @@ pub struct Environment {
     pub sharing: Option<Sharing>,
     /// Whether other nodes can reach the node, which joins through its seeds once they can. `None` if they can from the start.
     pub reachable: Option<watch::Receiver<bool>>,
-    /// Closes once the program has offered the actors that the node starts with. Messages of gossip wait for that, because each is
-    /// performed only once. `None` if there are no such actors.
-    pub offering: Option<watch::Receiver<()>>,
+    /// Whether actors can have threads of their own. In a simulation they run on its thread instead.
+    pub threads: bool,
     /// Called once when the node is told to stop, after the call that told it was answered.
     pub on_stop: Box<dyn FnOnce()>,
     /// Called with the members of `all` when the node's actors end: with the thread's runtime, or when the node is closed. A
@@ -118,7 +117,7 @@ impl Environment {
             durable: None,
             sharing: None,
             reachable: None,
-            offering: None,
+            threads: true,
             on_stop: Box::new(|| {}),
             on_lost: None,
         }

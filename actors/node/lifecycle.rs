@@ -4,12 +4,12 @@
 use std::{cell::RefCell, collections::BTreeMap, fmt, rc::Rc, sync::Arc, time::Duration};
 
 use actix::{Actor, Context, Handler, ResponseFuture};
-use chinwag_protocol::{call::CallError, identity::Gid, routing::DRAINING, value::Text};
+use chinwag_protocol::{call::CallError, identity::Gid, routing::DRAINING};
 
 use crate::{
+    dispatch::table::{Kind, Table},
     handle::NodeHandle,
-    local::routes::Table,
-    node::supervisor::{Ready, Supervisor, add_route},
+    node::supervisor::{Ready, Supervisor},
     offer::keep,
     runtime::supervise::{Deliver, Supervised},
     service::{AnyService, Scope},
@@ -80,7 +80,7 @@ impl Lifecycle {
         let (table, services) = (self.table.clone(), self.services.clone());
         let scope = Scope::new(self.node.clone(), gid.clone());
         let supervisor = Supervised::new(gid.as_str());
-        supervisor.start(move || Supervisor::new(table.clone(), services.clone(), scope.clone()), |_| {});
+        supervisor.start(move || Supervisor::new(table.clone(), services.clone(), scope.clone()));
         self.running.borrow_mut().groups.insert(gid.clone(), supervisor.clone());
         supervisor
     }
@@ -95,11 +95,10 @@ impl Lifecycle {
         if let Some(close) = replaced {
             close();
         }
-        let scope = Scope::new(self.node.clone(), Gid::local());
-        let methods = methods.into_iter().map(Text::from).collect();
         // only nodes may call this service, so a tool must not replace it
-        let is_built_in = name == "keyring";
-        let close = start(add_route(&self.table, &scope, &name, methods, is_built_in));
+        let kind = if name == "keyring" { Kind::BuiltIn } else { Kind::Installed };
+        let (instance, close) = start();
+        self.table.borrow_mut().insert(&Gid::local(), &name, kind, methods, instance);
         self.running.borrow_mut().services.insert(name, close);
         Ok(())
     }
@@ -210,7 +209,7 @@ async fn drain(state: Rc<NodeState>, node: NodeHandle) {
     }
     node.refuse_calls();
     let end = state.clock.after(WORK);
-    let has_work = || state.admission.under_way() != (0, 0) || !state.performs.is_empty();
+    let has_work = || state.admission.under_way() != (0, 0) || state.budgets.has_messages();
     while has_work() && state.clock.until(end) > Duration::ZERO {
         // what the calls under way change is still stored
         if let Some(saving) = state.saving.as_ref().filter(|_| state.admission.under_way() == (0, 0)) {
@@ -264,6 +263,10 @@ impl Handler<Close> for Lifecycle {
     type Result = ();
 
     fn handle(&mut self, _: Close, _: &mut Context<Lifecycle>) {
+        // a node with a folder for its state has said what becomes of its rumors
+        if self.state.budgets.has_messages() && self.state.saving.is_none() && self.node.is_stopping() {
+            log::warn!(target: "chinwag::messages", "this node ends while rumors or one-way messages wait, which are not performed");
+        }
         self.table.borrow_mut().clear();
         self.node.caller().doors().offers.close();
         // wakes the callers that wait for a change: there will be none

@@ -16,56 +16,63 @@ use std::{
     cell::RefCell,
     collections::BTreeMap,
     future::pending,
-    rc::{Rc, Weak},
+    rc::Rc,
     sync::{Arc, OnceLock, atomic::AtomicBool},
     thread,
 };
 
-use actix::{Actor, Addr, Context, Handler};
+use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
     call::Rights,
     durable::{self, Recorder},
     group::{Group, GroupConfig, Groups, Sharing},
     identity::{Gid, NodeAddr},
     peer::MAX_GROUPS,
-    value::{Object, Text, Value},
+    value::{Object, Value},
 };
-use tokio::sync::{mpsc, watch};
 
 use crate::{
     cluster::{
         facts::{Facts, tag_key},
         offered::Offers,
     },
+    dispatch::{
+        inbox::Inbox,
+        pipeline::Pipeline,
+        table::{Kind, Table},
+    },
     handle::NodeHandle,
-    limits::budget::Budgets,
     local::{
-        comm::{self, Comm, Lanes},
-        comm_here::CommHere,
+        comm,
         gossip::{self, FormerGossip, Gossip, GossipState},
         groups,
         load_sources::LoadSources,
         membership::{self, LivenessObserver, Membership, SharedMembership},
-        routes::{self, Router, Routes, ScriptHost, Table},
+        routes::{self, Functions, RouteMethods, Routes, Starters},
         status::{self, Status},
     },
     node::{
         environment::{Environment, OnLost},
         lifecycle::{Lifecycle, Running},
     },
+    outbound::{
+        lanes::{Comm, Lanes},
+        threads::CommHere,
+    },
     persistence::saving::Saving,
     platform::durable::Durable,
-    request::Request,
+    request::{Invoke, Request, Response},
     runtime::{
         clock::Clock,
-        supervise::{StartOnDemand, Supervised},
-        thread_bound::ThreadBound,
+        errors::unknown_method,
+        supervise::{Deliver as _, StartOnDemand, Supervised},
     },
     service::Scope,
+    telemetry::reports::Reports,
     wiring::{
         caller::Caller,
         doors::{Doors, FindComm, MembershipDoor, RoutesDoor},
-        messages::{MAX_INCOMING, StartService},
+        messages::StartService,
         state::{Given, NodeState, Returning},
     },
 };
@@ -109,22 +116,14 @@ pub fn start(environment: Environment) -> NodeHandle {
     let state = Rc::new(NodeState::new(me, settings, seed, clock, given));
     let table = Rc::new(RefCell::new(Table::new(state.scripts.directory().clone(), (&state.settings).into())));
     table.borrow_mut().open_group(&Gid::local());
-    let (send, incoming) = mpsc::channel(MAX_INCOMING);
-    let offering = environment.offering;
-    let (started, starting) = (offering.is_some() || !permanent.is_empty()).then(|| watch::channel(())).unzip();
-    let (membership_state, gossip_state) =
-        (membership::create_state(&state), GossipState::new(incoming, starting, former, epoch));
-    let gossip_state = Rc::new(gossip_state);
+    let (membership_state, gossip_state) = (membership::create_state(&state), Rc::new(GossipState::new(former, epoch)));
 
     // the addresses exist before the actors, because the actors have each other's addresses
     let routes = Supervised::new("routes");
     let routes_door: Arc<dyn RoutesDoor> = Arc::new(routes.clone());
-    let (groups, comm, status) = (
-        Supervised::on_demand("groups", ask_routes_to_start(&routes_door, "groups")),
-        Supervised::on_demand("comm", ask_routes_to_start(&routes_door, "comm")),
-        // only the route table sends it messages
-        Supervised::<Status>::new("status"),
-    );
+    let groups = Supervised::on_demand("groups", ask_routes_to_start(&routes_door, "groups"));
+    let comm = Supervised::on_demand("comm", ask_routes_to_start(&routes_door, "comm"));
+    let status = Supervised::<Status>::new("status");
     let (gossip, lifecycle) = (Supervised::new("gossip"), Supervised::new("node"));
     let members = membership_state.as_ref().map(|_| Supervised::<Membership>::new("membership"));
     let doors = Arc::new(Doors {
@@ -133,22 +132,24 @@ pub fn start(environment: Environment) -> NodeHandle {
         clock,
         fanout_rights: state.settings.rumors.and(Rights::TOOL),
         routes: routes_door,
-        routes_near: OnceLock::new(),
+        pipeline: OnceLock::new(),
         comm: Arc::new(comm.clone()),
-        comm_near: OnceLock::new(),
+
         comm_here: environment.transports.map(|transports| -> FindComm {
             let here = CommHere { node: thread::current().id(), transports, lanes: (&state.settings).into() };
             Box::new(move |doors| here.find(doors))
         }),
         groups: Arc::new(groups.clone()),
         gossip: Arc::new(gossip.clone()),
-        incoming: send,
+
         membership: members.clone().map(|members| Arc::new(members) as Arc<dyn MembershipDoor>),
         lifecycle: Arc::new(lifecycle.clone()),
         facts: Arc::new(Facts::new(&state.me)),
         group_changes: state.groups.changes.clone(),
         offers: Offers::new(&seed),
-        budgets: Budgets::new(),
+        budgets: state.budgets.clone(),
+        reports: Reports::default(),
+        has_threads: environment.threads,
         posted: OnceLock::new(),
         unheard: state.unheard.clone(),
         joined: state.joined.clone(),
@@ -161,38 +162,64 @@ pub fn start(environment: Environment) -> NodeHandle {
     }
     let (caller, node) = (Caller::new(doors.clone()), NodeHandle::new(doors.clone()));
 
-    let router = Rc::new(Router::new(state.clone(), caller.clone(), table.clone()));
-    routes.start(move || Routes::new(router.clone()), add_local_route(&table, "routes", named(&routes::METHODS)));
-    let lazy = Lazy { state: Rc::downgrade(&state), table: Rc::downgrade(&table), caller: caller.clone() };
-    lazy.reserve(&groups, "groups", &groups::METHODS, |state, caller, _| groups::Groups::new(state, caller));
-    lazy.reserve(&comm, "comm", &comm::METHODS, |state, caller, _| {
-        let doors = caller.doors().clone();
-        let lanes = Rc::new(Lanes::new(state.transport.clone(), (&state.settings).into(), caller));
-        // an error means that the actor was replaced; callers then send it messages
-        let _ = doors.comm_near.set(ThreadBound::new(lanes.clone()));
-        Comm::new(lanes)
-    });
-    let (r, o) = (gossip_state.clone(), membership_state.clone());
-    lazy.reserve(&status, "status", &status::METHODS, move |state, caller, table| {
-        let doors = caller.doors().clone();
-        Status::new(state, caller, LoadSources { table, gossip: r.clone(), membership: o.clone(), doors })
-    });
-    let keeping = keep_saving(&state, &gossip_state, &membership_state, &caller);
-    // a node that does not take part in membership answers that its methods do not exist
+    let scripts = state.scripts.clone();
+    let pipeline = Rc::new(Pipeline::new(
+        state.clone(),
+        caller.clone(),
+        table.clone(),
+        Box::new(move |name| scripts.take_lost(name)),
+    ));
+    let inbox = Rc::new(Inbox::new(pipeline.clone()));
+    let lanes = Rc::new(Lanes::new(state.transport.clone(), (&state.settings).into(), caller.clone()));
+    let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
+    state.scripts.attach(Rc::new(functions.clone()));
+    let sources = LoadSources {
+        table: table.clone(),
+        gossip: gossip_state.clone(),
+        membership: membership_state.clone(),
+        doors: doors.clone(),
+        lanes: lanes.clone(),
+    };
+    let (s, c) = (state.clone(), caller.clone());
+    let start_groups = starter(&groups, move || groups::Groups::new(s.clone(), c.clone()));
+    let (s, c) = (state.clone(), caller.clone());
+    let start_status = starter(&status, move || Status::new(s.clone(), c.clone(), sources.clone()));
+    let of_comm = lanes.clone();
+    let starters: Starters =
+        Rc::new([("groups", start_groups.clone()), ("comm", starter(&comm, move || Comm::new(of_comm.clone())))]);
+    let methods =
+        RouteMethods { state: state.clone(), caller: caller.clone(), table: table.clone(), pipeline, functions };
+
+    let add = |name: &str, methods: &[&str], service: Rc<dyn Invoke>| {
+        let methods = methods.iter().map(|&method| method.into()).collect();
+        table.borrow_mut().insert(&Gid::local(), name, Kind::BuiltIn, methods, service);
+    };
+    add("routes", &routes::METHODS, Rc::new(methods.clone()));
+    add("groups", &groups::METHODS, through_mailbox(&groups, start_groups));
+    add("comm", &comm::METHODS, comm::service(lanes, inbox.clone()));
+    add("status", &status::METHODS, through_mailbox(&status, start_status));
+    // the pipeline passes these requests on before it looks into the table, so this route only lists them
     let mut gossip_methods = gossip::METHODS.to_vec();
     gossip_methods.extend(membership_state.iter().flat_map(|_| membership::wire::METHODS));
+    add(
+        "gossip",
+        &gossip_methods,
+        Rc::new(|request: Request| Response::Now(Err(unknown_method("gossip", &request.call.method)))),
+    );
+
+    let owner = TableOwner(methods);
+    routes.start(move || Routes::new(owner.methods(), starters.clone()));
+    let keeping = keep_saving(&state, &gossip_state, &membership_state, &caller);
     let (s, c, r, liveness) =
         (state.clone(), caller.clone(), gossip_state.clone(), LivenessObserver::new(membership_state.clone(), doors));
-    gossip.start(
-        move || Gossip::new(s.clone(), c.clone(), r.clone(), liveness.clone()),
-        add_local_route(&table, "gossip", named(&gossip_methods)),
-    );
+    gossip.start(move || Gossip::new(s.clone(), c.clone(), r.clone(), liveness.clone(), inbox.clone()));
     if let (Some(membership_state), Some(members)) = (membership_state.clone(), &members) {
         let (s, c, own) = (state.clone(), caller.clone(), members.clone());
-        members.start(
-            move || Membership::new(s.clone(), c.clone(), own.clone(), membership_state.clone(), gossip_state.clone()),
-            add_local_route(&table, "membership", named(&membership::METHODS)),
-        );
+        let start = starter(members, move || {
+            Membership::new(s.clone(), c.clone(), own.clone(), membership_state.clone(), gossip_state.clone())
+        });
+        start();
+        add("membership", &membership::METHODS, through_mailbox(members, start));
     }
     let running = Rc::new(RefCell::new(Running::new(on_stop)));
     let (s, n, t, r) = (state.clone(), node.clone(), table.clone(), running.clone());
@@ -228,16 +255,9 @@ pub fn start(environment: Environment) -> NodeHandle {
         let close: Box<dyn Fn()> = Box::new(move || holding.abort());
         running.borrow_mut().close_with([close]);
     }
-    lifecycle.start(make, |_| {});
-    state.scripts.attach(Rc::new(ScriptHost { caller: caller.clone(), table }));
-    if let Some(started) = started {
-        crate::runtime::task::spawn(async move {
-            put_again(caller, permanent).await;
-            if let Some(mut offering) = offering {
-                while offering.changed().await.is_ok() {}
-            }
-            drop(started);
-        });
+    lifecycle.start(make);
+    if !permanent.is_empty() {
+        crate::runtime::task::spawn(put_again(caller, permanent));
     }
 
     for service in services {
@@ -351,6 +371,25 @@ async fn put_again(caller: Caller, services: Vec<durable::Service>) {
     }
 }
 
+/// Empties the route table when the task of its actor ends, also if the node was never closed. The table, its services and the script
+/// engine refer to each other, and would otherwise stay in memory.
+struct TableOwner(RouteMethods);
+
+impl TableOwner {
+    fn methods(&self) -> RouteMethods {
+        self.0.clone()
+    }
+}
+
+impl Drop for TableOwner {
+    fn drop(&mut self) {
+        self.0.state.scripts.close();
+        if let Ok(mut table) = self.0.table.try_borrow_mut() {
+            table.clear();
+        }
+    }
+}
+
 /// Tells the members of `all` when it is dropped, as a task of the node's thread is when the thread's runtime ends.
 struct LastMembers {
     state: Rc<NodeState>,
@@ -402,53 +441,25 @@ fn ask_routes_to_start(routes: &Arc<dyn RoutesDoor>, name: &'static str) -> Star
     })
 }
 
-/// Reserves names for built-in actors that start when they are first needed, because most of many nodes in one process never
-/// need most of them. The route table holds the closures that start them, so these must not keep the table or the state alive.
-struct Lazy {
-    state: Weak<NodeState>,
-    table: Weak<RefCell<Table>>,
-    caller: Caller,
+/// Returns what starts a built-in actor, unless it runs. Most of many nodes in one process never need most of their actors.
+fn starter<A: Actor<Context = Context<A>>>(actor: &Supervised<A>, make: impl Fn() -> A + 'static) -> Rc<dyn Fn()> {
+    let (actor, make) = (actor.clone(), Rc::new(make));
+    Rc::new(move || {
+        let make = make.clone();
+        actor.start(move || make());
+    })
 }
 
-impl Lazy {
-    fn reserve<A>(
-        &self,
-        address: &Supervised<A>,
-        name: &'static str,
-        methods: &[&str],
-        make: impl Fn(Rc<NodeState>, Caller, Rc<RefCell<Table>>) -> A + 'static,
-    ) where
-        A: Actor<Context = Context<A>> + Handler<Request>,
-    {
-        let (methods, make, caller, address) = (named(methods), Rc::new(make), self.caller.clone(), address.clone());
-        let (m, state, table) = (methods.clone(), self.state.clone(), self.table.clone());
-        let begin = move || {
-            // a node that ends starts no actor
-            let (Some(state), Some(table)) = (state.upgrade(), table.upgrade()) else { return };
-            let (on_start, make, caller) = (add_local_route(&table, name, m.clone()), make.clone(), caller.clone());
-            address.start(move || make(state.clone(), caller.clone(), table.clone()), on_start);
-        };
-        if let Some(table) = self.table.upgrade() {
-            table.borrow_mut().reserve(name, &methods, Rc::new(begin));
-        }
-    }
-}
-
-fn named(methods: &[&str]) -> Rc<[Text]> {
-    methods.iter().map(|&method| method.into()).collect()
-}
-
-/// Keeps the address of a built-in service's current instance in the route table.
-fn add_local_route<A>(
-    table: &Rc<RefCell<Table>>,
-    name: &'static str,
-    methods: Rc<[Text]>,
-) -> impl Fn(&Addr<A>) + 'static
+/// Returns the service that sends its calls to a built-in actor, and starts the actor first.
+fn through_mailbox<A>(actor: &Supervised<A>, start: Rc<dyn Fn()>) -> Rc<dyn Invoke>
 where
     A: Actor<Context = Context<A>> + Handler<Request>,
 {
-    let table = table.clone();
-    move |addr| table.borrow_mut().set_actor(&Gid::local(), name, addr.clone().recipient(), None, &methods, true)
+    let actor = actor.clone();
+    Rc::new(move |request| {
+        start();
+        Response::delivered(actor.deliver(request))
+    })
 }
 
 #[cfg(test)]

@@ -7,12 +7,11 @@
 use std::{cell::RefCell, rc::Rc, sync::Arc};
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag_protocol::value::Text;
 
 use crate::{
-    local::routes::Table,
+    dispatch::table::{Kind, Table},
     service::{AnyService, Scope},
-    wiring::messages::OnStart,
+    wiring::messages::Install,
 };
 
 /// Runs one group's services for as long as it lives.
@@ -34,9 +33,10 @@ impl Actor for Supervisor {
 
     fn started(&mut self, _: &mut Context<Supervisor>) {
         for service in &*self.services {
-            let methods = service.methods().into_iter().map(Text::from).collect();
-            let route = add_route(&self.table, &self.scope, service.name(), methods, true);
-            self.running.push(service.start(self.scope.clone(), route));
+            let Install { name, methods, start } = service.clone().prepare(self.scope.clone());
+            let (instance, close) = start();
+            self.table.borrow_mut().insert(self.scope.gid(), &name, Kind::BuiltIn, methods, instance);
+            self.running.push(close);
         }
         log::debug!(target: "chinwag::groups", "{} runs {} services", self.scope.gid(), self.running.len());
     }
@@ -48,20 +48,6 @@ impl Drop for Supervisor {
             close();
         }
     }
-}
-
-/// Keeps the address of a service's current instance in the route table.
-pub(crate) fn add_route(
-    table: &Rc<RefCell<Table>>,
-    scope: &Scope,
-    name: &str,
-    methods: Rc<[Text]>,
-    builtin: bool,
-) -> OnStart {
-    let (table, gid, name) = (table.clone(), scope.gid().clone(), name.to_owned());
-    Box::new(move |recipient, here| {
-        table.borrow_mut().set_actor(&gid, &name, recipient, Some(here), &methods, builtin);
-    })
 }
 
 /// Answered once the group's services run.

@@ -19,14 +19,14 @@ use std::{
     time::Duration,
 };
 
-use actix::{MailboxError, Message, prelude::RecipientRequest};
+use actix::{Message, prelude::RecipientRequest};
 use chinwag_protocol::{
-    call::{Call, CallError, DEFAULT_DEADLINE, ErrorKind, Remote, result_from_reply},
+    call::{Call, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed, Remote, result_from_reply},
     identity::{Gid, NodeAddr},
     value::{Text, Value},
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
-use tokio::runtime::Handle;
+use tokio::{runtime::Handle, time::Instant};
 
 use super::receiver::{LocalAddress, RemoteMessage, Scoped, Sent, has_stopped};
 use crate::{
@@ -35,13 +35,17 @@ use crate::{
         providers::{is_unlisted, offer_key},
     },
     handle::NodeHandle,
+    limits::limiter::{Permit, client_of},
+    outbound::posting::{post, reserve},
+    request::Origin,
     runtime::{
         errors::{crashed, deadline_exceeded},
         supervise::Delivery,
-        time_limit::{TimeLimit, in_time},
+        time_limit::{TimeLimit, wait},
     },
     service::Scope,
-    wiring::caller::Caller,
+    telemetry::reports::MessageKind,
+    wiring::{caller::Caller, doors::Doors},
 };
 
 /// How often a node is asked whether it still has an actor that was not offered under a name. A guess.
@@ -233,7 +237,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// Sends a message, and waits for the result. The future does not borrow the address. Dropping it can take the message back.
     ///
     /// # Errors
-    /// [`ErrorKind::performed`] says whether the message may have been performed:
+    /// [`CallError::performed`] says whether the message may have been performed:
     ///
     /// - It was not if the actor has stopped or is not offered ([`ErrorKind::NoOffer`]), and not after
     ///   [`ErrorKind::Unreachable`], [`ErrorKind::Busy`] and [`ErrorKind::BadArgument`].
@@ -255,10 +259,40 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # Ok(()) });
     /// ```
     pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
-        let (begun, to) = (self.begin(message), self.to.clone());
+        self.finish(self.begin(message))
+    }
+
+    /// Sends a message that another member could take. A message that leaves this node is kept in `serialized`, which is sent if there is
+    /// no `message`. Returns `None` if there is neither.
+    pub(super) fn send_or_again(
+        &self,
+        message: Option<M>,
+        serialized: &mut Option<Vec<Value>>,
+    ) -> Option<impl Future<Output = Result<M::Result, CallError>> + Send + use<M>> {
+        let begun = match message {
+            Some(message) => self.begin(message),
+            None => {
+                let call = Call::new(Gid::local(), self.to.service.clone(), self.to.method.clone(), serialized.take()?);
+                self.caller().map(|caller| Begun::Remote(Box::new((caller.clone(), call))))
+            }
+        };
+        if let Ok(Begun::Remote(remote)) = &begun {
+            *serialized = Some(remote.1.arguments.clone());
+        }
+        Some(self.finish(begun))
+    }
+
+    /// Waits for the result of a message.
+    fn finish(
+        &self,
+        begun: Result<Begun<M>, CallError>,
+    ) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
+        let to = self.to.clone();
         async move {
             match begun? {
-                Begun::Here(request, limit) => to.answered(in_time(limit, request).await),
+                Begun::Here(request, limit, stopwatch) => {
+                    to.wait(limit, stopwatch, request).await?.map_err(|_| crashed(&to))
+                }
                 Begun::Waiting(result) => result.await,
                 Begun::Remote(remote) => {
                     let (caller, call) = *remote;
@@ -267,31 +301,6 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
                 }
             }
         }
-    }
-
-    /// Sends a message that another member could take. On failure, also returns the serialized message, or `None` if it did not
-    /// leave this node.
-    pub(super) async fn try_to_send(&self, message: M) -> Result<M::Result, (CallError, Option<Vec<Value>>)> {
-        match self.begin(message).map_err(|error| (error, None))? {
-            Begun::Here(request, limit) => self.to.answered(in_time(limit, request).await),
-            Begun::Waiting(result) => result.await,
-            Begun::Remote(remote) => {
-                let sending = Box::pin(self.send_again(remote.1.arguments));
-                return sending.await.map_err(|(error, sent)| (error, Some(sent)));
-            }
-        }
-        .map_err(|error| (error, None))
-    }
-
-    /// Sends a message that another member has refused. Returns it if this one fails, too.
-    pub(super) async fn send_again(&self, sent: Vec<Value>) -> Result<M::Result, (CallError, Vec<Value>)> {
-        let caller = match self.caller() {
-            Ok(caller) => caller,
-            Err(error) => return Err((error, sent)),
-        };
-        let call = Call::new(Gid::local(), self.to.service.clone(), self.to.method.clone(), sent.clone());
-        let reply = caller.call_on(&self.to.node, call).await;
-        reading(caller, || result_from_reply(reply)).map_err(|error| (self.to.explain(error), sent))
     }
 
     fn begin(&self, message: M) -> Result<Begun<M>, CallError> {
@@ -303,30 +312,28 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
             return self.anew().begin(message);
         }
         caller.refuse_new_work()?;
+        let stopwatch = Stopwatch::start(caller.doors());
         Ok(match &*local.address {
             LocalAddress::Plain(receiver) => match receiver.send(message) {
-                Sent::Fixed(request) => Begun::Here(request, caller.time_limit()),
-                sent => Begun::Waiting(self.result(sent, caller.time_limit())),
+                Sent::Fixed(request) => Begun::Here(request, caller.time_limit(), stopwatch),
+                sent => Begun::Waiting(self.result(sent, caller.time_limit(), stopwatch)),
             },
             LocalAddress::Scoped(receiver, gid) => {
                 let origin = caller.nested_origin()?;
                 let (limit, node) = (TimeLimit::At(origin.deadline()), NodeHandle::new(caller.doors().clone()));
                 let scope = Scope::new(node.on_behalf_of(origin), gid.clone());
-                Begun::Waiting(self.result(receiver.send(Scoped { scope, message }), limit))
+                Begun::Waiting(self.result(receiver.send(Scoped { scope, message }), limit, stopwatch))
             }
         })
     }
 
     /// Waits for the result of a message in the mailbox of an actor of this node.
-    fn result<S>(&self, sent: Sent<S>, limit: TimeLimit) -> Delivery<M::Result>
+    fn result<S>(&self, sent: Sent<S>, limit: TimeLimit, stopwatch: Option<Stopwatch>) -> Delivery<M::Result>
     where
         S: Message<Result = M::Result> + Send + 'static,
     {
         let to = self.to.clone();
-        Box::pin(async move {
-            let result = in_time(limit, sent.result(&*to)).await;
-            result.unwrap_or_else(|| Err(deadline_exceeded(&to)))
-        })
+        Box::pin(async move { to.wait(limit, stopwatch, sent.result(&*to)).await? })
     }
 
     fn call(&self, message: &M) -> Result<Call, CallError> {
@@ -335,10 +342,11 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         Ok(Call::new(Gid::local(), self.to.service.clone(), self.to.method.clone(), vec![value]))
     }
 
-    /// Sends a message and waits for nothing. A result is ignored, and an error is logged. Messages can overtake each other.
+    /// Sends a message and waits for nothing. It has no deadline, and waits for the actor for as long as that lives. A result is
+    /// ignored. A message that is lost with its node or cannot be performed is logged and counted. Messages can overtake each other.
     ///
     /// # Errors
-    /// [`ErrorKind::Busy`] if too many messages wait to be sent or answered, [`ErrorKind::NoOffer`] if the address led to an actor of
+    /// [`ErrorKind::Busy`] if too many messages wait for this actor or its node, [`ErrorKind::NoOffer`] if the address led to an actor of
     /// this node that has stopped, and [`ErrorKind::Stopping`]. The message was not performed.
     ///
     /// ```
@@ -354,15 +362,39 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         if self.has_stopped_here(caller) {
             return Err(has_stopped(&self.to));
         }
-        // `send` puts the message into the mailbox of a local actor at once, so it is called only if there is room
-        caller.doors().post(|| {
-            let (sending, to) = (self.send(message), self.to.clone());
-            Box::pin(async move {
-                if let Err(why) = sending.await {
-                    log::warn!(target: "chinwag::offers", "a message to {to} failed: {why}");
-                }
-            })
-        })
+        let context = caller.one_way_context()?;
+        let local = match self.local(caller) {
+            Some(local) if local.offered.is_withdrawn() => return self.anew().do_send(message),
+            Some(local) => local,
+            None => return post(caller, self.to.node.clone(), self.call(&message)?.within(context)),
+        };
+        // the message is not serialized, so what it points to is not counted
+        let doors = caller.doors();
+        let permit = reserve(doors, client_of(Client::NODE, &self.to.service), size_of::<M>())?;
+        match &*local.address {
+            LocalAddress::Plain(receiver) => self.watch(doors, receiver.send(message), permit),
+            LocalAddress::Scoped(receiver, gid) => {
+                let node = NodeHandle::new(doors.clone()).on_behalf_of(Origin::one_way(context, doors.clock));
+                self.watch(doors, receiver.send(Scoped { scope: Scope::new(node, gid.clone()), message }), permit)
+            }
+        }
+    }
+
+    /// Keeps a one-way message in the mailbox of an actor of this node, and its permit, until the actor has handled it.
+    fn watch<S>(&self, doors: &Arc<Doors>, sent: Sent<S>, permit: Permit) -> Result<(), CallError>
+    where
+        S: Message<Result = M::Result> + Send + 'static,
+    {
+        let (node, to, stopwatch) = (doors.clone(), self.to.clone(), Stopwatch::start(doors));
+        doors.post(Box::pin(async move {
+            let (waited, _permit) = (wait(None, sent.result(&*to)).await, permit);
+            if let Some(stopwatch) = stopwatch.filter(|_| waited.without_pause) {
+                stopwatch.stop(&to);
+            }
+            if let Some(Err(why)) = waited.result {
+                node.reports.message_failed(MessageKind::OneWay, &to, &why);
+            }
+        }))
     }
 
     /// Returns whether this node has offered the actor, and no longer has one of its name that runs.
@@ -508,26 +540,45 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
 /// the largest, and be copied with it.
 enum Begun<M: RemoteMessage> {
     /// It is in the mailbox of an actor of this node.
-    Here(RecipientRequest<M>, TimeLimit),
+    Here(RecipientRequest<M>, TimeLimit, Option<Stopwatch>),
     /// The same, for an actor that may be replaced or gets more than the message.
     Waiting(Delivery<M::Result>),
     Remote(Box<(Caller, Call)>),
 }
 
+/// Times a message that does not pass the pipeline, in case its handler blocks the node's thread.
+struct Stopwatch(Arc<Doors>, Instant);
+
+impl Stopwatch {
+    /// Returns `None` on other threads, which cannot tell whether that of the node is idle.
+    fn start(doors: &Arc<Doors>) -> Option<Stopwatch> {
+        doors.is_own_thread().then(|| Stopwatch(doors.clone(), Instant::now()))
+    }
+
+    fn stop(self, handler: &Destination) {
+        self.0.reports.ran_without_pause(handler, self.1.elapsed());
+    }
+}
+
 impl Destination {
-    /// Returns the result of a message to an actor of this node, or `None` if there was none in time.
-    fn answered<T>(&self, answer: Option<Result<T, MailboxError>>) -> Result<T, CallError> {
-        match answer {
-            Some(Ok(result)) => Ok(result),
-            Some(Err(_)) => Err(crashed(self)),
-            None => Err(deadline_exceeded(self)),
+    /// Waits for the answer of an actor of this node.
+    async fn wait<T>(
+        &self,
+        limit: TimeLimit,
+        stopwatch: Option<Stopwatch>,
+        answer: impl Future<Output = T>,
+    ) -> Result<T, CallError> {
+        let waited = wait(Some(limit), answer).await;
+        if let Some(stopwatch) = stopwatch.filter(|_| waited.without_pause) {
+            stopwatch.stop(self);
         }
+        waited.result.ok_or_else(|| deadline_exceeded(self))
     }
 
     /// Returns the error of a call as the caller of the actor sees it.
     fn explain(&self, error: CallError) -> CallError {
         match error.kind {
-            ErrorKind::UnknownService => {
+            ErrorKind::UnknownService if error.performed() == Performed::No => {
                 self.gone.store(true, Ordering::Relaxed);
                 CallError::new(ErrorKind::NoOffer, format!("{self} is not offered there"))
             }

@@ -10,13 +10,17 @@ use futures_util::{StreamExt as _, stream};
 
 use super::{
     address::reading,
-    group::{GroupActor, Member, to_value},
+    group::{GroupActor, to_value},
     receiver::RemoteMessage,
 };
-use crate::{cluster::providers::Provider, handle::Answers, outbound::choice::UnderWay};
-
-/// The most members that get a message at once. A guess, as for the calls of a group's `comm`.
-const MAX_CONCURRENT_CALLS: usize = 512;
+use crate::{
+    cluster::providers::Provider,
+    handle::Answers,
+    outbound::{
+        choice::{Offerer, without_membership},
+        fan_out::MAX_CONCURRENT_CALLS,
+    },
+};
 
 /// All members that offer an actor. Returned by [`GroupActor::all`].
 ///
@@ -51,7 +55,8 @@ impl<M: RemoteMessage> GroupActor<M> {
 }
 
 impl<M: RemoteMessage> AllMembers<M> {
-    /// Sends a message to every member that offers the actor, at once. Returns the result or the error of each.
+    /// Sends a message to every member that offers the actor, at once. Returns the result or the error of each. A node
+    /// that takes no part in membership cannot know what others offer, and returns an error for every other member.
     ///
     /// # Errors
     /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownGroup`], and [`ErrorKind::BadArgument`] if the message
@@ -91,22 +96,27 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// ```
     pub async fn ask(&self, message: M) -> Result<Answers<M::Result>, CallError> {
         let GroupActor(actor) = &self.0;
-        let members = actor.members().await?;
-        if members.is_empty() {
-            return Err(actor.no_offer());
+        let offering = actor.offering().await?;
+        if offering.members.is_empty() {
+            return Err(offering.no_offer());
         }
         let message = to_value(&message)?;
-        let send_to = |member: &Member<M>| {
+        let send_to = |member: &Offerer<_>| {
             let Provider { sid, node, service, .. } = member.provider.clone();
             let call = Call::new(Gid::local(), service, actor.method.clone(), vec![message.clone()]);
-            let (caller, calls) = (actor.caller.clone(), member.calls.clone());
+            let (caller, under_way) = (actor.caller.clone(), member.count_call());
             async move {
-                let _under_way = UnderWay::on(&calls);
+                let _under_way = under_way;
                 let reply = caller.call_on(&node, call).await;
                 (sid, reading(&caller, || result_from_reply(reply)))
             }
         };
-        let sending: Vec<_> = members.iter().map(send_to).collect();
-        Ok(Answers::new(stream::iter(sending).buffer_unordered(MAX_CONCURRENT_CALLS).boxed(), members.len()))
+        let sending: Vec<_> = offering.members.iter().map(send_to).collect();
+        let unknown: Vec<_> = offering.unknown.iter().map(|sid| (sid.clone(), Err(without_membership()))).collect();
+        let members = sending.len() + unknown.len();
+        Ok(Answers::new(
+            stream::iter(unknown).chain(stream::iter(sending).buffer_unordered(MAX_CONCURRENT_CALLS)).boxed(),
+            members,
+        ))
     }
 }

@@ -62,12 +62,14 @@ pub struct Offer<I> {
     name: Text,
     gid: Gid,
     each_group: bool,
+    own_thread: bool,
     start: Start<I>,
     methods: Vec<(Text, MakeMethod<I>)>,
 }
 
-/// Returns the address of the actor, which it starts if the node creates it, and a closure that ends it.
-type Start<I> = Arc<dyn Fn(&Scope, &str) -> (I, End) + Send + Sync>;
+/// Returns the address of the actor, which it starts if the node creates it, and a closure that ends it. The flag asks
+/// for a thread of its own.
+type Start<I> = Arc<dyn Fn(&Scope, &str, bool) -> (I, End) + Send + Sync>;
 
 /// Ends an actor.
 pub(super) type End = Box<dyn Fn()>;
@@ -80,6 +82,7 @@ impl<I> Clone for Offer<I> {
             name: self.name.clone(),
             gid: self.gid.clone(),
             each_group: self.each_group,
+            own_thread: self.own_thread,
             start: self.start.clone(),
             methods: self.methods.clone(),
         }
@@ -111,13 +114,16 @@ impl<I: Instance> Offer<I> {
     /// ```
     pub fn new(name: impl Into<Text>, address: I) -> Offer<I> {
         // the actor belongs to the application, so the node does not end it
-        let start = move |_: &Scope, _: &str| -> (I, End) { (address.clone(), Box::new(|| {})) };
+        let start = move |_: &Scope, _: &str, _| -> (I, End) { (address.clone(), Box::new(|| {})) };
         Offer::started_by(name, start)
     }
 
-    fn started_by(name: impl Into<Text>, start: impl Fn(&Scope, &str) -> (I, End) + Send + Sync + 'static) -> Offer<I> {
+    fn started_by(
+        name: impl Into<Text>,
+        start: impl Fn(&Scope, &str, bool) -> (I, End) + Send + Sync + 'static,
+    ) -> Offer<I> {
         let (name, gid, start) = (name.into(), Gid::local(), Arc::new(start));
-        Offer { name, gid, each_group: false, start, methods: Vec::new() }
+        Offer { name, gid, each_group: false, own_thread: false, start, methods: Vec::new() }
     }
 
     /// Offers the actor in this group only.
@@ -255,7 +261,8 @@ impl<I: Instance> Offer<I> {
 }
 
 impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
-    /// Offers an actor that the node creates on its own thread, and creates anew when it panics.
+    /// Offers an actor that the node creates, and creates anew when it panics. It runs on the node's thread, unless it is
+    /// [on its own](Offer::on_own_thread).
     ///
     /// ```
     /// use actix::{Actor, Context, Handler, Message};
@@ -282,9 +289,17 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// ```
     pub fn supervised(name: impl Into<Text>, make: impl Fn(&Scope) -> A + Send + Sync + 'static) -> Offer<Created<A>> {
         let make = Arc::new(make);
-        let start = move |scope: &Scope, name: &str| -> (Created<A>, End) {
-            let (make, scope, actor) = (make.clone(), scope.clone(), Supervised::new(name));
-            actor.start(move || make(&scope), |_| {});
+        let start = move |scope: &Scope, name: &str, own_thread: bool| -> (Created<A>, End) {
+            let (actor, has_threads) = (Supervised::new(name), scope.caller().doors().has_threads);
+            let (make, scope) = (make.clone(), scope.clone());
+            let make = move || make(&scope);
+            if own_thread
+                && has_threads
+                && let Err(why) = actor.start_on_own_thread(make.clone())
+            {
+                log::error!(target: "chinwag::offers", cause:% = why; "{name} runs on the node's thread, because it gets none of its own: {why}");
+            }
+            actor.start(make);
             let closed = actor.clone();
             (Created(actor), Box::new(move || closed.close()))
         };
@@ -323,6 +338,23 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
         make: impl Fn(&Scope) -> A + Send + Sync + 'static,
     ) -> Offer<Created<A>> {
         Offer { each_group: true, ..Offer::supervised(name, make) }
+    }
+
+    /// Runs the actor on a thread of its own. Use this for handlers that compute or block for long, because a node answers nobody while
+    /// its thread is blocked, and is declared failed after some seconds. In a simulation, the actor runs on the simulation's thread.
+    ///
+    /// ```
+    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
+    /// # use example::*;
+    /// # run(async |node, shop| {
+    /// let stock = chinwag_actors::offer::Offer::supervised("stock", |_| Inventory(5)).on_own_thread();
+    /// node.offer(stock.handles::<Total>("total")).await?;
+    /// assert_eq!(shop.actor::<Total>("stock", "total").any().send(Total).await?, 5);
+    /// # Ok(()) });
+    /// ```
+    pub fn on_own_thread(mut self) -> Offer<Created<A>> {
+        self.own_thread = true;
+        self
     }
 }
 
@@ -364,10 +396,10 @@ impl fmt::Debug for AnyOffer {
 
 impl<I: Instance> From<Offer<I>> for AnyOffer {
     fn from(offer: Offer<I>) -> AnyOffer {
-        let Offer { name, gid, each_group, start, methods } = offer;
+        let Offer { name, gid, each_group, own_thread, start, methods } = offer;
         let names = methods.iter().map(|(name, _)| name.clone()).collect();
         let start = move |scope: &Scope, service: &Text| {
-            let (instance, close) = start(scope, service);
+            let (instance, close) = start(scope, service, own_thread);
             let made = methods.iter().map(|(name, make)| make(&instance, scope, service, name)).collect();
             (Arc::new(Offered::new(service.clone(), made, Box::new(move || instance.is_connected()))), close)
         };

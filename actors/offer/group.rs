@@ -2,30 +2,28 @@
 
 use std::{
     fmt,
-    sync::{Arc, Mutex, PoisonError, atomic::AtomicUsize},
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
 };
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, Remote},
-    identity::{Gid, NodeAddr},
-    routing::{hash_key, open},
+    call::{CallError, ErrorKind, GroupReply, Performed, Remote},
+    identity::{Gid, NodeAddr, Sid},
+    routing::hash_key,
     rumor::Urgency,
     value::{Text, Value},
 };
 use serde::Serialize;
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout_at},
-};
+use tokio::{sync::watch, time::timeout_at};
 
 use super::{address::RemoteRecipient, receiver::RemoteMessage};
 use crate::{
     cluster::{
         facts::KnownFacts,
-        providers::{OwnNames, Provider, providers},
+        providers::{OwnNames, Provider},
     },
     handle::Group,
-    outbound::choice::{Choice, MAX_TRIES, UnderWay, no_offer},
+    outbound::choice::{Choice, Offerer, Offering, Retry},
     request::options,
     wiring::{caller::Caller, messages::Broadcast},
 };
@@ -81,14 +79,7 @@ pub(super) struct Shared<M: RemoteMessage> {
 struct Known<M: RemoteMessage> {
     facts: watch::Receiver<Arc<KnownFacts>>,
     groups: watch::Receiver<()>,
-    members: Arc<[Member<M>]>,
-}
-
-pub(super) struct Member<M: RemoteMessage> {
-    pub(super) provider: Provider,
-    pub(super) recipient: RemoteRecipient<M>,
-    /// The calls that this node has under way on the member.
-    pub(super) calls: Arc<AtomicUsize>,
+    offering: Arc<Offering<RemoteRecipient<M>>>,
 }
 
 impl<M: RemoteMessage> Clone for GroupActor<M> {
@@ -115,39 +106,28 @@ impl<M: RemoteMessage> Shared<M> {
     }
 
     /// The members that offer the actor. This asks the node only if something has changed.
-    pub(super) async fn members(&self) -> Result<Arc<[Member<M>]>, CallError> {
+    pub(super) async fn offering(&self) -> Result<Arc<Offering<RemoteRecipient<M>>>, CallError> {
         if let Some(known) = &*self.known.lock().unwrap_or_else(PoisonError::into_inner)
             && matches!((known.facts.has_changed(), known.groups.has_changed()), (Ok(false), Ok(false)))
         {
-            return Ok(known.members.clone());
+            return Ok(known.offering.clone());
         }
         let gid = self.gid()?;
         // a change after this is a reason to ask again
-        let (groups, mut facts) = (self.caller.doors().group_changes.subscribe(), self.caller.doors().facts.changes());
-        let group = self.caller.members(gid).await?;
-        let stated = facts.borrow_and_update().clone();
-        let member = |provider: Provider| Member {
-            recipient: RemoteRecipient::new(
+        let (groups, facts) = (self.caller.doors().group_changes.subscribe(), self.caller.doors().facts.changes());
+        let address = |provider: &Provider| {
+            RemoteRecipient::new(
                 self.caller.clone(),
                 provider.node.clone(),
                 provider.service.clone(),
                 self.method.clone(),
-            ),
-            calls: self.caller.doors().offers.calls_on(provider.key),
-            provider,
+            )
         };
-        let members: Arc<[Member<M>]> =
-            providers(&stated, &group, gid, &self.name, &self.with).into_iter().map(member).collect();
-        let known = Known { facts, groups, members: members.clone() };
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = Some(known);
-        Ok(members)
-    }
-
-    pub(super) fn no_offer(&self) -> CallError {
-        match &self.gid {
-            Ok(gid) => no_offer(gid, &self.name, !self.with.is_empty()),
-            Err(error) => error.clone(),
-        }
+        let remote = Remote::new(self.name.clone(), self.method.clone()).of(gid.clone());
+        let offering = Arc::new(Offering::find(&self.caller, remote, &self.with, address).await?);
+        *self.known.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(Known { facts, groups, offering: offering.clone() });
+        Ok(offering)
     }
 }
 
@@ -179,7 +159,7 @@ impl<M: RemoteMessage> GroupActor<M> {
         }))
     }
 
-    /// One member, for each message: the less loaded of two random ones.
+    /// One member, for each message: the less loaded of two random ones that have the method.
     ///
     /// ```
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
@@ -196,7 +176,7 @@ impl<M: RemoteMessage> GroupActor<M> {
 
     /// The member that this key belongs to. While the members stay the same, it is always the same one. When a member comes or goes,
     /// only the keys that it gets or had move, 1/n of all on average. The [hash](chinwag_protocol::routing) is documented and does
-    /// not change.
+    /// not change. A key has one owner for all methods of the actor, and a message fails if the owner lacks its method.
     ///
     /// ```
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
@@ -237,11 +217,13 @@ impl<M: RemoteMessage> GroupActor<M> {
         RemoteRecipient::new(caller.clone(), member.clone(), service, method.clone())
     }
 
-    /// Spreads a message by gossip. Every living member that offers the actor performs it exactly once. Returns once the first
-    /// members have it.
+    /// Spreads a message by gossip. Every living member that offers the actor performs it exactly once, however long the actor is
+    /// busy, or logs and counts why it cannot. Returns once the first members have it.
     ///
     /// # Errors
-    /// [`ErrorKind::NoOffer`] if nobody offers the actor, and [`ErrorKind::UnknownGroup`].
+    /// The message is not sent after [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownMethod`] if nobody has the
+    /// method, [`ErrorKind::Busy`] and [`ErrorKind::UnknownGroup`]. [`ErrorKind::Partial`] means that it spreads, but that all of the
+    /// first members refuse it, for example because they cannot read it.
     ///
     /// ```
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
@@ -252,9 +234,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// # Ok(()) });
     /// ```
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
-        if self.0.members().await?.is_empty() {
-            return Err(self.0.no_offer());
-        }
+        self.0.offering().await?.check_method()?;
         let message = to_value(&message)?;
         let broadcast = Broadcast {
             gid: self.0.gid()?.clone(),
@@ -266,7 +246,15 @@ impl<M: RemoteMessage> GroupActor<M> {
             replay: false,
         };
         self.0.caller.refuse_new_work()?;
-        self.0.caller.doors().gossip.deliver(broadcast).await?.map(drop)
+        let doors = self.0.caller.doors();
+        let replies = GroupReply::try_from(doors.gossip.deliver(broadcast).await??)?;
+        // the rumor has left, so the members are read only if they are needed
+        if replies.errors.is_empty() {
+            return Ok(());
+        }
+        let own =
+            self.0.caller.members(self.0.gid()?).await.ok().and_then(|group| group.sid_of(&doors.me.key()).cloned());
+        check_first_peers(replies, own.as_ref())
     }
 
     /// The members that offer the actor.
@@ -283,7 +271,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// # Ok(()) });
     /// ```
     pub async fn providers(&self) -> Result<Vec<Provider>, CallError> {
-        Ok(self.0.members().await?.iter().map(|member| member.provider.clone()).collect())
+        Ok(self.0.offering().await?.members.iter().map(|member| member.provider.clone()).collect())
     }
 
     /// Waits until a member offers the actor, for as long as calls of this address may take.
@@ -305,7 +293,11 @@ impl<M: RemoteMessage> GroupActor<M> {
         let deadline = self.0.caller.time_limit().instant();
         let doors = self.0.caller.doors();
         let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
-        while self.0.members().await?.is_empty() {
+        loop {
+            let offering = self.0.offering().await?;
+            if !offering.members.is_empty() {
+                return Ok(());
+            }
             let change = async {
                 tokio::select! {
                     biased;
@@ -314,11 +306,33 @@ impl<M: RemoteMessage> GroupActor<M> {
                 }
             };
             if !matches!(timeout_at(deadline, change).await, Ok(Ok(()))) {
-                return Err(self.0.no_offer());
+                return Err(offering.no_offer());
             }
         }
-        Ok(())
     }
+}
+
+/// Checks that the first peers of a rumor have not all refused it. This node counts only if it has none.
+fn check_first_peers(mut replies: GroupReply, own: Option<&Sid>) -> Result<(), CallError> {
+    let has_peers = replies.errors.keys().chain(replies.values.keys()).any(|sid| Some(sid) != own);
+    let counts = |sid: &Sid| !has_peers || Some(sid) != own;
+    // a member that is full gets the rumor later, and one that lacks the actor or the tags is not meant
+    let refuses = |sid: &Sid| {
+        replies.errors.get(sid).is_some_and(|why| {
+            why.is_answer()
+                && why.performed() == Performed::No
+                && !matches!(why.kind, ErrorKind::Busy | ErrorKind::UnknownService | ErrorKind::NoOffer)
+        })
+    };
+    if !replies.errors.keys().chain(replies.values.keys()).filter(|sid| counts(sid)).all(refuses) {
+        return Ok(());
+    }
+    let why = replies.errors.iter().find(|(sid, _)| counts(sid)).map(|(_, why)| why.to_string()).unwrap_or_default();
+    replies.values.clear();
+    replies.require(1).map(drop).map_err(|mut partial| {
+        partial.message = format!("all members that got the rumor first have refused it: {why}");
+        partial
+    })
 }
 
 pub(super) fn to_value<M: Serialize>(message: &M) -> Result<Value, CallError> {
@@ -337,8 +351,8 @@ pub(super) fn to_value<M: Serialize>(message: &M) -> Result<Value, CallError> {
 /// # Ok(()) });
 /// ```
 pub struct OneMember<M: RemoteMessage> {
-    pub(super) actor: GroupActor<M>,
-    pub(super) choice: Result<Choice, CallError>,
+    actor: GroupActor<M>,
+    choice: Result<Choice, CallError>,
 }
 
 impl<M: RemoteMessage> fmt::Debug for OneMember<M> {
@@ -370,51 +384,22 @@ impl<M: RemoteMessage> OneMember<M> {
     /// # Ok(()) });
     /// ```
     pub async fn send(&self, message: M) -> Result<M::Result, CallError> {
-        let choice = self.choice.clone()?;
-        let members = self.actor.0.members().await?;
-        let doors = self.actor.0.caller.doors();
-        let taking = open(&members, |member| member.provider.draining);
-        let chosen = choice.among(doors, taking, |member| (&member.provider.key, &member.calls));
-        let chosen = chosen.ok_or_else(|| self.actor.0.no_offer())?;
-        let member = &taking[chosen];
-        let deadline = self.actor.0.caller.time_limit().instant();
-        let (failed, message) = {
-            let _under_way = UnderWay::on(&member.calls);
-            match member.recipient.try_to_send(message).await {
-                Ok(result) => return Ok(result),
-                Err((error, Some(sent))) if choice.passes_on(&error) => (error, sent),
-                Err((error, _)) => return Err(error),
-            }
+        let (mut typed, mut serialized) = (Some(message), None);
+        let send = move |member: &Offerer<RemoteRecipient<M>>, left: Option<Duration>| {
+            let address = left.map(|left| member.address.with_deadline(left));
+            address.as_ref().unwrap_or(&member.address).send_or_again(typed.take(), &mut serialized)
         };
-        let left = members.iter().filter(|other| !std::ptr::eq(*other, member)).collect();
-        // in a box, because few messages need the memory
-        Box::pin(self.send_to_another(choice, left, deadline, failed, message)).await
+        self.send_by(Retry::IfRefused, send).await
     }
 
-    /// Sends a message that a member has refused to others, one after another.
-    async fn send_to_another(
+    /// Chooses a member, and calls `send` for it.
+    pub(super) async fn send_by<F: Future<Output = Result<M::Result, CallError>>>(
         &self,
-        choice: Choice,
-        mut left: Vec<&Member<M>>,
-        deadline: Instant,
-        mut failed: CallError,
-        mut message: Vec<Value>,
+        retry: Retry,
+        send: impl FnMut(&Offerer<RemoteRecipient<M>>, Option<Duration>) -> Option<F>,
     ) -> Result<M::Result, CallError> {
-        let doors = self.actor.0.caller.doors();
-        for _ in 1..MAX_TRIES {
-            let taking = open(&left, |member| member.provider.draining);
-            let Some(index) = choice.among(doors, taking, |member| (&member.provider.key, &member.calls)) else {
-                break;
-            };
-            let member = left.remove(index);
-            let _under_way = UnderWay::on(&member.calls);
-            match member.recipient.with_deadline(doors.clock.until(deadline)).send_again(message).await {
-                Ok(result) => return Ok(result),
-                Err((error, sent)) if choice.passes_on(&error) => (failed, message) = (error, sent),
-                Err((error, _)) => return Err(error),
-            }
-        }
-        Err(failed)
+        let (choice, GroupActor(actor)) = (self.choice.clone()?, &self.actor);
+        actor.offering().await?.send_to_one(&actor.caller, (choice, retry), send).await
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{
     cluster::providers::{is_unlisted, offer_key},
     wiring::{
         doors::Doors,
-        messages::{MAX_POSTED, Posted, RemoveOffer},
+        messages::{Posted, RemoveOffer},
     },
 };
 
@@ -23,8 +23,8 @@ const LOOK: Duration = Duration::from_secs(1);
 impl Doors {
     /// Begins to check whether the actors that the node offers still run.
     pub(super) fn watch_offers(&self) {
-        // any message wakes the task; if there is no room for one, the task is awake
-        let _ = self.post(|| Box::pin(std::future::ready(())));
+        // any message wakes the task; an error means that the node has ended
+        let _ = self.post(Box::pin(std::future::ready(())));
     }
 }
 
@@ -39,14 +39,14 @@ pub(super) async fn withdraw(doors: &Doors, service: Text) -> Result<(), CallErr
 }
 
 /// Runs until the node ends.
-pub(crate) async fn keep(doors: Arc<Doors>, mut posted: mpsc::Receiver<Posted>) {
+pub(crate) async fn keep(doors: Arc<Doors>, mut posted: mpsc::UnboundedReceiver<Posted>) {
     let mut under_way = FuturesUnordered::new();
     let mut look = Box::pin(doors.clock.sleep(LOOK));
     loop {
         tokio::select! {
             biased;
             Some(()) = under_way.next() => {}
-            sending = posted.recv(), if under_way.len() < MAX_POSTED => match sending {
+            sending = posted.recv() => match sending {
                 Some(sending) => under_way.push(sending),
                 None => return,
             },

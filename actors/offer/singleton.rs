@@ -203,6 +203,21 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         self
     }
 
+    /// Runs the actor on a thread of its own. See [`Offer::on_own_thread`]. A handler that runs when the instance ends is not interrupted.
+    ///
+    /// ```
+    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
+    /// # use example::*;
+    /// # run(async |node, shop| {
+    /// let stock = shop.singleton("stock", |_| Inventory(5)).handles::<Total>("total");
+    /// stock.on_own_thread().start().await?;
+    /// # Ok(()) });
+    /// ```
+    pub fn on_own_thread(mut self) -> Singleton<A> {
+        self.offer = self.offer.on_own_thread();
+        self
+    }
+
     /// Makes this node one of those that can run the actor. It starts the actor when it is its turn.
     ///
     /// # Errors

@@ -272,22 +272,17 @@ async fn a_message_that_finds_too_many_waiting_is_refused_and_not_performed() {
     let told = sum.clone();
     let listener = Listener::start_in_arbiter(&elsewhere.handle(), move |_| Listener(told));
     node.offer(Offer::new("listener", listener).handles::<Told>("tell")).await.unwrap();
-    node.offer(Offer::new("silent", Inventory { stock: 3 }.start()).handles::<Fail>("fail")).await.unwrap();
     let tell = node.recipient::<Told>(node.addr(), "listener", "tell");
-    let silent = node.recipient::<Fail>(node.addr(), "silent", "fail");
-    let refused = loop {
-        // the loop never yields, so nothing takes messages out of the queue
-        if let Err(refused) = silent.do_send(Fail::Hang) {
-            break refused;
-        }
-    };
-    assert_eq!(refused.kind, ErrorKind::Busy);
-    // the other actor has a thread of its own, which takes messages out of its mailbox at once
+    // this never yields, so the node does not learn that messages were handled, and its queue stays full
+    let accepted = std::iter::from_fn(|| tell.do_send(Told(1)).ok()).count();
+    // the actor has a thread of its own, which takes messages out of its mailbox at once
     for _ in 0..5_000 {
         assert_eq!(kind(tell.do_send(Told(1))), ErrorKind::Busy);
     }
-    tell.with_deadline(Duration::from_secs(60)).send(Told(0)).await.unwrap();
-    assert_eq!(sum.load(Ordering::SeqCst), 0);
+    while node.status().load().await.unwrap()["postedBytes"].held > 0 {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(sum.load(Ordering::SeqCst), accepted);
     elsewhere.stop();
 }
 

@@ -1,78 +1,280 @@
-//! Performs a call on a group's actor on one member that offers it.
+//! Chooses the member of a group that gets a message, and another one if that member refuses it.
 //!
 //! ```text
-//! PUT /shop/inventory/reserve [message, {with: {zone: 'b'}, key: 'ann'}]
-//!   any member of `shop`  -> PUT /local/inventory/reserve [message] on one member that offers `inventory`
+//! PUT /shop/inventory/reserve [message, {with: {zone: 'b'}, key: 'ann'}]      any member of `shop`
+//! shop.actor("inventory", "reserve").with("zone", "b").by_key("ann")         a program
+//!   -> PUT /local/inventory/reserve [message] on one member that offers `inventory`
 //! ```
-//!
-//! The options are optional. Without a key, the less loaded of two random members gets the message. If a member refuses it because it is
-//! stopping, another one gets it.
 
 use std::{
+    borrow::Borrow,
     fmt,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind, Performed, Reply},
-    identity::{Gid, Nid},
+    call::{Call, CallError, ErrorKind, Performed, Remote, Reply},
+    identity::{Gid, Nid, Sid},
     routing::{hash_key, of_key, of_two, open},
-    value::Value,
+    value::{Text, Value},
+};
+use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
+use tokio::{
+    runtime::Handle,
+    time::{Instant, timeout_at},
 };
 
 use crate::{
-    cluster::providers::{has_tags, providers},
+    cluster::providers::{Provider, has_tags, providers},
     request::options::Options,
     runtime::errors::unknown_method,
+    telemetry::reports::is_missing,
     wiring::{caller::Caller, doors::Doors},
 };
+
+/// The most members that get one message. A guess: nodes that are restarted one after another are rarely more than two at a time.
+const MAX_TRIES: u32 = 3;
 
 /// How one of several members is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
-    /// The less loaded of two random members.
+    /// The less loaded of two random members that have the method.
     Any,
-    /// The member that a key with this hash belongs to.
+    /// The member that a key with this hash belongs to, whatever the method.
     Owner(u64),
 }
 
-/// The most members that a message is sent to, one after another, because the others have refused it. A guess: nodes that are restarted
-/// one after another are rarely more than two at a time.
-pub(crate) const MAX_TRIES: u32 = 3;
+/// When another member gets a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Retry {
+    /// When the member has refused it, because it is stopping. A message for any member also moves on from one that cannot be reached
+    /// or has lost the method. A key still belongs to that member for other senders.
+    IfRefused,
+    /// Also when the member has given no answer, or takes longer than a third of the time (Dean and Barroso, The Tail at Scale, 2013).
+    Idempotent,
+}
 
-impl Choice {
-    /// Returns whether a message that failed like this can go to another member: it was certainly not performed, because its member is
-    /// stopping. If a member cannot be reached, or no longer offers the actor, a message for any member can go to another one; a key
-    /// still belongs to that member for others.
-    pub(crate) fn passes_on(self, error: &CallError) -> bool {
-        let is_gone = matches!(error.kind, ErrorKind::Unreachable | ErrorKind::NoOffer | ErrorKind::UnknownService);
-        let is_of_the_member = error.kind == ErrorKind::Stopping || is_gone && self == Choice::Any;
-        is_of_the_member && error.performed() == Performed::No
-    }
-
-    /// Returns the index of a member, or `None` if there are none. A member's load is what it last said, and the calls that this
-    /// node has under way there.
-    pub(crate) fn among<'a, T>(
-        self,
-        doors: &Doors,
-        members: &'a [T],
-        of: impl Fn(&'a T) -> (&'a Nid, &'a AtomicUsize),
-    ) -> Option<usize> {
-        match self {
-            Choice::Owner(hash) => of_key(hash, members.iter().map(|member| of(member).0)),
-            Choice::Any => {
-                let load = |index: usize| {
-                    let (key, calls) = of(&members[index]);
-                    let stated = doors.facts.load_of(key).unwrap_or_default();
-                    u64::from(stated) + calls.load(Ordering::Relaxed) as u64
-                };
-                of_two(members.len(), load, doors.offers.draw())
+impl Retry {
+    fn passes_on(self, choice: Choice, error: &CallError) -> bool {
+        use ErrorKind::{BadAnswer, BadArgument, BadCall, Stopping, TooDeep, Unreachable, Unsupported};
+        match (self, error.performed()) {
+            (_, Performed::Yes) | (Retry::IfRefused, Performed::Unknown) => false,
+            (Retry::IfRefused, Performed::No) => {
+                error.kind == Stopping || choice == Choice::Any && (error.kind == Unreachable || is_missing(error))
             }
+            // these are faults of the message
+            (Retry::Idempotent, _) => !matches!(error.kind, BadArgument | BadCall | TooDeep | Unsupported | BadAnswer),
         }
     }
+}
+
+/// The members of a group that offer an actor, as this node knows them now. `A` is the address of one.
+pub(crate) struct Offering<A> {
+    pub members: Vec<Offerer<A>>,
+    /// The other members of the group, if this node takes no part in membership and cannot know what they offer.
+    pub unknown: Vec<Sid>,
+    gid: Gid,
+    name: Text,
+    method: Text,
+    is_filtered: bool,
+}
+
+/// A member that offers an actor.
+pub(crate) struct Offerer<A> {
+    pub provider: Provider,
+    pub address: A,
+    has_method: bool,
+    /// The calls that this node has under way on the member.
+    calls: Arc<AtomicUsize>,
+}
+
+impl<A> Offerer<A> {
+    /// Counts a call among those that this node has under way on the member, until the result is dropped.
+    pub(crate) fn count_call(&self) -> UnderWay {
+        self.calls.fetch_add(1, Ordering::Relaxed);
+        UnderWay(self.calls.clone())
+    }
+}
+
+/// A call that is under way on a member.
+pub(crate) struct UnderWay(Arc<AtomicUsize>);
+
+impl Drop for UnderWay {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl<A> Offering<A> {
+    /// Finds the members with these tags that offer the actor of `remote` in its group.
+    pub(crate) async fn find(
+        caller: &Caller,
+        remote: Remote,
+        with: &[(Text, Value)],
+        address: impl Fn(&Provider) -> A,
+    ) -> Result<Offering<A>, CallError> {
+        let (Remote { gid, service: name, method, .. }, doors) = (remote, caller.doors());
+        let group = caller.members(&gid).await?;
+        let offerer = |provider: Provider| Offerer {
+            address: address(&provider),
+            has_method: provider.methods.iter().any(|offered| *offered == *method),
+            calls: doors.offers.calls_on(provider.key),
+            provider,
+        };
+        let members = providers(&doors.facts.known(), &group, &gid, &name, with).into_iter().map(offerer).collect();
+        let unknown = match doors.membership {
+            Some(_) => Vec::new(),
+            None => group
+                .iter()
+                .filter(|(_, member)| !member.node.is_same_node(&doors.me))
+                .map(|(sid, _)| sid.clone())
+                .collect(),
+        };
+        Ok(Offering { members, unknown, gid, name, method, is_filtered: !with.is_empty() })
+    }
+
+    /// Checks that a member offers the actor, and one of them the method.
+    pub(crate) fn check_method(&self) -> Result<(), CallError> {
+        if self.members.iter().any(|member| member.has_method) { Ok(()) } else { Err(self.no_offer()) }
+    }
+
+    /// Returns the error for a message that no member can take.
+    pub(crate) fn no_offer(&self) -> CallError {
+        let Offering { gid, name, method, .. } = self;
+        if !self.members.is_empty() {
+            return unknown_method(name, method);
+        }
+        let tagged = if self.is_filtered { " with these tags" } else { "" };
+        let doubt = if self.unknown.is_empty() {
+            String::new()
+        } else {
+            format!(", as far as this node knows: {}", without_membership())
+        };
+        CallError::new(ErrorKind::NoOffer, format!("no member of {gid}{tagged} offers {name}{doubt}"))
+    }
+
+    /// Sends a message to one member, and to others as `retry` says. `send` gets the member, and the time that is left if it is not the
+    /// first. It returns `None` if the message cannot be sent again.
+    pub(crate) async fn send_to_one<R, F: Future<Output = Result<R, CallError>>>(
+        &self,
+        caller: &Caller,
+        (choice, retry): (Choice, Retry),
+        mut send: impl FnMut(&Offerer<A>, Option<Duration>) -> Option<F>,
+    ) -> Result<R, CallError> {
+        if choice != Choice::Any && !self.unknown.is_empty() {
+            return Err(without_membership());
+        }
+        let (doors, began) = (caller.doors(), Instant::now());
+        let deadline = caller.time_limit().counted_from(began);
+        let (mut tried, mut failed, mut slow) = (Vec::new(), None, None::<FuturesUnordered<_>>);
+        for number in 1..=MAX_TRIES {
+            let Some(member) = self.choose(doors, choice, &tried) else { break };
+            if !member.has_method {
+                let message = format!(
+                    "{} owns the key, and its {} has no method {}",
+                    member.provider.node, self.name, self.method
+                );
+                failed.get_or_insert(CallError::new(ErrorKind::UnknownMethod, message));
+                break;
+            }
+            let Some(sending) = send(member, (number > 1).then(|| doors.clock.until(deadline))) else { break };
+            let under_way = member.count_call();
+            let sending = sending.inspect(move |_| drop(under_way));
+            let result = match retry {
+                Retry::IfRefused => Some(sending.await),
+                Retry::Idempotent => {
+                    let slow = slow.get_or_insert_default();
+                    slow.push(sending);
+                    until(began + (deadline - began) / MAX_TRIES * number, slow.next()).await.flatten()
+                }
+            };
+            match result {
+                Some(Err(error)) if retry.passes_on(choice, &error) && Instant::now() < deadline => {
+                    failed = Some(error)
+                }
+                Some(result) => return result,
+                None => {}
+            }
+            tried.push(member.provider.key);
+        }
+        // the members that have the message can still answer
+        while let Some(slow) = &mut slow
+            && let Some(result) = slow.next().await
+        {
+            match result {
+                Err(error) if retry.passes_on(choice, &error) => failed = Some(error),
+                result => return result,
+            }
+        }
+        Err(failed.unwrap_or_else(|| self.no_offer()))
+    }
+
+    /// Chooses among the members that have not been tried.
+    fn choose(&self, doors: &Doors, choice: Choice, tried: &[Nid]) -> Option<&Offerer<A>> {
+        let fits = |member: &&Offerer<A>| {
+            (member.has_method || choice != Choice::Any) && !tried.contains(&member.provider.key)
+        };
+        if self.members.iter().all(|member| fits(&member)) {
+            return choose_among::<A, _>(doors, choice, &self.members);
+        }
+        choose_among::<A, _>(doors, choice, &self.members.iter().filter(fits).collect::<Vec<_>>()).copied()
+    }
+}
+
+/// Chooses a member. Its load is what it last said, and the calls that this node has under way there.
+fn choose_among<'a, A, T: Borrow<Offerer<A>>>(doors: &Doors, choice: Choice, members: &'a [T]) -> Option<&'a T> {
+    let members = open(members, |member| member.borrow().provider.draining);
+    let load = |index: usize| {
+        let Offerer { provider, calls, .. } = members[index].borrow();
+        u64::from(doors.facts.load_of(&provider.key).unwrap_or_default()) + calls.load(Ordering::Relaxed) as u64
+    };
+    members.get(match choice {
+        Choice::Owner(hash) => of_key(hash, members.iter().map(|member| &member.borrow().provider.key)),
+        Choice::Any => of_two(members.len(), load, doors.offers.draw()),
+    }?)
+}
+
+/// Waits until an instant for a result. A thread without a runtime has no timers, and waits for the result alone.
+async fn until<T>(instant: Instant, result: impl Future<Output = T>) -> Option<T> {
+    match Handle::try_current() {
+        Ok(_) => timeout_at(instant, result).await.ok(),
+        Err(_) => Some(result.await),
+    }
+}
+
+/// Returns the error of a node that cannot know what other members offer.
+pub(crate) fn without_membership() -> CallError {
+    let message = "this node takes no part in membership, through which members learn what others offer; switch it on in its settings, \
+                   or in a simulation with `Simulation::with_membership`";
+    CallError::new(ErrorKind::Unsupported, message)
+}
+
+/// Performs a call on a service of a group that this node does not run, on a member that offers an actor of that name. `unknown` is the
+/// error if no member does.
+pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: CallError) -> Reply {
+    let Options { with, key } = Options::read(&format!("{}.{}", call.service, call.method), call.arguments.get(1))?;
+    let choice = key.map_or(Ok(Choice::Any), |key| hash_key(&key).map(Choice::Owner))?;
+    let remote = Remote::new(call.service, call.method.clone()).of(call.gid);
+    let offering = Offering::find(&caller, remote, &with, |_| ()).await?;
+    if offering.members.is_empty() && with.is_empty() {
+        return Err(unknown);
+    }
+    offering.check_method()?;
+    call.arguments.truncate(1);
+    let send = |member: &Offerer<()>, _| {
+        let Provider { node, service, .. } = &member.provider;
+        let (caller, node, next) = (
+            &caller,
+            node.clone(),
+            Call::new(Gid::local(), service.clone(), call.method.clone(), call.arguments.clone()),
+        );
+        Some(async move { caller.call_on(&node, next).await })
+    };
+    offering.send_to_one(&caller, (choice, Retry::IfRefused), send).await
 }
 
 /// Checks that a call on an offered service is for this node, by the options that stand after the message.
@@ -89,63 +291,4 @@ pub(crate) fn check_tags(doors: &Doors, name: &dyn fmt::Display, options: Option
         return Err(CallError::new(ErrorKind::NoOffer, message));
     }
     Ok(())
-}
-
-/// Counts a call among those that this node has under way on a member.
-pub(crate) struct UnderWay(Arc<AtomicUsize>);
-
-impl UnderWay {
-    pub(crate) fn on(calls: &Arc<AtomicUsize>) -> UnderWay {
-        calls.fetch_add(1, Ordering::Relaxed);
-        UnderWay(calls.clone())
-    }
-}
-
-impl Drop for UnderWay {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-/// The error for a message to an actor that no member of a group offers.
-pub(crate) fn no_offer(gid: &Gid, name: &str, filtered: bool) -> CallError {
-    let tagged = if filtered { " with these tags" } else { "" };
-    CallError::new(ErrorKind::NoOffer, format!("no member of {gid}{tagged} offers {name}"))
-}
-
-/// Performs a call on a service of a group that this node does not run, on a member that offers an actor of that name. `unknown` is the
-/// error if no member does.
-pub(crate) async fn perform(caller: Caller, call: Call, unknown: CallError) -> Reply {
-    let known = caller.doors().facts.known();
-    let members = caller.members(&call.gid).await?;
-    let offering = providers(&known, &members, &call.gid, &call.service, &[]);
-    if offering.is_empty() {
-        return Err(unknown);
-    }
-    if !offering.iter().any(|provider| provider.methods.iter().any(|method| *method == *call.method)) {
-        return Err(unknown_method(&call.service, &call.method));
-    }
-    let Options { with, key } = Options::read(&format!("{}.{}", call.service, call.method), call.arguments.get(1))?;
-    let choice = match key {
-        None => Choice::Any,
-        Some(key) => Choice::Owner(hash_key(&key)?),
-    };
-    let mut offering: Vec<_> = providers(&known, &members, &call.gid, &call.service, &with)
-        .into_iter()
-        .map(|provider| (caller.doors().offers.calls_on(provider.key), provider))
-        .collect();
-    let message: Vec<Value> = call.arguments.into_iter().take(1).collect();
-    let mut refused = None;
-    for _ in 0..MAX_TRIES {
-        let open = open(&offering, |(_, provider)| provider.draining);
-        let Some(index) = choice.among(caller.doors(), open, |(calls, provider)| (&provider.key, calls)) else { break };
-        let (calls, provider) = offering.remove(index);
-        let _under_way = UnderWay::on(&calls);
-        let next = Call::new(Gid::local(), provider.service, call.method.clone(), message.clone());
-        match caller.call_on(&provider.node, next).await {
-            Err(error) if choice.passes_on(&error) => refused = Some(error),
-            reply => return reply,
-        }
-    }
-    Err(refused.unwrap_or_else(|| no_offer(&call.gid, &call.service, !with.is_empty())))
 }

@@ -11,11 +11,11 @@ use chinwag_protocol::{
 };
 use futures_util::{Stream, StreamExt as _, stream};
 
-use crate::{cluster::providers::OwnNames, limits::budget::Spent, wiring::caller::Caller};
+use crate::{cluster::providers::OwnNames, limits::limiter::Permit, wiring::caller::Caller};
 
 /// The most calls at once. A guess: enough to call a hundred nodes concurrently, and few enough that a large group does not
 /// fill every queue of this node.
-const MAX_CONCURRENT_CALLS: usize = 512;
+pub(crate) const MAX_CONCURRENT_CALLS: usize = 512;
 
 /// The memory that the arguments of these calls may take together, in bytes, and how much they may take even if the node's budget is
 /// spent. Both are guesses.
@@ -60,7 +60,7 @@ pub(crate) async fn call_members(
 }
 
 /// Returns how many members are called at once, and the memory for it. Each call has its own copy of the arguments, and their text.
-fn calls_at_once(caller: &Caller, arguments: &[Value], members: usize) -> (usize, Option<Spent>) {
+fn calls_at_once(caller: &Caller, arguments: &[Value], members: usize) -> (usize, Option<Permit>) {
     let longest = Limits::default().written;
     let mut text = 0;
     for argument in arguments {

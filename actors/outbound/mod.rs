@@ -2,3 +2,6 @@
 
 pub(crate) mod choice;
 pub(crate) mod fan_out;
+pub(crate) mod lanes;
+pub(crate) mod posting;
+pub(crate) mod threads;

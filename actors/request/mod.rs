@@ -25,15 +25,30 @@ use chinwag_protocol::{
 };
 use tokio::time::Instant;
 
-use crate::runtime::clock::Clock;
+use crate::runtime::{clock::Clock, supervise::Delivery};
 
 /// A call on its way to the actor that answers it.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub call: Call,
-    /// The caller stops waiting at this time.
-    pub deadline: Instant,
+    /// When the call arrived.
+    pub began: Instant,
+    /// Whether nobody waits for the answer. Such a call has no deadline.
+    pub is_one_way: bool,
     clock: Clock,
+}
+
+/// How a call has come to the pipeline, which decides how it is admitted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// A server has read it from a connection.
+    Server,
+    /// The program or the simulator makes it.
+    Handle,
+    /// A call that has been admitted makes it. It is performed even while the node stops.
+    Nested,
+    /// It is a rumor or a one-way message that the inbox has accepted, and bounds.
+    Inbox,
 }
 
 impl Message for Request {
@@ -91,12 +106,9 @@ impl<T: 'static> Response<T> {
         }
     }
 
-    /// Converts the answer.
-    pub(crate) fn map<U: 'static>(self, make: impl FnOnce(T) -> U + 'static) -> Response<U> {
-        match self {
-            Response::Now(reply) => Response::Now(reply.map(make)),
-            Response::Later(reply) => Response::Later(Box::pin(async move { reply.await.map(make) })),
-        }
+    /// The answer of an actor to a message in its mailbox.
+    pub(crate) fn delivered(delivery: Delivery<Result<T, CallError>>) -> Response<T> {
+        Response::Later(Box::pin(async move { delivery.await? }))
     }
 }
 
@@ -149,19 +161,38 @@ impl<T: fmt::Debug> fmt::Debug for Response<T> {
 impl Request {
     /// A call whose time starts now, by the clock of the node that answers it.
     pub(crate) fn new(call: Call, clock: Clock) -> Request {
-        let deadline = clock.after(call.context.time_left.min(MAX_DEADLINE));
-        Request { call, deadline, clock }
+        Request { call, began: Instant::now(), is_one_way: false, clock }
     }
 
-    /// When the time of the call started.
-    pub(crate) fn began(&self) -> Instant {
-        let whole = self.clock.to_real(self.call.context.time_left.min(MAX_DEADLINE));
-        self.deadline.checked_sub(whole).unwrap_or(self.deadline)
+    /// A call that waits for its handler without a deadline.
+    pub(crate) fn one_way(call: Call, clock: Clock) -> Request {
+        Request { is_one_way: true, ..Request::new(call, clock) }
+    }
+
+    /// The time at which the caller stops waiting, if there is one.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        (!self.is_one_way).then(|| self.began + self.clock.to_real(self.call.context.time_left.min(MAX_DEADLINE)))
     }
 
     /// The origin of the calls that are made to answer this one.
     pub(crate) fn origin(&self) -> Origin {
-        Origin { context: self.call.context.clone(), deadline: self.deadline, clock: self.clock }
+        Origin { context: self.call.context.clone(), deadline: self.deadline(), clock: self.clock }
+    }
+}
+
+/// What answers the calls on one name of the route table. Built-in actors, services written in Rust, offered actors, callbacks and
+/// shipped functions all implement it.
+///
+/// The pipeline has checked that the method exists. An error counts as a refusal if its kind says so, so an implementation passes every
+/// error of a handler of the application through [`CallError::of_handler`].
+pub(crate) trait Invoke {
+    /// Begins to answer a call, on the node's thread.
+    fn invoke(&self, request: Request) -> Response;
+}
+
+impl<F: Fn(Request) -> Response> Invoke for F {
+    fn invoke(&self, request: Request) -> Response {
+        self(request)
     }
 }
 
@@ -186,21 +217,32 @@ impl Default for Sender {
 #[derive(Clone, Debug)]
 pub(crate) struct Origin {
     context: CallContext,
-    deadline: Instant,
+    /// `None` for a one-way message. Each call that it makes has the whole time of the context.
+    deadline: Option<Instant>,
     clock: Clock,
 }
 
 impl Origin {
     /// The origin of calls that are made on behalf of no other call.
     pub(crate) fn starting(time_left: Duration, clock: Clock) -> Origin {
-        let context = CallContext::new(time_left);
-        Origin { context, deadline: clock.after(time_left), clock }
+        Origin::within(CallContext::new(time_left), clock)
     }
 
     /// The origin of what is done within this context.
     pub(crate) fn within(context: CallContext, clock: Clock) -> Origin {
-        let deadline = clock.after(context.time_left);
+        let deadline = Some(clock.after(context.time_left));
         Origin { context, deadline, clock }
+    }
+
+    /// The origin of what a one-way message with this context does.
+    pub(crate) fn one_way(context: CallContext, clock: Clock) -> Origin {
+        Origin { context, deadline: None, clock }
+    }
+
+    /// Whether a caller waits for the answer, and gives up at some time.
+    #[cfg(feature = "scripts")]
+    pub(crate) const fn has_deadline(&self) -> bool {
+        self.deadline.is_some()
     }
 
     /// The same origin, for what this sender asked for.
@@ -248,12 +290,12 @@ impl Origin {
 
     /// The caller stops waiting at this time.
     pub(crate) fn deadline(&self) -> Instant {
-        self.deadline
+        self.deadline.unwrap_or_else(|| self.clock.after(self.context.time_left))
     }
 
     /// The time that is left, by the node's clock.
     pub(crate) fn time_left(&self) -> Duration {
-        self.clock.until(self.deadline)
+        self.deadline.map_or(self.context.time_left, |deadline| self.clock.until(deadline))
     }
 }
 

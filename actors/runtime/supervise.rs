@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Supervised::new(name)          an address, before there is an actor: the services of a node address each other
-//! start(make, on_start)          a task runs make(), and then the actor; messages wait meanwhile
+//! start(make)                    a task runs make(), and then the actor; messages wait meanwhile
 //!   the actor, or make, panics   the mailbox ends with it: callers that wait get `Crashed`
 //!   the task catches the panic   and runs make() again, after a pause that grows with each panic
 //! close()                        the actor ends at once and is not replaced; callers get `Crashed`
@@ -12,16 +12,17 @@
 //! the actor; `make` hands it to each instance.
 
 use std::{
-    fmt,
+    fmt, io,
     panic::AssertUnwindSafe,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    thread,
     time::Duration,
 };
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, dev::ToEnvelope, prelude::Request};
 use chinwag_protocol::call::{CallError, ErrorKind};
 use futures_util::{FutureExt as _, future::BoxFuture};
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinHandle};
 
 use super::errors::crashed;
 
@@ -112,6 +113,10 @@ impl<A: Actor> Supervised<A> {
         }
     }
 
+    pub(crate) fn has_started(&self) -> bool {
+        self.0.instance.get().is_some()
+    }
+
     /// Whether the actor has stopped or was closed, so that it is not replaced.
     pub(crate) fn has_ended(&self) -> bool {
         self.instance().is_some_and(|instance| instance.task.is_finished())
@@ -156,14 +161,43 @@ fn not_running() -> CallError {
 }
 
 impl<A: Actor<Context = Context<A>>> Supervised<A> {
-    /// Starts the actor, and replaces it whenever it panics. `make` constructs each instance, and `on_start` is called with
-    /// the address of each. Starting an actor a second time has no effect.
-    pub(crate) fn start(&self, make: impl Fn() -> A + 'static, on_start: impl Fn(&Addr<A>) + 'static) {
-        if self.0.instance.get().is_some() {
-            return;
+    /// Starts the actor, and replaces it whenever it panics. `make` constructs each instance. Starting
+    /// an actor a second time has no effect.
+    pub(crate) fn start(&self, make: impl Fn() -> A + 'static) {
+        if !self.has_started() {
+            drop(self.spawn(make));
         }
+    }
+
+    /// Does what [`start`](Self::start) does, on a new thread that ends with the actor. Returns once the actor has a mailbox.
+    pub(crate) fn start_on_own_thread(&self, make: impl Fn() -> A + Send + 'static) -> io::Result<()> {
+        let (actor, (started, starting)) = (self.clone(), std::sync::mpsc::sync_channel::<()>(0));
+        thread::Builder::new().name(self.0.name.replace('\0', "")).spawn(move || {
+            actix::System::new().block_on(async {
+                let running = actor.spawn(make);
+                drop(started);
+                // an error means that the actor was closed
+                let _ = running.await;
+            });
+        })?;
+        // nothing is sent, so the wait ends when the channel closes
+        let _ = starting.recv();
+        Ok(())
+    }
+
+    /// Puts a message into the mailbox, which the actor handles although nobody waits for the result.
+    pub(crate) fn tell<M: Message<Result: Send> + Send + 'static>(&self, message: M)
+    where
+        A: Handler<M>,
+    {
+        if let Some(instance) = self.instance() {
+            instance.addr.do_send(message);
+        }
+    }
+
+    fn spawn(&self, make: impl Fn() -> A + 'static) -> JoinHandle<()> {
         let (addr, context) = context();
-        on_start(&addr);
+
         let address = self.clone();
         let running = crate::runtime::task::spawn(async move {
             let (mut context, mut panics) = (context, 0_u32);
@@ -186,13 +220,14 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
                 }
                 let (addr, next) = self::context();
                 context = next;
-                on_start(&addr);
+
                 let Some(mut instance) = address.instance() else { break };
                 instance.addr = addr;
             }
         });
-        // this cannot fail: actors start on the node's thread alone
+        // this cannot fail: only the node's thread asks for actors to start
         let _ = self.0.instance.set(Mutex::new(Instance { addr, task: running.abort_handle() }));
+        running
     }
 }
 
@@ -258,7 +293,7 @@ mod tests {
             count.set(count.get() + 1);
             Fragile
         };
-        fragile.start(make, |_| {});
+        fragile.start(make);
         for replaced in 1..=5 {
             assert_eq!(fragile.deliver(Do::Answer).await, Ok(7));
             assert_eq!(fragile.deliver(Do::Panic).await.unwrap_err().kind, ErrorKind::Crashed);
@@ -277,7 +312,7 @@ mod tests {
             assert!(!(2..=3).contains(&count.get()), "on purpose");
             Fragile
         };
-        fragile.start(make, |_| {});
+        fragile.start(make);
         assert_eq!(fragile.deliver(Do::Answer).await, Ok(7));
         assert!(fragile.deliver(Do::Panic).await.is_err());
         until(|| made.get() == 4).await;
@@ -297,7 +332,7 @@ mod tests {
         let starts = address.clone();
         actix::spawn(async move {
             while let Some(done) = asked.recv().await {
-                starts.get().unwrap().start(|| Fragile, |_| {});
+                starts.get().unwrap().start(|| Fragile);
                 done.send(()).unwrap();
             }
         });
@@ -317,7 +352,7 @@ mod tests {
                 count.set(count.get() + 1);
                 Fragile
             };
-            leaving.start(make, |_| {});
+            leaving.start(make);
             assert_eq!(leaving.deliver(Do::Answer).await, Ok(7));
             if close {
                 leaving.close();

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::FutureExt as _;
 use pin_project_lite::pin_project;
 use tokio::{
     task::coop::{Unconstrained, unconstrained},
@@ -25,8 +26,12 @@ pub enum TimeLimit {
 
 impl TimeLimit {
     pub(crate) fn instant(self) -> Instant {
+        self.counted_from(Instant::now())
+    }
+
+    pub(crate) fn counted_from(self, now: Instant) -> Instant {
         match self {
-            TimeLimit::After(time) => Instant::now() + time,
+            TimeLimit::After(time) => now + time,
             TimeLimit::At(instant) => instant,
         }
     }
@@ -45,7 +50,20 @@ impl TimeLimit {
 /// # });
 /// ```
 pub fn in_time<F: Future>(limit: TimeLimit, result: F) -> impl Future<Output = Option<F::Output>> {
+    wait(Some(limit), result).map(|waited| waited.result)
+}
+
+/// Does what [`in_time`] does, with or without a limit, and says more about the wait.
+pub(crate) fn wait<F: Future>(limit: Option<TimeLimit>, result: F) -> impl Future<Output = Waited<F::Output>> {
     InTime { result, limit, timer: Timer::NotNeeded }
+}
+
+/// How a wait has ended.
+pub(crate) struct Waited<T> {
+    /// `None` if the time was over first.
+    pub result: Option<T>,
+    /// Whether the result was there once every ready task had run, so that the thread was never idle.
+    pub without_pause: bool,
 }
 
 pin_project! {
@@ -53,7 +71,7 @@ pin_project! {
     struct InTime<F> {
         #[pin]
         result: F,
-        limit: TimeLimit,
+        limit: Option<TimeLimit>,
         timer: Timer,
     }
 }
@@ -63,17 +81,25 @@ enum Timer {
     NotNeeded,
     /// The future was not ready at once. Its task runs again, after all that were ready before it.
     IfNotReadyNow,
+    /// The future was not ready then either, and has no limit.
+    Never,
     /// In a box, because most futures never need the memory. It ends also for a future that always uses up the budget of its task.
     Set(Pin<Box<Unconstrained<Sleep>>>),
 }
 
 impl<F: Future> Future for InTime<F> {
-    type Output = Option<F::Output>;
+    type Output = Waited<F::Output>;
 
-    fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<F::Output>> {
+    fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Waited<F::Output>> {
         let this = self.project();
         if let Poll::Ready(result) = this.result.poll(task) {
-            return Poll::Ready(Some(result));
+            let without_pause = matches!(this.timer, Timer::NotNeeded | Timer::IfNotReadyNow);
+            return Poll::Ready(Waited { result: Some(result), without_pause });
+        }
+        if let Timer::IfNotReadyNow = this.timer {
+            *this.timer = this
+                .limit
+                .map_or(Timer::Never, |limit| Timer::Set(Box::pin(unconstrained(sleep_until(limit.instant())))));
         }
         match this.timer {
             Timer::NotNeeded => {
@@ -81,13 +107,8 @@ impl<F: Future> Future for InTime<F> {
                 task.waker().wake_by_ref();
                 Poll::Pending
             }
-            Timer::IfNotReadyNow => {
-                let mut sleep = Box::pin(unconstrained(sleep_until(this.limit.instant())));
-                let over = sleep.as_mut().poll(task);
-                *this.timer = Timer::Set(sleep);
-                over.map(|()| None)
-            }
-            Timer::Set(sleep) => sleep.as_mut().poll(task).map(|()| None),
+            Timer::Set(sleep) => sleep.as_mut().poll(task).map(|()| Waited { result: None, without_pause: false }),
+            Timer::IfNotReadyNow | Timer::Never => Poll::Pending,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The settings of a node.
 
+pub(crate) mod defaults;
 mod membership;
 
 use std::time::Duration;
@@ -8,9 +9,6 @@ use chinwag_protocol::call::Rights;
 
 pub use self::membership::{MembershipSettings, Seed};
 use crate::scripts::ScriptSettings;
-
-/// The default of [`Settings::children`].
-const CHILDREN: usize = 1_024;
 
 /// The bounds of one node, and how it runs shipped functions and takes part in membership. Past a bound the node refuses with
 /// `Busy`, so that no queue grows without limit.
@@ -77,23 +75,23 @@ impl Settings {
     /// assert_eq!(settings.grandchildren(), 0);
     /// ```
     pub fn grandchildren(&self) -> usize {
-        if self.children == CHILDREN { 4 } else { self.children / 16 }
+        if self.children == defaults::CHILDREN { 4 } else { self.children / 16 }
     }
 }
 
 impl Default for Settings {
     fn default() -> Settings {
         Settings {
-            calls_in_flight: 1_024,
-            relayed_calls_in_flight: 4_096,
-            messages_in_flight: 1_024,
+            calls_in_flight: defaults::CALLS,
+            relayed_calls_in_flight: defaults::RELAYED_CALLS,
+            messages_in_flight: defaults::PERFORMING,
             longest_deadline: Duration::from_secs(60),
-            children: CHILDREN,
-            connections: 8_192,
-            calls_to_a_peer: 256,
-            calls_waiting_for_a_peer: 4_096,
-            bytes_of_a_service: 8 << 20,
-            bytes_of_services: 64 << 20,
+            children: defaults::CHILDREN,
+            connections: defaults::CONNECTIONS,
+            calls_to_a_peer: defaults::CALLS_TO_A_PEER,
+            calls_waiting_for_a_peer: defaults::CALLS_WAITING_FOR_A_PEER,
+            bytes_of_a_service: defaults::BYTES_OF_A_SERVICE,
+            bytes_of_services: defaults::BYTES_OF_SERVICES,
             rumors: Rights::ALL,
             scripts: ScriptSettings::default(),
             membership: MembershipSettings::default(),

@@ -34,6 +34,9 @@ pub struct Metrics {
     /// The requests that gossip and membership have made on other nodes, by method.
     #[serde(default)]
     pub requests: BTreeMap<String, u64>,
+    /// The rumors and one-way messages that this node could not perform or deliver, or whose handlers have failed.
+    #[serde(default)]
+    pub message_failures: Vec<MessageFailures>,
     /// How many nodes have each status, this node included. Statuses have the names that `membership.list` returns.
     pub members: BTreeMap<String, u64>,
     /// What happened to members.
@@ -64,6 +67,19 @@ pub struct Traffic {
     pub pulled: u64,
     /// How long nodes had held the messages that were new here. Time in transit is not included.
     pub ages: Times,
+}
+
+/// How many messages that nobody waits for have failed in one way.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MessageFailures {
+    /// `rumor`, or `message` for one of `do_send`.
+    pub kind: String,
+    /// `missing` if there was no such service or method, `refused` if it was not performed for another reason, `failed` if its handler
+    /// returned an error, and `unknown` if its handler or its connection ended without an answer.
+    pub reason: String,
+    /// The number of messages.
+    pub count: u64,
 }
 
 /// How often something happened to members.

@@ -2,3 +2,4 @@
 
 pub mod meters;
 pub mod metrics;
+pub(crate) mod reports;

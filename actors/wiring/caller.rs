@@ -15,13 +15,11 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     value::{Function, Value},
 };
-use tokio::sync::oneshot;
 
 use crate::{
-    request::{Origin, Sender, stub},
+    request::{Origin, Sender, Source, stub},
     runtime::{
         errors::{crashed, stopping},
-        thread_bound::ThreadBound,
         time_limit::TimeLimit,
     },
     wiring::{
@@ -99,12 +97,8 @@ impl Caller {
     /// Calls a service of this node, or of a group that it knows.
     pub(crate) async fn call(&self, gid: Gid, service: &str, method: &str, arguments: impl IntoArguments) -> Reply {
         let call = Call::new(gid, service, method, arguments.into_arguments()?);
-        let call = call.within(self.context()?);
-        match self.origin {
-            None => self.doors.dispatch(call).await,
-            // the call that makes it has been admitted
-            Some(_) => self.doors.perform(call).await,
-        }
+        let source = if self.origin.is_some() { Source::Nested } else { Source::Handle };
+        self.doors.dispatch(source, call.within(self.context()?)).await
     }
 
     /// Calls one of the node's own services.
@@ -120,27 +114,15 @@ impl Caller {
     /// Calls a service of another node.
     pub(crate) async fn call_on(&self, to: &NodeAddr, call: Call) -> Reply {
         self.refuse_new_work()?;
-        let call = call.within(self.context()?);
+        self.send(to, call.within(self.context()?)).await
+    }
+
+    /// Hands a call that has its context to `comm`: to the actor of this thread if it has one, or else to that of the node.
+    pub(crate) async fn send(&self, to: &NodeAddr, call: Call) -> Reply {
         let message = SendCall { to: to.clone(), call };
-        let message = match self.begin(message) {
-            Ok(answered) => return answered.await.map_err(|_| crashed(&"comm"))?,
-            Err(message) => message,
-        };
         match self.doors.comm_here.as_ref().and_then(|find| find(&self.doors)) {
             Some(comm) => comm.send(message).await.map_err(|_| crashed(&"comm"))?,
             None => self.doors.comm.deliver(message).await?,
-        }
-    }
-
-    /// Sends a call to another node at once, on the node's own thread. Returns it unsent on any other.
-    #[allow(
-        clippy::result_large_err,
-        reason = "the call is sent in another way at once, and a box would cost an allocation"
-    )]
-    fn begin(&self, message: SendCall) -> Result<oneshot::Receiver<Reply>, SendCall> {
-        match self.doors.comm_near.get().and_then(ThreadBound::get) {
-            Some(comm) => Ok(comm.begin(message)),
-            None => Err(message),
         }
     }
 
@@ -202,6 +184,11 @@ impl Caller {
     /// Returns the origin of the calls that are made to answer a message sent now.
     pub(crate) fn nested_origin(&self) -> Result<Origin, CallError> {
         Ok(Origin::within(self.context()?, self.doors.clock))
+    }
+
+    /// Returns the context of a message that nobody waits for, and that outlives the call on whose behalf it is sent.
+    pub(crate) fn one_way_context(&self) -> Result<CallContext, CallError> {
+        self.served().map_or_else(|| Ok(self.new_context()), |served| served.nested(self.deadline))
     }
 
     /// The context of a call that is made on behalf of no other call.

@@ -2,37 +2,40 @@
 //!
 //! A door names messages and no actor type, so a sender depends on [`crate::wiring::messages`] alone.
 
-use std::sync::{
-    Arc, Mutex, OnceLock,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    rc::Rc,
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use actix::{Message, Recipient};
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, Reply, Rights},
+    call::{Call, CallError, ErrorKind, Reply, Rights},
     identity::{Nid, NodeAddr},
+    peer,
     value::Value,
 };
-use tokio::sync::{
-    mpsc::{self, error::TrySendError},
-    oneshot, watch,
-};
+use tokio::sync::{mpsc, watch};
 
+use super::messages::Dispatch;
 use crate::{
     cluster::{facts::Facts, offered::Offers},
-    limits::budget::Budgets,
-    request::{FromPeer, Request, Response},
+    limits::budgets::Budgets,
+    request::{FromPeer, Request, Response, Source},
     runtime::{
         clock::Clock,
-        errors::stopping,
+        errors::{stopping, unknown_method},
         supervise::{Deliver, Delivery},
         thread_bound::ThreadBound,
     },
+    telemetry::reports::Reports,
     wiring::messages::{
-        AddCallback, AddOffer, Admitted, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs, Drain,
-        Enroll, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Incoming, Inputs, Install, InterruptScripts,
-        Keep, MAX_POSTED, Meet, Members, Merge, NameAndChance, OwnGroups, PerformMessage, Posted, Reconcile,
-        RemoveOffer, ScriptsIdle, SendCall, SetFanout, StartService, Stop, Subscribe, Unreachable,
+        AddCallback, AddOffer, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs, Drain, Enroll, Enter,
+        Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts, Keep, Meet, Members, Merge,
+        NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, ScriptsIdle, SendCall, SetFanout, StartService, Stop,
+        Subscribe, Unreachable,
     },
 };
 
@@ -47,7 +50,7 @@ macro_rules! door {
 
 door! {
     /// The route table: every call enters the node through it.
-    RoutesDoor: Request, Cross, Admitted, PerformMessage, StartService, Apply, NameAndChance, AddCallback, Evaluate, InterruptScripts, ScriptsIdle
+    RoutesDoor: Dispatch, Cross, StartService, Apply, NameAndChance, AddCallback, Evaluate, InterruptScripts, ScriptsIdle
 }
 door! {
     /// The service `comm`, which calls other nodes.
@@ -59,7 +62,7 @@ door! {
 }
 door! {
     /// The gossip of all groups.
-    GossipDoor: Request, FromPeer, Broadcast, Enter, Differs, Deleted, SetFanout
+    GossipDoor: FromPeer, Broadcast, Enter, Differs, Deleted, SetFanout
 }
 door! {
     /// The membership: which nodes are alive.
@@ -70,19 +73,10 @@ door! {
     LifecycleDoor: Reconcile, Install, AddOffer, RemoveOffer, Keep, Drain, Stop, FinishSaving, Close
 }
 
-/// Answers calls without a message, on the node's own thread.
-pub(crate) trait Answers {
-    /// Answers a call from outside.
-    fn answer(&self, request: Request) -> Response;
-}
-
-/// Makes calls on other nodes without a message, on the node's own thread.
-pub(crate) trait Calls {
-    /// Sends a call. The reply can be awaited on any thread.
-    fn begin(&self, message: SendCall) -> oneshot::Receiver<Reply>;
-
-    /// Returns the most calls that are under way to one peer, and the most that wait for one.
-    fn fullest(&self) -> (usize, usize);
+/// The pipeline, as callers on the node's own thread reach it without a message.
+pub(crate) trait Ingress {
+    /// Authenticates, admits, routes and invokes a call.
+    fn run(self: Rc<Self>, source: Source, request: Request) -> Response;
 }
 
 /// Finds the actor of `comm` on the thread that asks.
@@ -112,17 +106,13 @@ pub(crate) struct Doors {
     /// What the fan-out functions of groups may do. Any tool may have put them, on any member.
     pub fanout_rights: Rights,
     pub routes: Arc<dyn RoutesDoor>,
-    /// The route table, for callers on the node's own thread. Set once its actor has started.
-    pub routes_near: OnceLock<ThreadBound<dyn Answers>>,
+    /// Set once the actor of the route table has started.
+    pub pipeline: OnceLock<ThreadBound<dyn Ingress>>,
     pub comm: Arc<dyn CommDoor>,
-    /// What the actor of `comm` makes its calls with, for callers on the node's own thread. Set once the actor has started.
-    pub comm_near: OnceLock<ThreadBound<dyn Calls>>,
     /// Finds the actor of `comm` on the thread that asks, if calls on other nodes do not go through the node's thread.
     pub comm_here: Option<FindComm>,
     pub groups: Arc<dyn GroupsDoor>,
     pub gossip: Arc<dyn GossipDoor>,
-    /// Requests of peers on the way to gossip.
-    pub incoming: mpsc::Sender<Box<Incoming>>,
     /// `None` on a node that does not take part in membership.
     pub membership: Option<Arc<dyn MembershipDoor>>,
     pub lifecycle: Arc<dyn LifecycleDoor>,
@@ -132,9 +122,12 @@ pub(crate) struct Doors {
     pub group_changes: Arc<GroupChanges>,
     /// The actors that this node offers.
     pub offers: Offers,
-    pub budgets: Budgets,
+    pub budgets: Arc<Budgets>,
+    pub reports: Reports,
+    /// Whether actors can have threads of their own. They cannot in a simulation.
+    pub has_threads: bool,
     /// Messages that the program sends without waiting for their results. Most nodes never need the task that sends them.
-    pub posted: OnceLock<(mpsc::Sender<Posted>, Mutex<Delivery<()>>)>,
+    pub posted: OnceLock<(mpsc::UnboundedSender<Posted>, Mutex<Delivery<()>>)>,
     /// Whether there are members that no member has heard from.
     pub unheard: Arc<AtomicBool>,
     /// Whether the node has joined, or has no seeds to join through.
@@ -144,23 +137,47 @@ pub(crate) struct Doors {
 }
 
 impl Doors {
-    /// Sends a message whose result nobody waits for. `begin` begins to send it.
+    /// Puts a call into the pipeline, from any thread.
+    pub(crate) async fn dispatch(&self, source: Source, call: Call) -> Reply {
+        self.check_admits(source, &call)?;
+        self.routes.deliver(Dispatch(source, Request::new(call, self.clock))).await?
+    }
+
+    /// Checks that the node is not stopping, unless the call belongs to work that it has begun, or to gossip or membership.
+    pub(crate) fn check_admits(&self, source: Source, call: &Call) -> Result<(), CallError> {
+        let is_new = matches!(source, Source::Server | Source::Handle);
+        if is_new && self.is_stopping() && !call.is_protocol() { Err(stopping(call)) } else { Ok(()) }
+    }
+
+    /// Passes a request of a peer to gossip or membership, whose state machines bound these requests themselves.
     ///
     /// # Errors
-    /// [`ErrorKind::Busy`] if [`MAX_POSTED`] messages wait already, and [`ErrorKind::Stopping`] if the node has ended. `begin` was not
-    /// called then.
-    pub(crate) fn post(&self, begin: impl FnOnce() -> Posted) -> Result<(), CallError> {
+    /// [`ErrorKind::UnknownMethod`] if the node does not take part in membership, and whatever gossip and membership refuse.
+    pub(crate) fn answer(&self, request: FromPeer) -> Delivery<peer::Reply> {
+        let method = request.request.method();
+        match &self.membership {
+            _ if method.is_gossip() => self.gossip.deliver(request),
+            Some(membership) => membership.deliver(request),
+            None => Box::pin(std::future::ready(Err(unknown_method("gossip", method.name())))),
+        }
+    }
+
+    /// Makes the node's thread deliver a message that nobody waits for. The permit that the future holds bounds the queue.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Stopping`] if the node has ended.
+    pub(crate) fn post(&self, delivering: Posted) -> Result<(), CallError> {
         let (posted, _) = self.posted.get_or_init(|| {
-            let (post, posted) = mpsc::channel(MAX_POSTED);
+            let (post, posted) = mpsc::unbounded_channel();
             // keep the future: dropping it would cancel the message
             (post, Mutex::new(self.lifecycle.deliver(Keep(posted))))
         });
-        let place = posted.try_reserve().map_err(|refused| match refused {
-            TrySendError::Full(()) => CallError::new(ErrorKind::Busy, format!("{MAX_POSTED} messages wait already")),
-            TrySendError::Closed(()) => stopping(&"this message"),
-        })?;
-        place.send(begin());
-        Ok(())
+        posted.send(delivering).map_err(|_| stopping(&"this message"))
+    }
+
+    /// Whether this is the node's own thread.
+    pub(crate) fn is_own_thread(&self) -> bool {
+        self.pipeline.get().and_then(ThreadBound::get).is_some()
     }
 
     /// Whether the node has been told to stop.

@@ -12,7 +12,7 @@ use std::{
     sync::Arc,
 };
 
-use actix::{Message, Recipient};
+use actix::Message;
 use chinwag_protocol::{
     call::{Call, CallError, Client, Remote, Reply},
     group::{Entry, Group, GroupConfig},
@@ -24,15 +24,11 @@ use chinwag_protocol::{
 };
 use futures_util::future::BoxFuture;
 use rand::rngs::ChaCha8Rng;
-use send_wrapper::SendWrapper;
-use tokio::{
-    sync::{mpsc, oneshot},
-    time::Instant,
-};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::{
     cluster::{events::Events, offered::Offered},
-    request::{FromPeer, Origin, Request, Response, script::Script},
+    request::{Invoke, Origin, Request, Source, script::Script},
 };
 
 // For the route table.
@@ -42,15 +38,10 @@ use crate::{
 #[rtype(result = "()")]
 pub(crate) struct StartService(pub &'static str);
 
-/// Performs a call that was admitted before, on a group whose services have been started since.
+/// Puts a call into the pipeline.
 #[derive(Debug, Message)]
 #[rtype(result = "Reply")]
-pub(crate) struct Admitted(pub Request);
-
-/// Performs a call that a message of gossip makes, which has a place among the messages that are performed.
-#[derive(Debug, Message)]
-#[rtype(result = "Reply")]
-pub(crate) struct PerformMessage(pub Request);
+pub(crate) struct Dispatch(pub Source, pub Request);
 
 /// Calls a function that arrived as text: a stub of this project is called directly, any other function by the script engine.
 #[derive(Debug, Message)]
@@ -171,21 +162,6 @@ pub(crate) struct Meet(pub NodeAddr);
 
 // For the actor of `gossip`.
 
-/// A request of a peer, from the node's own thread, and the closure that takes the response. It waits in a bounded queue of
-/// its own instead of the mailbox, so that it needs no task to wait for the response.
-pub(crate) struct Incoming {
-    pub request: FromPeer,
-    /// Doors can cross threads, which the closure cannot.
-    pub take: SendWrapper<TakeResponse>,
-}
-
-/// Takes the response to a request.
-pub(crate) type TakeResponse = Box<dyn FnOnce(Response<peer::Answer>)>;
-
-/// How many requests of peers can wait for the actor of gossip. This is a guess: four rounds of a thousand peers. The sender
-/// of a refused request sends it again, or the next comparison makes up for it.
-pub(crate) const MAX_INCOMING: usize = 4_096;
-
 /// Starts a rumor of this node's own. The result has the replies of the peers that it was sent to first.
 #[derive(Debug, Message)]
 #[rtype(result = "Reply")]
@@ -288,9 +264,8 @@ pub(crate) struct Cross(pub Vec<Crossed>);
 /// A call that crosses, and where its answer goes.
 #[derive(Debug)]
 pub(crate) struct Crossed {
-    pub call: Call,
-    /// When the call was made. Its time runs while it crosses.
-    pub since: Instant,
+    /// Its time runs while it crosses.
+    pub request: Request,
     pub answer: oneshot::Sender<Reply>,
 }
 
@@ -316,25 +291,12 @@ pub(crate) struct Reconcile(pub Gid);
 #[rtype(result = "Result<(), CallError>")]
 pub(crate) struct Install {
     pub name: String,
-    pub methods: Vec<String>,
+    pub methods: Vec<Text>,
     pub start: StartInstance,
 }
 
-/// A service whose methods can run without its mailbox, on the node's own thread.
-pub(crate) trait RunsHere {
-    /// Whether a method can run now. Otherwise the call waits in the mailbox: until the actor has started, or has been replaced.
-    fn is_ready(&self) -> bool;
-
-    /// Runs the method of a call.
-    fn run(&self, request: Request) -> Response;
-}
-
-/// Starts an instance of a service. The instance calls the closure with its address, and with that of each
-/// replacement. The result ends the instance.
-pub(crate) type StartInstance = Box<dyn FnOnce(OnStart) -> Box<dyn Fn()> + Send>;
-
-/// Takes the address of an instance, and the instance itself.
-pub(crate) type OnStart = Box<dyn Fn(Recipient<Request>, Rc<dyn RunsHere>)>;
+/// Starts an instance of a service. The closure in the result ends it.
+pub(crate) type StartInstance = Box<dyn FnOnce() -> (Rc<dyn Invoke>, Box<dyn Fn()>) + Send>;
 
 /// Offers an actor of the program under its name.
 #[derive(Message)]
@@ -347,14 +309,10 @@ pub(crate) type StartOffer = Box<dyn FnOnce() -> (Arc<Offered>, Box<dyn Fn()>) +
 /// Starts the task that sends these messages, and that withdraws offered actors when they stop.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct Keep(pub mpsc::Receiver<Posted>);
+pub(crate) struct Keep(pub mpsc::UnboundedReceiver<Posted>);
 
 /// A message that the program sends without waiting for its result.
 pub(crate) type Posted = BoxFuture<'static, ()>;
-
-/// The most messages that wait to be sent, and the most that are under way, if nobody waits for their results. A guess: as many as a
-/// node admits at a time by default.
-pub(crate) const MAX_POSTED: usize = 1_024;
 
 /// Withdraws an actor that the node offers.
 #[derive(Debug, Message)]

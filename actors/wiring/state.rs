@@ -24,8 +24,7 @@ use tokio::{sync::watch, time::Instant};
 use uuid::Uuid;
 
 use crate::{
-    dispatch::admission::Admission,
-    limits::{load::ReadLoad, performs::Performs},
+    limits::{admission::Admission, budgets::Budgets, load::ReadLoad},
     persistence::saving::Saving,
     platform::{
         launcher::{EngineStarter, Heap, Launcher},
@@ -76,8 +75,7 @@ pub(crate) struct NodeState {
     /// The number of requests of gossip and membership that the node has made, by method.
     pub requests: RefCell<BTreeMap<&'static str, u64>>,
     pub admission: Admission,
-    /// The messages of gossip that the node performs.
-    pub performs: Performs,
+    pub budgets: Arc<Budgets>,
     pub scripts: Scripts,
     /// The map of groups, which outlives the actors that work on it.
     pub groups: GroupMap,
@@ -108,7 +106,7 @@ impl NodeState {
             about,
             load,
             admission: Admission::new(&settings, clock),
-            performs: Performs::new(settings.messages_in_flight),
+            budgets: Arc::new(Budgets::new(&settings)),
             group_services,
             counts: Cell::new(0),
             meters: Meters::default(),

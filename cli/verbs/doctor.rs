@@ -133,7 +133,7 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     }
     for (target, why) in &outcome.failed {
         let sid = target.sids.join(", ");
-        match why.kind.is_answer() {
+        match why.is_answer() {
             true => findings.wrong(format!("{sid} does not say its version"), "It is an older one, or of the JavaScript reference. Upgrade it."),
             false => findings.wrong(
                 format!("{} cannot call {sid} at {}: {}", client.node, target.node, named(why)),
@@ -232,7 +232,7 @@ async fn views(client: &Client, me: &NodeAddr, findings: &mut Findings) -> Resul
                 );
             }
         }
-        for (target, why) in outcome.failed.iter().filter(|(_, why)| why.kind.is_answer()) {
+        for (target, why) in outcome.failed.iter().filter(|(_, why)| why.is_answer()) {
             agrees = false;
             findings.wrong(
                 format!("{} is in the group {gid} and does not know it: {why}", target.sids.join(", ")),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use chinwag::{
-    Answer, Call, Gid, Remote, Value,
+    Call, CallError, ErrorKind, Gid, GroupReply, Remote, Value,
     protocol::value::{Function, Object},
 };
 use clap::{Args, Subcommand};
@@ -117,9 +117,9 @@ async fn send(
         arguments.push(options.into());
     }
     let answer = client.call(Call::new(gid.clone(), "gossip", "send", arguments)).await?;
-    let first = match &answer {
-        Answer::Group { value, .. } | Answer::Value(value) => value.as_object().map_or(0, Object::len),
-    };
+    let GroupReply { values, errors } =
+        GroupReply::try_from(answer).map_err(|why| Failure::Refused(plain(&why.message)))?;
+    let first = values.len();
     // the node remembers its last messages
     let last = client.ask("status", "get", vec!["rumors".into()]).await.ok();
     let calls = format!("{}.{}", remote.service, remote.method);
@@ -129,11 +129,29 @@ async fn send(
     };
     let last = last.as_ref().and_then(Value::as_array).and_then(|rumors| rumors.iter().flatten().find(is_sent));
     let mid = last.and_then(|rumor| rumor.get("mid")).and_then(Value::as_str);
+    // a member that is slow, full or silent gets the message later, and one with other tags is not meant
+    let has_failed = |why: &CallError| {
+        why.is_answer() && !why.is_refused_as(&ErrorKind::Busy) && !why.is_refused_as(&ErrorKind::NoOffer)
+    };
+    let failed: Vec<_> = errors.iter().filter(|(_, why)| has_failed(why)).collect();
     if json {
-        return print_json(&serde_json::json!({"mid": mid, "performed": first}));
+        print_json(&serde_json::json!({"mid": mid, "performed": first, "failed": failed.len()}))?;
+    } else {
+        let mut told = format!("the message spreads; members that have performed it so far: {first}");
+        told.extend(
+            failed
+                .iter()
+                .map(|(sid, why)| format!("\n{sid} has not: {}", plain(&format!("{}: {why}", why.kind.name())))),
+        );
+        print(&mid.map_or(told.clone(), |mid| format!("{told}\nchinwag trace {mid} shows its way")))?;
     }
-    let told = format!("the message spreads; members that have performed it so far: {first}");
-    print(&mid.map_or(told.clone(), |mid| format!("{told}\nchinwag trace {mid} shows its way")))
+    match failed.first() {
+        Some((_, why)) if first == 0 && failed.len() == errors.len() => Err(Failure::Refused(format!(
+            "{calls} has failed on every member that got it first: {}",
+            plain(&why.message)
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Starts or stops a timer, whose name is the answer.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
     identity::{AddrError, NameError},
-    value::{ConversionError, ErrorValue, Value},
+    value::{ConversionError, ErrorValue, Object, Value},
     wire::EncodeError,
 };
 
@@ -30,9 +30,11 @@ pub struct CallError {
     pub cause: Value,
     /// How JavaScript shows what was thrown, with the place in the code, if a script of this node threw it. Not sent.
     pub shown: Option<Box<str>>,
+    /// Whether the error has left a handler, although its kind is one of a refusal or of a missing answer.
+    has_run: bool,
 }
 
-/// Two errors are equal if what is sent of them is.
+/// Two errors are equal if their kinds, messages and causes are.
 impl PartialEq for CallError {
     fn eq(&self, other: &CallError) -> bool {
         (&self.kind, &self.message, &self.cause) == (&other.kind, &other.message, &other.cause)
@@ -123,6 +125,9 @@ const REFUSED: &str = "ECONNREFUSED";
 /// The key of a cause that says whether the call was performed.
 const PERFORMED: &str = "performed";
 
+/// The key under which a cause that is no object stands beside [`PERFORMED`].
+const PERFORMED_CAUSE: &str = "performedCause";
+
 /// Every kind but [`ErrorKind::Other`].
 const NAMED: [ErrorKind; 24] = [
     ErrorKind::BadCall,
@@ -189,7 +194,8 @@ impl ErrorKind {
         known.cloned().unwrap_or_else(|| ErrorKind::Other(name.to_owned()))
     }
 
-    /// Returns whether a call that failed in this way was performed.
+    /// Returns whether a call was performed that a *node* has failed in this way. A handler can return an error of any kind, so ask
+    /// [`CallError::performed`] before you make a call again.
     pub const fn performed(&self) -> Performed {
         match self {
             ErrorKind::BadCall
@@ -238,7 +244,7 @@ impl ErrorKind {
 impl CallError {
     /// Creates an error without a cause.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> CallError {
-        CallError { kind, message: message.into(), cause: Value::Undefined, shown: None }
+        CallError { kind, message: message.into(), cause: Value::Undefined, shown: None, has_run: false }
     }
 
     /// Creates the error of a node that is stopping and has refused a call before it had any effect. The cause says so, because a
@@ -267,8 +273,48 @@ impl CallError {
     /// Returns whether the call was performed. Some errors say more than their [kind](ErrorKind::performed).
     pub fn performed(&self) -> Performed {
         match self.kind {
+            _ if self.has_run => Performed::Yes,
             ErrorKind::Stopping if self.cause.get(PERFORMED) == Some(&Value::Boolean(false)) => Performed::No,
             _ => self.kind.performed(),
+        }
+    }
+
+    /// Returns the error as the answer of a handler that has run, whatever its kind. A handler can pass on the `Busy` of a call that it
+    /// made, and must not run again because of that. A node does this to every error that leaves a handler.
+    ///
+    /// On the wire, the cause has `performed: true`, unless the kind says so already.
+    ///
+    /// ```
+    /// use chinwag_protocol::call::{CallError, ErrorKind, Performed};
+    /// let busy = CallError::new(ErrorKind::Busy, "the database is full").of_handler();
+    /// assert_eq!(CallError::from_value(busy.into()).performed(), Performed::Yes);
+    /// ```
+    #[must_use]
+    pub fn of_handler(mut self) -> CallError {
+        self.has_run = self.kind.performed() != Performed::Yes;
+        self
+    }
+
+    /// Returns whether the call was refused with this kind of error, and not answered with it by a handler.
+    pub fn is_refused_as(&self, kind: &ErrorKind) -> bool {
+        self.kind == *kind && self.performed() == Performed::No
+    }
+
+    /// Returns whether the error is an answer of the node that was called. See [`ErrorKind::is_answer`].
+    pub const fn is_answer(&self) -> bool {
+        self.has_run || self.kind.is_answer()
+    }
+
+    /// Returns the error with a cause from the wire, which says whether it has left a handler.
+    fn with_stated_cause(self, cause: Value) -> CallError {
+        let has_run = cause.get(PERFORMED) == Some(&Value::Boolean(true)) && self.kind.performed() != Performed::Yes;
+        match cause {
+            Value::Object(mut cause) if has_run => {
+                cause.remove(PERFORMED);
+                let own = cause.remove(PERFORMED_CAUSE).or_else(|| (!cause.is_empty()).then_some(Value::Object(cause)));
+                self.caused_by(own.unwrap_or_default()).of_handler()
+            }
+            cause => self.caused_by(cause),
         }
     }
 
@@ -282,14 +328,14 @@ impl CallError {
     /// Returns whether the host refused the connection, which is evidence that no node runs at the address. The reason
     /// for any other [`ErrorKind::Unreachable`] may be on this side, such as too many open files.
     pub fn is_refusal(&self) -> bool {
-        self.kind == ErrorKind::Unreachable && self.cause.get("code").and_then(Value::as_str) == Some(REFUSED)
+        self.is_refused_as(&ErrorKind::Unreachable) && self.cause.get("code").and_then(Value::as_str) == Some(REFUSED)
     }
 
     /// Returns whether the node that was called has no such method, as nodes of the JavaScript reference do not have
     /// most methods of the protocols.
     pub fn lacks_method(&self) -> bool {
         match &self.kind {
-            ErrorKind::UnknownMethod => true,
+            ErrorKind::UnknownMethod => !self.has_run,
             // the words of the reference
             ErrorKind::Other(_) => self.message.starts_with("Method ") && self.message.contains("not found in service"),
             _ => false,
@@ -349,14 +395,14 @@ impl CallError {
         match value {
             Value::Error(error) => {
                 let ErrorValue { name, message, cause } = *error;
-                CallError::new(ErrorKind::of_name(&name), message).caused_by(cause)
+                CallError::new(ErrorKind::of_name(&name), message).with_stated_cause(cause)
             }
             Value::String(text) => CallError::other(text),
             // an error in plain JSON
             Value::Object(object) if object.get("message").and_then(Value::as_str).is_some() => {
                 let text = |key: &str| object.get(key).and_then(Value::as_str).unwrap_or("Error").to_owned();
                 let cause = object.get("cause").filter(|cause| !cause.is_nullish()).cloned().unwrap_or_default();
-                CallError::new(ErrorKind::of_name(&text("name")), text("message")).caused_by(cause)
+                CallError::new(ErrorKind::of_name(&text("name")), text("message")).with_stated_cause(cause)
             }
             other => {
                 let message = format!("failed with {}", other.type_name());
@@ -382,7 +428,18 @@ impl<'de> Deserialize<'de> for CallError {
 impl From<CallError> for Value {
     fn from(error: CallError) -> Value {
         let name = error.kind.name().to_owned();
-        Value::Error(Box::new(ErrorValue { name, message: error.message, cause: error.cause }))
+        let cause = if error.has_run {
+            let mut stated = match error.cause {
+                Value::Object(cause) => cause,
+                Value::Undefined => Object::new(),
+                other => [(PERFORMED_CAUSE, other)].into_iter().collect(),
+            };
+            stated.insert(PERFORMED, Value::Boolean(true));
+            Value::Object(stated)
+        } else {
+            error.cause
+        };
+        Value::Error(Box::new(ErrorValue { name, message: error.message, cause }))
     }
 }
 
@@ -433,5 +490,18 @@ mod tests {
             assert_eq!(ErrorKind::of_name(kind.name()), kind);
         }
         assert_eq!(ErrorKind::of_name("TypeError"), ErrorKind::Other("TypeError".to_owned()));
+    }
+
+    #[test]
+    fn an_error_of_a_handler_counts_as_performed_across_the_wire_and_keeps_its_cause() {
+        let causes = [Value::Undefined, Value::from(7), vec![Value::Null].into(), CallError::refused("").cause];
+        for (kind, cause) in NAMED.iter().flat_map(|kind| causes.iter().map(move |cause| (kind, cause))) {
+            let error = CallError::new(kind.clone(), "why").caused_by(cause.clone());
+            assert_eq!(CallError::from_value(error.clone().into()).performed(), kind.performed());
+            let read = CallError::from_value(error.clone().of_handler().into());
+            assert_eq!((read.performed(), &read), (Performed::Yes, &error));
+            assert!(read.is_answer() && !read.is_refusal() && !read.lacks_method() && !read.is_refused_as(kind));
+        }
+        assert_eq!(CallError::from_value(CallError::stopping("").of_handler().into()).performed(), Performed::Yes);
     }
 }

@@ -41,7 +41,7 @@ const QUOTED: usize = 512;
 /// [`ErrorKind::ActorError`] with the error, if the result is one, and [`ErrorKind::BadAnswer`] if the result has no form on the
 /// wire.
 pub fn reply_from_result<R: Serialize + DeserializeOwned>(result: &R) -> Reply {
-    let value = Value::from_serialize(result)?;
+    let value = Value::from_serialize(result).map_err(|why| CallError::from(why).of_handler())?;
     if !is_result::<R>() {
         return Ok(Answer::Value(value));
     }

@@ -307,6 +307,10 @@ impl MemberList {
                 changed.push(Gid::all());
             }
         });
+        debug_assert!(
+            self.removed.get(nid).is_none_or(|removed| removed.groups.iter().all(|of| !of.gid.is_all())),
+            "a member is not also removed from `all`"
+        );
         Arrival { returned, changed }
     }
 
@@ -315,6 +319,10 @@ impl MemberList {
         let known = groups.get(&Gid::all()).ok().and_then(|all| all.by_nid(nid).map(|member| member.node.clone()));
         let node = known.or_else(|| self.address(nid).cloned());
         let left = self.change(groups, |groups| groups.forget(nid));
+        debug_assert!(
+            left.iter().all(|(gid, _)| groups.get(gid).is_ok_and(|group| !group.contains(nid))),
+            "a removed peer is in no group"
+        );
         let before = self.removed.remove(nid).map(|removed| removed.groups).unwrap_or_default();
         if let Some(node) = &node {
             self.addresses.insert(*nid, node.clone());
@@ -345,7 +353,11 @@ impl MemberList {
                 let config = groups.entry(gid).ok()?.config.clone();
                 Some(Belonging { gid: gid.clone(), sid: sid.clone(), config, left: gone })
             });
-            let groups = here.chain(elsewhere).collect();
+            let groups: Vec<Belonging> = here.chain(elsewhere).collect();
+            debug_assert!(
+                groups.iter().all(|of| of.left.is_some() || gone.is_none()),
+                "a peer that has left does not return as after a verdict"
+            );
             self.removed.insert(*nid, Removed { node, groups, told, heard: false });
         }
         left

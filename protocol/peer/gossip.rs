@@ -392,6 +392,8 @@ pub fn failed(answer: Answer<Nid, Shared>) -> Result<Answer<Nid, Shared>, CallEr
 /// Returns the answer that a failed request stands for, or `None` if there is none.
 pub fn answer_of_failure(method: Method, error: &CallError) -> Option<Answer<Nid, Shared>> {
     match (method, &error.kind) {
+        // the handler of the rumor has run, whatever it returned
+        (Method::Recv, kind) if error.performed() != kind.performed() && error.is_answer() => Some(Answer::Fresh),
         (_, ErrorKind::Busy) => Some(Answer::Busy),
         (Method::Recv | Method::Offer, ErrorKind::Stale) => {
             let life: fields::Whole = error.cause.get("life")?.clone().deserialize().ok()?;

@@ -122,12 +122,16 @@ impl<P: Copy + Ord> Seen<P> {
 
     /// Marks a rumor that was born at `born` as seen.
     pub(super) fn mark(&mut self, id: &Id<P>, born: Birth, now: Birth, config: &GossipConfig) -> Mark {
-        match id {
+        let was_marked = cfg!(debug_assertions) && self.is_marked(id);
+        let mark = match id {
             Id::Numbered { origin, incarnation, sequence } => {
                 self.mark_numbered((*origin, *incarnation), *sequence, born, now, config)
             }
             Id::Opaque(text) => self.mark_opaque(text, born, now, config),
-        }
+        };
+        debug_assert!(!(was_marked && matches!(mark, Mark::New)), "a rumor is new only once");
+        debug_assert_eq!(self.opaque.len(), self.opaque_by_birth.len());
+        mark
     }
 
     /// Forgets opaque ids whose rumors are so old that they are rejected.
@@ -510,6 +514,14 @@ impl Life {
         }
     }
 
+    /// Whether the stretches ascend above the watermark, with a gap before each.
+    fn is_ordered(&self) -> bool {
+        let follows = |below: u64, stretch: &Stretch| {
+            (below.saturating_add(1) < stretch.first && stretch.first <= stretch.last).then_some(stretch.last)
+        };
+        self.stretches.iter().try_fold(self.watermark, follows).is_some()
+    }
+
     fn highest(&self) -> u64 {
         self.stretches.last().map_or(self.watermark, |stretch| stretch.last)
     }
@@ -555,6 +567,7 @@ impl Life {
                 }
             }
             self.youngest = self.youngest.max(born);
+            debug_assert!(self.contains(sequence) && self.is_ordered(), "{self:?}");
             return Mark::New;
         }
     }

@@ -1,6 +1,6 @@
 //! The start of the node that a [`Builder`] describes.
 
-use chinwag_actors::handle::NodeHandle;
+use chinwag_actors::{handle::NodeHandle, offer::AnyOffer};
 use chinwag_protocol::{
     auth::{KeyRole, Keyring},
     identity::NodeAddr,
@@ -13,7 +13,7 @@ use crate::{
     http::kept::Report,
     keys::SecretError,
     node::Node,
-    plan::{FirstOffers, enter_groups},
+    plan::{enter_groups, offer_all},
     serve::{self, Setup, StartError},
 };
 
@@ -76,7 +76,7 @@ impl Builder {
             None => serve::start(setup).await?,
         };
         enter_groups(node.handle(), &membership).await;
-        if let Err(why) = offers.offer(node.handle()).await {
+        if let Err(why) = offer_all(offers, node.handle()).await {
             node.stop().await;
             return Err(StartError::Offer(why));
         }
@@ -108,14 +108,13 @@ impl Builder {
             config.tag(&name, value)?;
         }
         let mounted = self.mounted.map(|address| address.parse().map_err(ConfigError::Mounted)).transpose()?;
-        let (offers, offering) = FirstOffers::new(offers);
-        Ok((Setup { config, services, distributed, children, seed, report, offering }, mounted, on_start, offers))
+        Ok((Setup { config, services, distributed, children, seed, report }, mounted, on_start, offers))
     }
 }
 
 /// What a node is started with: its settings, the address at which an application serves it, the closure for its server, and the
 /// actors that it offers.
-type Prepared = (Setup, Option<NodeAddr>, Option<OnStart>, FirstOffers);
+type Prepared = (Setup, Option<NodeAddr>, Option<OnStart>, Vec<AnyOffer>);
 
 #[cfg(test)]
 mod tests {

@@ -107,7 +107,7 @@ impl Admitted {
 /// Why a request may not enter, and the challenge that its sender can answer.
 #[derive(Debug)]
 pub(super) struct Unauthorized {
-    pub error: CallError,
+    pub error: Box<CallError>,
     pub challenge: Option<Challenge>,
 }
 
@@ -260,9 +260,9 @@ impl Gate {
             _ if self.entry.keys.is_none() => Ok(most),
             Signer::Key(role) => Ok(rights_of(role).and(most)),
             Signer::Nobody if self.admits_unsigned(from) => Ok(most),
-            Signer::Nobody => Err(self.refuse(UNSIGNED).error),
+            Signer::Nobody => Err(*self.refuse(UNSIGNED).error),
             Signer::Unknown(id) => {
-                Err(self.refuse(format!("this node does not know the key {id}, or it did not sign the message")).error)
+                Err(*self.refuse(format!("this node does not know the key {id}, or it did not sign the message")).error)
             }
         }
     }
@@ -313,7 +313,7 @@ impl Gate {
 
     fn refuse(&self, why: impl Into<String>) -> Unauthorized {
         self.refused.fetch_add(1, Ordering::Relaxed);
-        Unauthorized { error: CallError::new(ErrorKind::Unauthorized, why), challenge: None }
+        Unauthorized { error: Box::new(CallError::new(ErrorKind::Unauthorized, why)), challenge: None }
     }
 
     /// Refuses a request with a valid signature, whose sender knows a key and can open another session.
@@ -332,7 +332,7 @@ impl Gate {
             false => String::new(),
         };
         let error = CallError::new(ErrorKind::Unauthorized, format!("{why}{clock}"));
-        Unauthorized { error, challenge: Some(challenge) }
+        Unauthorized { error: Box::new(error), challenge: Some(challenge) }
     }
 }
 
@@ -368,7 +368,7 @@ impl Unauthorized {
     /// The response, whose header names the challenge.
     pub(super) fn response(self, form: Form) -> HttpResponse {
         let challenge = self.challenge.map(Challenge::to_text).unwrap_or_default();
-        let mut response = refuse(StatusCode::UNAUTHORIZED, self.error, form);
+        let mut response = refuse(StatusCode::UNAUTHORIZED, *self.error, form);
         if let Ok(value) = HeaderValue::from_str(format!("{SCHEME}{challenge}").trim_end()) {
             response.headers_mut().insert(WWW_AUTHENTICATE, value);
         }

@@ -55,7 +55,7 @@ impl Refusal {
     pub(super) fn response(self) -> HttpResponse {
         match self {
             Refusal { error, form, challenge: Some(challenge), .. } => {
-                Unauthorized { error, challenge: Some(challenge) }.response(form)
+                Unauthorized { error: Box::new(error), challenge: Some(challenge) }.response(form)
             }
             Refusal { status, error, form, .. } => refuse(status, error, form),
         }
@@ -64,7 +64,7 @@ impl Refusal {
 
 impl From<Unauthorized> for Refusal {
     fn from(Unauthorized { error, challenge }: Unauthorized) -> Refusal {
-        Refusal { error, challenge, ..Refusal::new(StatusCode::UNAUTHORIZED, "") }
+        Refusal { error: *error, challenge, ..Refusal::new(StatusCode::UNAUTHORIZED, "") }
     }
 }
 

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod bad_input;
+mod blocking;
 mod conformance;
 mod connections;
 mod hostile_members;

@@ -17,10 +17,7 @@ use chinwag::{
 use chinwag_actors::durable::{Durable, Storage};
 use chinwag_protocol::durable::{Change, Entries, Memory, apply};
 use futures_util::future::BoxFuture;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
 use crate::support::{network::*, until};
 
@@ -36,8 +33,8 @@ struct State {
     performed: Vec<u64>,
     /// How many messages the next process performs at a time, if not as many as usual.
     at_a_time: Option<usize>,
-    /// Closes when the program of the next process has added its services.
-    offering: Option<watch::Receiver<()>>,
+    /// Whether the next process starts without its service `journal`.
+    is_late: bool,
 }
 
 impl Storage for Machine {
@@ -70,6 +67,22 @@ impl Machine {
         self.0.lock().unwrap().writes
     }
 
+    fn journal(&self) -> Service<()> {
+        let machine = self.0.clone();
+        let journal = Service::new("journal", |_| ()).method("write", move |(), (number,): (u64,)| {
+            machine.lock().unwrap().performed.push(number);
+        });
+        let machine = self.0.clone();
+        journal.async_method("writeSlowly", move |(), _, (number,): (u64,)| {
+            let machine = machine.clone();
+            async move {
+                sleep(Duration::from_secs(3)).await;
+                machine.lock().unwrap().performed.push(number);
+                Ok::<(), chinwag::CallError>(())
+            }
+        })
+    }
+
     /// Starts a process of the node on this machine.
     fn start(&self, network: &Rc<Network>, at: &NodeAddr, began: Instant, membership: Settings) -> NodeHandle {
         // the clocks began at this time
@@ -77,27 +90,13 @@ impl Machine {
         let mut state = self.0.lock().unwrap();
         let mut memory = Memory::read(&state.entries).unwrap();
         let life = memory.begin(&mut state.entries, at, now);
-        let (at_a_time, offering) = (state.at_a_time, state.offering.take());
+        let (at_a_time, is_late) = (state.at_a_time, std::mem::take(&mut state.is_late));
         drop(state);
         let durable = Durable { memory, epoch: now as i64 * 1_000, storage: Arc::new(self.clone()) };
-        let machine = self.0.clone();
-        let journal = Service::new("journal", |_| ()).method("write", move |(), (number,): (u64,)| {
-            machine.lock().unwrap().performed.push(number);
-        });
-        let machine = self.0.clone();
-        let journal = journal.async_method("writeSlowly", move |(), _, (number,): (u64,)| {
-            let machine = machine.clone();
-            async move {
-                sleep(Duration::from_secs(3)).await;
-                machine.lock().unwrap().performed.push(number);
-                Ok::<(), chinwag::CallError>(())
-            }
-        });
         network.start_prepared(at, life, membership, |environment| {
             environment.settings.messages_in_flight = at_a_time.unwrap_or(environment.settings.messages_in_flight);
-            environment.offering = offering;
             environment.durable = Some(durable);
-            environment.services.push(journal.into());
+            environment.services.extend((!is_late).then(|| self.journal().into()));
         })
     }
 }
@@ -241,14 +240,23 @@ fn a_node_that_stops_works_off_its_queue_and_leaves_later_messages_to_the_next_p
         let mut cluster = Cluster::of(network, 2).await;
         sleep(Duration::from_secs(2)).await;
         cluster.stop(1).await;
-        let (pending, offering) = watch::channel(());
-        cluster.machines[1].0.lock().unwrap().offering = Some(offering);
+        cluster.machines[1].0.lock().unwrap().at_a_time = Some(1);
         cluster.restart(1);
         cluster.until_together().await;
+        // this rumor has the only turn until `pending` is dropped
+        let (pending, open) = tokio::sync::watch::channel(());
+        let gate = Service::new("gate", |_| ()).async_method("wait", move |(), _, ()| {
+            let mut open = open.clone();
+            async move { open.changed().await.map_err(|_| "it is open") }
+        });
+        cluster.nodes[1].install(gate).await.unwrap();
+        drop(cluster.nodes[0].group("web").gossip().send((), &Remote::new("gate", "wait")).await.unwrap());
         cluster.send(0, 1).await;
         cluster.nodes[1].refuse_calls();
         cluster.send(0, 2).await;
+        assert!(cluster.machines[1].performed().is_empty());
         drop(pending);
+
         cluster.stop(1).await;
         assert_eq!(cluster.machines[1].performed(), [1]);
         cluster.restart(1);
@@ -265,14 +273,13 @@ fn a_restarted_node_performs_nothing_before_it_offers_its_actors() {
         sleep(Duration::from_secs(2)).await;
         cluster.stop(1).await;
         cluster.send(0, 1).await;
-        let (pending, offering) = watch::channel(());
-        cluster.machines[1].0.lock().unwrap().offering = Some(offering);
+        cluster.machines[1].0.lock().unwrap().is_late = true;
         cluster.restart(1);
         cluster.until_together().await;
-        sleep(Duration::from_secs(30)).await;
-        assert_eq!(cluster.nodes[1].status().load().await.unwrap()["gossip.performs"].held, 1);
+        sleep(Duration::from_secs(20)).await;
+        assert!(cluster.nodes[1].status().load().await.unwrap()["gossip.unroutedBytes"].held > 0);
         assert!(cluster.machines[1].performed().is_empty());
-        drop(pending);
+        cluster.nodes[1].install(cluster.machines[1].journal()).await.unwrap();
         cluster.until_performed(1, [1]).await;
     });
 }

@@ -1,6 +1,6 @@
 //! Each test reaches a limit of a node, in virtual time, and checks what the node answers then.
 
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{rc::Rc, time::Duration};
 
 use chinwag::{
     Call, ErrorKind, Gid, GroupConfig, NodeHandle, Remote, Value,
@@ -10,8 +10,8 @@ use chinwag::{
         value::{Function, Reference},
     },
 };
-use chinwag_actors::{request::Response, stub};
-use chinwag_protocol::peer::{self, Method};
+use chinwag_actors::stub;
+use chinwag_protocol::peer;
 use serde_json::json;
 use tokio::{task::spawn_local, time::sleep};
 
@@ -139,14 +139,19 @@ fn holes() -> Vec<Value> {
 fn a_member_whose_messages_hang_keeps_out_no_other_member() {
     in_virtual_time(async |network| {
         let node = start(&network, 3).await;
+        let long = || async {
+            sleep(Duration::from_secs(10)).await;
+            Ok::<(), String>(())
+        };
+        node.install(counter().async_method("long", move |_, _, _: Vec<Value>| long())).await.unwrap();
         let mut sequence = 1;
-        while node.dispatch(push("g", 2, sequence, "never", holes())).await.is_ok() {
+        while node.dispatch(push("g", 2, sequence, "long", holes())).await.is_ok() {
             sequence += 1;
             assert!(sequence < 10, "the node takes all of them");
         }
         assert_eq!(kind(node.dispatch(push("g", 2, sequence, "count", Vec::new())).await), ErrorKind::Busy);
         node.dispatch(push("g", 3, 1, "count", Vec::new())).await.unwrap();
-        until("the messages have timed out", async || held(&node, "gossip.performBytes").await == 0).await;
+        until("the messages have ended", async || held(&node, "gossip.performBytes").await == 0).await;
         node.dispatch(push("g", 2, sequence, "count", Vec::new())).await.unwrap();
     });
 }
@@ -190,25 +195,6 @@ fn a_node_keeps_the_addresses_of_few_senders_outside_a_group() {
             node.dispatch(push("g", origin, 1, "count", Vec::new())).await.unwrap();
         }
         assert_eq!(held(&node, "gossip.strangers").await, 64);
-    });
-}
-
-#[test]
-fn requests_of_peers_wait_up_to_a_number() {
-    in_virtual_time(async |network| {
-        let (node, busy) = (start(&network, 1).await, Rc::new(Cell::new(0)));
-        let request = peer::Request::read(Method::Recv, &push("g", 2, 1, "count", Vec::new()).arguments).unwrap();
-        for _ in 0..4_100 {
-            let busy = busy.clone();
-            node.enter(request.clone(), MINUTE, move |response| {
-                busy.set(
-                    busy.get()
-                        + usize::from(matches!(response, Response::Now(Err(error)) if error.kind == ErrorKind::Busy)),
-                );
-            });
-        }
-        sleep(MINUTE).await;
-        assert_eq!(busy.get(), 4);
     });
 }
 

@@ -19,6 +19,7 @@ use super::{
     state::{GossipState, bound_retained},
 };
 use crate::{
+    dispatch::inbox::Inbox,
     local::membership::LivenessObserver,
     wiring::{
         caller::Caller,
@@ -42,6 +43,7 @@ pub(crate) struct Gossip {
     pub(super) caller: Caller,
     pub(super) shared: Rc<GossipState>,
     pub(super) liveness: LivenessObserver,
+    pub(super) inbox: Rc<Inbox>,
     /// Wakes the future that polls the pending requests.
     pub(super) waker: Option<Waker>,
     search_interval: Duration,
@@ -53,8 +55,9 @@ impl Gossip {
         caller: Caller,
         shared: Rc<GossipState>,
         liveness: LivenessObserver,
+        inbox: Rc<Inbox>,
     ) -> Gossip {
-        Gossip { state, caller, shared, liveness, waker: None, search_interval: MIN_SEARCH_INTERVAL }
+        Gossip { state, caller, shared, liveness, inbox, waker: None, search_interval: MIN_SEARCH_INTERVAL }
     }
 
     /// Runs `act` on the state machine of a group and carries out the machine's outputs. Creates the machine if the group
@@ -85,7 +88,7 @@ impl Gossip {
         let Some(group) = groups.get_mut(gid) else { return Err(left_group()) };
         let retained = group.retained_bytes();
         group.configure(&entry)?;
-        group.set_full(self.state.performs.is_full() || shared.is_full.get());
+        group.set_full(self.state.budgets.is_inbox_full() || shared.is_full.get());
         if std::mem::take(&mut group.stopped) {
             group.input(&entry, &self.state, Input::Start, &mut outputs);
         }

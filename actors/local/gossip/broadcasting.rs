@@ -19,7 +19,7 @@ use super::{
     pending::BroadcastReplies,
     performing::to_call,
 };
-use crate::{dispatch::admission, request::ready, wiring::messages::Broadcast};
+use crate::{dispatch::rights::check_rights, request::ready, wiring::messages::Broadcast};
 
 impl Handler<Broadcast> for Gossip {
     type Result = ResponseFuture<Reply>;
@@ -44,7 +44,7 @@ impl Gossip {
         let call = to_call(&message, rights)?;
         // Otherwise every member would reject an invalid name, or a call that the sender may not make.
         call.check_names()?;
-        admission::check_rights(&call)?;
+        check_rights(&call)?;
         let own_sid = self.state.groups.borrow().get(&gid)?.sid_of(&self.state.nid).cloned();
         let (sent, manner) = (message.clone(), Manner { urgency, replay });
         let ((id, replies), _) =

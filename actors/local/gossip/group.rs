@@ -112,8 +112,7 @@ impl View<Nid> for GroupView<'_> {
     }
 
     fn is_over_share(&self, id: &RumorId) -> bool {
-        let performs = &self.state.performs;
-        !performs.is_empty() && performs.is_over_share(origin(id, self.group, self.state.nid))
+        !self.state.budgets.has_room_in_inbox(origin(id, self.group, self.state.nid))
     }
 }
 

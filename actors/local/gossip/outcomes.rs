@@ -5,30 +5,31 @@
 //! request is answered with the kept outcome, once: a second request is a duplicate.
 
 use std::{
-    cell::Cell,
     collections::{BTreeMap, VecDeque},
-    rc::Rc,
     sync::Arc,
     time::Duration,
 };
 
 use chinwag_protocol::{
-    call::{Answer, CallError, ErrorKind, Reply},
+    call::{Answer, CallError, Client, ErrorKind, Reply},
     identity::{Gid, Nid, Sid},
     rumor,
 };
 use tokio::sync::oneshot;
 
-use crate::limits::load::Fill;
+use crate::{
+    limits::{
+        limiter::{Limiter, Permit},
+        load::Fill,
+    },
+    settings::defaults::OUTCOME_BYTES,
+};
 
 /// How long an outcome is kept. A guess: twice the default deadline of a call.
 const MAX_AGE: Duration = Duration::from_secs(10);
 
 /// The most outcomes that are kept, including those of messages that are still being performed. A guess.
 const MAX_COUNT: usize = 4_096;
-
-/// The most bytes of memory that kept outcomes take. A larger outcome is dropped. A guess.
-const MAX_BYTES: usize = 4 << 20;
 
 /// A message that this node performs, and the receiver of its outcome.
 pub(super) struct PendingOutcome {
@@ -42,31 +43,29 @@ pub(super) fn not_finished() -> CallError {
 }
 
 /// The kept outcomes of one node.
-#[derive(Default)]
 pub(crate) struct Outcomes {
     /// Each entry has a number, which distinguishes it from a later entry with the same key.
     by_id: BTreeMap<(Gid, Arc<str>), (u64, oneshot::Receiver<Outcome>)>,
     by_age: VecDeque<(Duration, u64, (Gid, Arc<str>))>,
     number: u64,
-    bytes: Rc<Cell<usize>>,
+    bytes: Limiter,
 }
 
-/// A kept outcome. Dropping it frees its share of [`MAX_BYTES`].
+impl Default for Outcomes {
+    fn default() -> Outcomes {
+        Outcomes { by_id: BTreeMap::new(), by_age: VecDeque::new(), number: 0, bytes: Limiter::new(OUTCOME_BYTES) }
+    }
+}
+
+/// A kept outcome.
 pub(super) struct Outcome {
     reply: Reply,
-    bytes: usize,
-    held: Rc<Cell<usize>>,
+    _memory: Permit,
 }
 
 impl Outcome {
     pub(super) fn reply(&self) -> Reply {
         self.reply.clone()
-    }
-}
-
-impl Drop for Outcome {
-    fn drop(&mut self) {
-        self.held.set(self.held.get() - self.bytes);
     }
 }
 
@@ -81,13 +80,9 @@ impl Outcomes {
         let held = self.bytes.clone();
         crate::runtime::task::spawn(async move {
             let Ok(reply) = outcome.await else { return };
-            let bytes = memory_bytes(&reply);
-            if sender.is_closed() || held.get() + bytes > MAX_BYTES {
-                return;
-            }
-            held.set(held.get() + bytes);
+            let Ok(memory) = held.take(Client::NODE, memory_bytes(&reply)) else { return };
             // If the entry has been removed meanwhile, the outcome is dropped here and frees its bytes.
-            let _ = sender.send(Outcome { reply, bytes, held });
+            let _ = sender.send(Outcome { reply, _memory: memory });
         });
         self.number += 1;
         let key = (gid.clone(), id.clone());
@@ -116,10 +111,7 @@ impl Outcomes {
 
     /// Returns how full the two bounds are.
     pub(crate) fn load(&self) -> [(&'static str, Fill); 2] {
-        [
-            ("gossip.outcomes", Fill::new(self.by_age.len(), MAX_COUNT)),
-            ("gossip.outcomeBytes", Fill::new(self.bytes.get(), MAX_BYTES)),
-        ]
+        [("gossip.outcomes", Fill::new(self.by_age.len(), MAX_COUNT)), ("gossip.outcomeBytes", self.bytes.fill())]
     }
 
     fn remove_oldest(&mut self) {
@@ -169,9 +161,9 @@ mod tests {
         assert!(outcomes.take(&Gid::all(), &"a".into(), Duration::ZERO).is_none());
         let outcome = receiver.await.unwrap();
         assert_eq!(outcome.reply(), text(1_000));
-        assert!(outcomes.bytes.get() > 1_000);
+        assert!(outcomes.bytes.held() > 1_000);
         drop(outcome);
-        assert_eq!(outcomes.bytes.get(), 0);
+        assert_eq!(outcomes.bytes.held(), 0);
     }
 
     #[actix::test]
@@ -186,15 +178,15 @@ mod tests {
         assert!(outcomes.take(&Gid::all(), &last.as_str().into(), MAX_AGE).is_none(), "too late");
         assert!(outcomes.by_id.is_empty() && outcomes.by_age.is_empty());
 
-        keep(&mut outcomes, "fits", text(MAX_BYTES / 2), MAX_AGE);
-        keep(&mut outcomes, "too much", text(MAX_BYTES / 2), MAX_AGE);
+        keep(&mut outcomes, "fits", text(OUTCOME_BYTES / 2), MAX_AGE);
+        keep(&mut outcomes, "too much", text(OUTCOME_BYTES / 2), MAX_AGE);
         let fits = outcomes.take(&Gid::all(), &"fits".into(), MAX_AGE).unwrap();
         let too_much = outcomes.take(&Gid::all(), &"too much".into(), MAX_AGE).unwrap();
         assert!(too_much.await.is_err());
-        assert_eq!(fits.await.unwrap().reply(), text(MAX_BYTES / 2));
+        assert_eq!(fits.await.unwrap().reply(), text(OUTCOME_BYTES / 2));
 
         // what counts is the memory: the text of these objects would fit
-        let objects = Value::from(vec![Value::from(Object::new()); MAX_BYTES / 100]);
+        let objects = Value::from(vec![Value::from(Object::new()); OUTCOME_BYTES / 100]);
         keep(&mut outcomes, "objects", Ok(Answer::Value(objects)), MAX_AGE);
         assert!(outcomes.take(&Gid::all(), &"objects".into(), MAX_AGE).unwrap().await.is_err());
 

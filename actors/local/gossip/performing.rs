@@ -1,35 +1,24 @@
-//! Performs messages on this node.
+//! Puts the rumors that this node has to perform into its [inbox](crate::dispatch::inbox).
 //!
-//! ```text
-//! it arrives   -> waits for its turn, and until the node has its services
-//!              -> is stored as seen, on a node that remembers what it performs
-//!              -> is performed
-//! ```
-//!
-//! If the node ends in the first step, the next process obtains the message from a peer. If it crashes later, the next process counts
-//! the message as skipped, and does not perform it again.
-
-use std::{future::ready, time::Duration};
+//! A node with a folder for its state stores a rumor as seen just before it runs. If the node ends earlier, the next process obtains the
+//! rumor from a peer. If it crashes later, the next process counts the rumor as skipped, and does not perform it again.
 
 use chinwag_protocol::{
-    call::{Call, CallError, Client, ErrorKind, Reply, Rights},
+    call::{Call, CallError, Client, Reply, Rights},
     identity::{Gid, Nid},
     peer::{Message, Method},
     rumor, value,
 };
-use tokio::{sync::oneshot, time::Instant};
+use tokio::sync::oneshot;
 
 use super::{actor::Gossip, group::GroupGossip, outcomes::PendingOutcome};
 use crate::{
-    cluster::providers::name_in, limits::performs::Performed, persistence::saving::Performing, request::arguments,
-    runtime::errors::stopping, wiring::doors::Doors,
+    dispatch::inbox::Accepted,
+    persistence::saving::Performing,
+    request::{Source, arguments},
+    runtime::errors::stopping,
+    telemetry::reports::MessageKind,
 };
-
-/// How long a message is tried again while the node is too busy to perform it.
-const RETRY_TIME: Duration = Duration::from_secs(60);
-
-/// The pause before a message is tried again.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Gossip {
     /// Performs a message of another node.
@@ -40,81 +29,54 @@ impl Gossip {
         id: &rumor::Id<Nid>,
         message: &Message,
     ) -> oneshot::Receiver<Reply> {
-        let call = to_call(message, self.state.settings.rumors);
-        let performed = self.state.performs.add(origin, memory_bytes(message, call.as_ref().ok()));
-        let saving = self.state.saving.clone();
-        let call = match &saving {
-            Some(saving) if saving.is_frozen() => {
-                // it is never stored as seen, so it is left to the next process
-                group.postpone(id);
-                call.and_then(|call| if call.is_protocol() { Ok(call) } else { Err(stopping(&call)) })
+        let call = match to_call(message, self.state.settings.rumors) {
+            Ok(call) => call,
+            Err(why) => {
+                let name = format_args!("{}.{}", message.remote.service, message.remote.method);
+                self.caller.doors().reports.message_failed(MessageKind::Rumor, &name, &why);
+                return refused(why);
             }
-            // A node that still stores what it sees performs it, even if another thread has just told it to stop.
-            Some(_) => call,
-            None => call.and_then(|call| self.admit(call)),
         };
-        let call = match call {
-            Ok(call) if !call.is_protocol() => call,
-            // news of membership needs no service, and can be performed twice
-            call => return self.perform(gid, performed, ready(call.map(|call| (call, None)))),
-        };
-        let starting = self.shared.starting();
-        let waits = starting.is_some() || !performed.has_turn();
-        if let Some(saving) = saving.as_ref().filter(|_| waits) {
-            saving.postpone();
-            group.postpone(id);
+        // news of membership can be performed twice, and need not be stored first
+        let saving = self.state.saving.clone().filter(|saving| !call.is_protocol() || saving.is_frozen());
+        let Some(saving) = saving else { return self.perform(origin, gid, message, call, None) };
+        group.postpone(id);
+        if saving.is_frozen() {
+            // it is never stored as seen, so it is left to the next process
+            return self.perform(origin, gid, message, call, None);
         }
-        let mut performing = saving.as_ref().filter(|_| !waits).map(|saving| saving.perform());
+        saving.postpone();
         let (shared, of, id) = (self.shared.clone(), gid.clone(), id.clone());
-        self.perform(gid, performed, async move {
-            if let Some(mut starting) = starting {
-                // nothing is sent, so the wait ends when the channel closes
-                let _ = starting.changed().await;
-            }
-            let Some(saving) = saving else { return Ok((call, None)) };
-            if waits {
-                performing = Some(shared.reserve(&of, &id, &saving).ok_or_else(|| stopping(&call))?);
-            }
+        self.inbox.add(accepted(origin, gid, message, call), async move {
+            let performing = shared.reserve(&of, &id, &saving).ok_or_else(|| stopping(&"this message"))?;
             saving.saved().await;
-            Ok((call, performing))
+            Ok(performing)
         })
     }
 
     /// Performs a message that this node has sent, which makes this call.
     pub(super) fn perform_own(&self, gid: &Gid, message: &Message, call: Call) -> oneshot::Receiver<Reply> {
-        let performed = self.state.performs.add(Client::NODE, memory_bytes(message, Some(&call)));
-        let counted = self.state.saving.as_ref().filter(|_| !call.is_protocol());
-        self.perform(gid, performed, ready(self.admit(call).map(|call| (call, counted.map(|saving| saving.perform())))))
+        let counted = self.state.saving.as_ref().filter(|_| !call.is_protocol()).map(|saving| {
+            // the rumor may wait for its actor, so its count goes to the disk at once
+            drop(saving.saved());
+            saving.perform()
+        });
+        self.perform(Client::NODE, gid, message, call, counted)
     }
 
-    /// Checks that the node is not stopping. This happens when a message arrives, so that earlier messages are still performed.
-    fn admit(&self, call: Call) -> Result<Call, CallError> {
-        self.caller.doors().check_admits(&call).map(|()| call)
-    }
-
-    /// Performs a message in a task of its own. When it is the message's turn, `prepared` provides its call.
+    /// Performs a message that is not stored first, unless the node is stopping now. Earlier messages are still performed then.
     fn perform(
         &self,
+        origin: Client,
         gid: &Gid,
-        mut performed: Performed,
-        prepared: impl Future<Output = Result<(Call, Option<Performing>), CallError>> + 'static,
+        message: &Message,
+        call: Call,
+        counted: Option<Performing>,
     ) -> oneshot::Receiver<Reply> {
-        let (doors, gid) = (self.caller.doors().clone(), gid.clone());
-        let (sender, receiver) = oneshot::channel();
-        crate::runtime::task::spawn(async move {
-            performed.turn().await;
-            let outcome = match prepared.await {
-                Ok((call, _performing)) => perform(&doors, &gid, call).await,
-                Err(error) => Err(error),
-            };
-            if let Err(why) = &outcome {
-                log::debug!(target: "chinwag::gossip", cause:% = why; "a message was performed and failed: {why}");
-            }
-            drop(performed);
-            // Most receivers are dropped, because only the message's sender waits for the outcome.
-            let _ = sender.send(outcome);
-        });
-        receiver
+        match self.caller.doors().check_admits(Source::Handle, &call) {
+            Ok(()) => self.inbox.add(accepted(origin, gid, message, call), std::future::ready(Ok(counted))),
+            Err(why) => refused(why),
+        }
     }
 
     /// Keeps the outcomes of messages from reference nodes, until the sender's own request asks for them.
@@ -127,30 +89,17 @@ impl Gossip {
     }
 }
 
-/// Returns how much memory a message takes while it is performed. Its call can take more, because the arguments share nothing.
-fn memory_bytes(message: &Message, call: Option<&Call>) -> usize {
-    message.memory_bytes().max(call.map_or(0, |call| value::memory_bytes(&call.arguments)))
+/// Returns the outcome of a rumor that does not reach the inbox.
+fn refused(why: CallError) -> oneshot::Receiver<Reply> {
+    let (outcome, receiver) = oneshot::channel();
+    drop(outcome.send(Err(why)));
+    receiver
 }
 
-/// Performs the call of a message in a group. Tries again while the node is `Busy`, which promises that the call was not performed.
-async fn perform(doors: &Doors, gid: &Gid, mut call: Call) -> Reply {
-    // an actor that the node offers in this group comes before one that it offers everywhere
-    if call.gid.is_local()
-        && !doors.offers.is_empty()
-        && let Some(offered) = doors.offers.find(&name_in(gid, &call.service))
-    {
-        call.service = offered.name.clone();
-    }
-    let (began, clock) = (Instant::now(), doors.clock);
-    loop {
-        let outcome = doors.perform_message(call.clone()).await;
-        match outcome {
-            Err(busy) if busy.kind == ErrorKind::Busy && clock.since(began) < RETRY_TIME => {
-                clock.sleep(RETRY_PAUSE).await;
-            }
-            outcome => return outcome,
-        }
-    }
+/// Returns a rumor as the inbox takes it. Its call can take more memory than its message, because the arguments share nothing.
+fn accepted(origin: Client, gid: &Gid, message: &Message, call: Call) -> Accepted {
+    let bytes = message.memory_bytes().max(value::memory_bytes(&call.arguments));
+    Accepted { call, rumor_of: Some(gid.clone()), origin, bytes }
 }
 
 /// Returns the call that performs a message on this node, with these rights at the most.

@@ -4,7 +4,7 @@ use actix::{Context, Handler};
 use chinwag_protocol::{
     call::{CallError, Reply},
     group::Member,
-    peer::{self, Method, Stated},
+    peer::{self, Stated},
     rumor,
 };
 use tokio::time::timeout_at;
@@ -15,7 +15,7 @@ use super::{
     outcomes::{PendingOutcome, not_finished},
 };
 use crate::{
-    request::{FromPeer, Request, Response},
+    request::{FromPeer, Response},
     runtime::errors::unknown_method,
 };
 
@@ -93,23 +93,5 @@ impl Handler<FromPeer> for Gossip {
     fn handle(&mut self, request: FromPeer, context: &mut Context<Gossip>) -> Response<peer::Answer> {
         self.state.counts.set(self.state.counts.get() + 1);
         self.receive(request, context).unwrap_or_else(|error| Response::Now(Err(error)))
-    }
-}
-
-/// The same requests, made as calls.
-impl Handler<Request> for Gossip {
-    type Result = Response;
-
-    fn handle(&mut self, request: Request, context: &mut Context<Gossip>) -> Response {
-        let Some(method) = Method::of_name(&request.call.method).filter(|method| method.is_gossip()) else {
-            return Response::Now(Err(unknown_method("gossip", &request.call.method)));
-        };
-        self.state.counts.set(self.state.counts.get() + 1);
-        let received = FromPeer::read(method, &request).and_then(|request| {
-            let (gid, me) = (request.request.gid(), self.state.me.clone());
-            let response = self.receive(request, context)?;
-            Ok(response.map(move |answer| answer.to_call_answer(&gid, &me)))
-        });
-        received.unwrap_or_else(|error| Response::Now(Err(error)))
     }
 }

@@ -5,7 +5,7 @@ use std::{
     task::{self, Poll},
 };
 
-use actix::{ActorFuture, AsyncContext, Context, Handler};
+use actix::{ActorFuture, AsyncContext, Context};
 use chinwag_protocol::{
     group::Entry,
     identity::{Gid, Nid, NodeAddr},
@@ -22,7 +22,6 @@ use super::{
     pending::{PendingRequest, SentRequest},
     writer::Writer,
 };
-use crate::{request::FromPeer, wiring::messages::Incoming};
 
 impl Gossip {
     /// Carries out the outputs of a state machine. Returns the messages that this node now performs.
@@ -98,7 +97,7 @@ impl Gossip {
         }
     }
 
-    /// Starts to poll the pending requests and the queue of incoming requests.
+    /// Starts to poll the pending requests .
     pub(super) fn start_polling(&self, context: &mut Context<Gossip>) {
         context.spawn(PollRequests);
     }
@@ -150,7 +149,7 @@ impl Gossip {
     }
 }
 
-/// Handles answers to pending requests, and the requests of peers, for as long as the actor lives.
+/// Handles answers to pending requests, for as long as the actor lives.
 struct PollRequests;
 
 impl ActorFuture<Gossip> for PollRequests {
@@ -171,12 +170,6 @@ impl ActorFuture<Gossip> for PollRequests {
                 Poll::Ready(Some(completed)) => gossip.complete(completed, context),
                 Poll::Ready(None) | Poll::Pending => break,
             }
-        }
-        loop {
-            let incoming = gossip.shared.incoming.borrow_mut().poll_recv(task);
-            let Poll::Ready(Some(incoming)) = incoming else { break };
-            let Incoming { request, take } = *incoming;
-            take.take()(Handler::<FromPeer>::handle(gossip, request, context));
         }
         Poll::Pending
     }

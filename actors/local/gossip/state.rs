@@ -14,7 +14,6 @@ use chinwag_protocol::{
     rumor::{self, Remembered},
 };
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::{mpsc, watch};
 
 use super::{
     deleted_groups::DeletedGroups, group::GroupGossip, heard::Heard, options::Options, outcomes::Outcomes,
@@ -24,7 +23,7 @@ use crate::{
     limits::load::Fill,
     local::membership::KnownLives,
     persistence::saving::{Performing, Saving},
-    wiring::{messages::Incoming, state::NodeState},
+    wiring::state::NodeState,
 };
 
 /// The most requests that go on after their group was deleted. They are still delivered, because one of them may carry
@@ -44,8 +43,6 @@ pub(crate) struct GossipState {
     pub groups: RefCell<BTreeMap<Gid, Box<GroupGossip>>>,
     /// The requests to peers that have not been answered yet.
     pub requests: RefCell<FuturesUnordered<PendingRequest>>,
-    /// The requests of peers that the actor has not handled yet.
-    pub incoming: RefCell<mpsc::Receiver<Box<Incoming>>>,
     pub deleted_groups: RefCell<DeletedGroups>,
     pub outcomes: RefCell<Outcomes>,
     /// How the last messages came to this node.
@@ -53,8 +50,6 @@ pub(crate) struct GossipState {
     former: RefCell<FormerGossip>,
     /// When the node started, in microseconds since 1970, if it stores what it sees.
     epoch: i64,
-    /// Is closed once the node has the services that it starts with.
-    starting: Option<watch::Receiver<()>>,
     /// Whether the rumors that still have to be spread take more than [`MAX_RETAINED_BYTES`], so that no group accepts more.
     pub is_full: Cell<bool>,
     /// The instance number of the state machine that was created last.
@@ -71,24 +66,18 @@ pub(crate) struct FormerGossip {
 }
 
 impl GossipState {
-    /// Creates the state of a node that has not started. The requests of peers arrive through the receiver. `former` is what
+    /// Creates the state of a node that has not started.  `former` is what
     /// a former process has left, and `epoch` when this one started, in microseconds since 1970.
-    pub(crate) fn new(
-        incoming: mpsc::Receiver<Box<Incoming>>,
-        starting: Option<watch::Receiver<()>>,
-        former: FormerGossip,
-        epoch: i64,
-    ) -> GossipState {
+    pub(crate) fn new(former: FormerGossip, epoch: i64) -> GossipState {
         GossipState {
             groups: RefCell::default(),
             requests: RefCell::default(),
-            incoming: RefCell::new(incoming),
+
             deleted_groups: RefCell::default(),
             outcomes: RefCell::default(),
             heard: RefCell::default(),
             former: RefCell::new(former),
             epoch,
-            starting,
             is_full: Cell::new(false),
             last_instance: Cell::default(),
         }
@@ -120,11 +109,6 @@ impl GossipState {
             machine = machine.noting_changes();
         }
         Box::new(GroupGossip::new(self.last_instance.get(), machine, options, lives))
-    }
-
-    /// Returns a channel that closes once the node has the services that it starts with, or `None` if it has them.
-    pub(super) fn starting(&self) -> Option<watch::Receiver<()>> {
-        self.starting.as_ref().filter(|starting| starting.has_changed().is_ok()).cloned()
     }
 
     /// Returns how much memory the rumors of all groups take. The bound can be exceeded by what one group accepts at once.

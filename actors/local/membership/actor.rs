@@ -21,7 +21,6 @@ use super::{
 };
 use crate::{
     cluster::events::{Event, Events},
-    dispatch::admission::{self, Kind},
     local::gossip::GossipState,
     request::{FromPeer, Origin, Request, Response, value},
     runtime::{
@@ -97,7 +96,7 @@ pub(crate) fn create_state(state: &NodeState) -> Option<SharedMembership> {
             if let Some(returning) = &state.returning {
                 swim.return_to_cluster(&returning.cluster);
             }
-            Some(Rc::new(RefCell::new(MembershipState::new(swim, settings))))
+            Some(Rc::new(RefCell::new(MembershipState::new(swim, state))))
         }
         Err(why) => {
             log::error!(target: "chinwag::membership", cause:% = why; "membership does not start: {why}");
@@ -241,7 +240,8 @@ impl Membership {
     pub(super) fn stated(&self, membership: &MembershipState) -> Stated {
         let name = self.state.settings.membership.cluster.as_str().into();
         let (outside, relayed) = self.state.admission.under_way();
-        let (facts, calls) = (&self.handle.caller.doors().facts, u32::try_from(outside + relayed).ok());
+        let messages = self.state.budgets.performing.held();
+        let (facts, calls) = (&self.handle.caller.doors().facts, u32::try_from(outside + relayed + messages).ok());
         facts.note_load(self.state.nid, calls);
         Stated { statement: membership.swim.statement_at(self.state.now()), name, facts: Some(facts.hash()), calls }
     }
@@ -420,6 +420,7 @@ impl Membership {
     /// Leaves. Completes when the first peers have the farewell, at the latest after [`FAREWELL`].
     pub(super) fn leave(&mut self, context: &mut Context<Membership>) -> ResponseFuture<()> {
         self.membership.borrow_mut().joining = None;
+        self.membership.borrow_mut().join.give_up();
         self.drive([Input::Leave], context);
         let farewell = self.membership.borrow_mut().farewell.take();
         let deadline = self.state.clock.after(FAREWELL);
@@ -447,9 +448,7 @@ impl Actor for Membership {
     fn started(&mut self, context: &mut Context<Membership>) {
         let started = std::mem::replace(&mut self.membership.borrow_mut().started, true);
         self.drive((!started).then_some(Input::Start), context);
-        let settings = &self.state.settings.membership;
-        let returns = self.state.returning.as_ref().is_some_and(|returning| !returning.members.is_empty());
-        let joins = returns || !settings.seeds.is_empty() || !settings.groups.is_empty();
+        let joins = self.membership.borrow().join.is_active() || !self.state.settings.membership.groups.is_empty();
         if joins && !started {
             self.begin_joining();
         }
@@ -471,8 +470,8 @@ impl Handler<Request> for Membership {
     type Result = Response;
 
     fn handle(&mut self, request: Request, context: &mut Context<Membership>) -> Response {
-        if admission::classify(&request.call) == Kind::Membership {
-            return self.respond_to_call(&request, context).unwrap_or_else(|error| Response::Now(Err(error)));
+        if request.call.is_protocol() {
+            return Response::Now(self.take_rumor(&request.call, context).and_then(|()| value(Value::Null)));
         }
         let argument = request.call.arguments.first().unwrap_or(&Value::Undefined);
         match request.call.method.as_str() {

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use actix::{Context, Handler, Message};
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{Call, CallError, ErrorKind},
     group::{Group, GroupConfig, Member},
     identity::{Gid, Nid, NodeAddr},
     life::LIFE_AHEAD,
     member_list::Known,
-    peer::{self, Answer, Body, Entry, Listed, MAX_GROUPS, Method, Part, Ping, Place, Pong, Relayed, Stated},
+    peer::{self, Answer, Body, Entry, Listed, MAX_GROUPS, Part, Ping, Place, Pong, Relayed, Stated},
     swim::{Claim, Incarnation, Input, Outcome, PAGE, Relation, Statement, Update},
     value::Value,
 };
@@ -24,8 +24,8 @@ use super::{
 };
 use crate::{
     cluster::events::Event,
-    limits::permit::Permit,
-    request::{FromPeer, Request, Response, value},
+    limits::limiter::Permit,
+    request::{FromPeer, Response},
     wiring::{messages::Inputs, state::NodeState},
 };
 
@@ -162,7 +162,7 @@ impl Membership {
                 self.identify_sender(from, &stated, None, context)?;
                 let busy =
                     |why| CallError::new(ErrorKind::Busy, format!("too many probes for others are under way: {why}"));
-                let permit = Permit::take(&self.membership.borrow().relays, origin.context().client()).map_err(busy)?;
+                let permit = self.membership.borrow().relays.take(origin.context().client(), 1).map_err(busy)?;
                 Ok(Response::Later(self.relay(&relay.to, budget, permit)))
             }
             Body::Gossip(_) => Err(rejected("the request belongs to gossip, not to membership")),
@@ -204,27 +204,18 @@ impl Membership {
         Pong { stated, about }
     }
 
-    /// Answers a request that arrived as a call. News and changes of facts arrive that way, because gossip performs them.
-    pub(super) fn respond_to_call(
-        &mut self,
-        request: &Request,
-        context: &mut Context<Membership>,
-    ) -> Result<Response, CallError> {
-        let Some(method) = Method::of_name(&request.call.method) else {
-            let arguments = &request.call.arguments;
-            let first = arguments.first().unwrap_or(&Value::Undefined);
-            let rejected = |why| CallError::argument(&format!("gossip.{}", request.call.method), 1, "message", why);
-            if request.call.method == "changes" {
-                self.take_changes(vec![peer::read_changes(first).map_err(rejected)?], context);
-            } else {
-                let (mut entries, facts) = arguments.get(1).map(peer::read_roster).unwrap_or_default();
-                entries.extend(peer::read_news(first.clone()).map_err(rejected)?);
-                self.take_news(entries, facts, context);
-            }
-            return Ok(Response::Now(value(Value::Null)));
-        };
-        let (response, me) = (self.respond(FromPeer::read(method, request)?, context)?, self.state.me.clone());
-        Ok(response.map(move |answer| answer.to_call_answer(&Gid::all(), &me)))
+    /// Takes the news that a rumor has brought, as the call `gossip.news` or `gossip.changes`.
+    pub(super) fn take_rumor(&mut self, call: &Call, context: &mut Context<Membership>) -> Result<(), CallError> {
+        let first = call.arguments.first().unwrap_or(&Value::Undefined);
+        let rejected = |why| CallError::argument(&format!("gossip.{}", call.method), 1, "message", why);
+        if call.method == "changes" {
+            self.take_changes(vec![peer::read_changes(first).map_err(rejected)?], context);
+        } else {
+            let (mut entries, facts) = call.arguments.get(1).map(peer::read_roster).unwrap_or_default();
+            entries.extend(peer::read_news(first.clone()).map_err(rejected)?);
+            self.take_news(entries, facts, context);
+        }
+        Ok(())
     }
 
     fn cluster_name(&self) -> &str {

@@ -54,7 +54,8 @@ impl Membership {
         let alone = self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() < 2);
         let FactsState { shown, announced, .. } = membership.facts;
         // The members have known a restarted node, so no news may introduce it.
-        let is_known = membership.welcomed || self.state.returning.is_some() || self.state.acquainted.is_some();
+        let is_known =
+            membership.join.is_welcomed() || self.state.returning.is_some() || self.state.acquainted.is_some();
         let is_arriving = membership.swim.is_forming() || !self.state.joined.load(Ordering::Acquire);
         let (due, changes) = self.update_facts(membership, |store, members| {
             store.live(life, latest);

@@ -7,6 +7,7 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
     group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
+    join::{MAX_CANDIDATES, Reason},
     peer::{Answer, Body, Listed, Listing, Outgoing, Part, Place},
     value::Value,
 };
@@ -24,31 +25,19 @@ use crate::wiring::{
 /// How long a seed may take to answer.
 const SEED_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The most members that are tried in place of a seed. A guess.
-pub(super) const MAX_CANDIDATES: usize = 8;
-
-/// Why a member is asked for the groups that list this node.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum ListingReason {
-    /// This node joins. The member's groups are merged with those of this node.
-    Join,
-    /// This node was restarted, and a member has noticed it. Groups that this node has been given since then stay as they are.
-    Welcome,
-}
-
 /// The kind of node that this node joins through.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Through {
     /// An operator named it, which is a request to merge the clusters.
     Seed,
     /// This node knows it as a member.
-    Member(ListingReason),
+    Member(Reason),
 }
 
 impl Through {
-    fn reason(self) -> ListingReason {
+    fn reason(self) -> Reason {
         match self {
-            Through::Seed => ListingReason::Join,
+            Through::Seed => Reason::Join,
             Through::Member(reason) => reason,
         }
     }
@@ -117,7 +106,7 @@ pub(super) async fn fetch_groups(
     state: &NodeState,
     handle: &ActorHandle,
     seed: &NodeAddr,
-    reason: ListingReason,
+    reason: Reason,
 ) -> Result<(), CallError> {
     let started_in = &state.settings.membership.groups;
     // A group that this node has been given since its restart, probably by an operator, stays as it is.
@@ -127,8 +116,8 @@ pub(super) async fn fetch_groups(
             let is_remembered = returning.groups.iter().any(|config| Arc::ptr_eq(config, &entry.config));
             is_remembered || started_in.contains(gid)
         }
-        (_, None, ListingReason::Join) => true,
-        (_, None, ListingReason::Welcome) => started_in.contains(gid),
+        (_, None, Reason::Join) => true,
+        (_, None, Reason::Welcome) => started_in.contains(gid),
     };
     let mut after: Option<Place> = None;
     let mut gathered: Option<Part> = None;

@@ -4,6 +4,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     rc::Rc,
     sync::Arc,
     time::Duration,
@@ -12,10 +13,11 @@ use std::{
 use chinwag_protocol::{
     call::{CallError, Client, ErrorKind},
     group::{Group, GroupConfig, Groups},
+    host,
     identity::{Gid, Nid, NodeAddr, Sid},
+    join::{Join, Start},
     member_list::{Arrival, MemberList, Removal, Removed},
     peer::Entry,
-    pool::Pool,
     swim::{self, Bulletin, ClusterId, Evidence, Input, Relation, Statement, Swim, Timer},
 };
 use tokio::{
@@ -25,18 +27,15 @@ use tokio::{
 
 use super::{bursts::Bursts, wire};
 use crate::{
-    cluster::events::{Event, Events, Peer, Subscribers},
-    limits::load::Fill,
-    settings::MembershipSettings,
+    cluster::events::{Event, Events, Peer},
+    limits::{limiter::Limiter, load::Fill},
+    settings::defaults,
     telemetry::metrics::Change,
     wiring::state::{NodeState, Returning},
 };
 
 /// The most subscribers of one node, functions and streams together.
-pub const MAX_SUBSCRIBERS: usize = 1_024;
-
-/// The most probes for other nodes that run at once. Past it, they get `Busy`, which accuses no member.
-const MAX_RELAYS: usize = 1_024;
+pub const MAX_SUBSCRIBERS: usize = defaults::SUBSCRIBERS;
 
 /// What happens to members, each with its causes. All are reported from the start, because a monitoring system only notices that a count
 /// grows if it has seen the count before.
@@ -95,11 +94,8 @@ pub(crate) struct MembershipState {
     pub saved: (u64, Option<ClusterId>),
     /// The seed that this node last asked to join through.
     pub seed: Option<Nid>,
-    /// Whether a member has welcomed this node after a restart, or this node has joined.
-    pub welcomed: bool,
-    /// Members that still have to be asked for groups, because they know groups that list this node and that this node
-    /// lacks.
-    pub welcoming_members: Vec<NodeAddr>,
+    /// How far this node has come with joining.
+    pub join: Join<NodeAddr>,
     /// Why this node has just declared a peer dead, until the event follows.
     pub verdict: Cell<Option<(Nid, Evidence<Nid>)>>,
     /// How often each event happened to members, by its name and its cause.
@@ -109,20 +105,21 @@ pub(crate) struct MembershipState {
     timers: u64,
     /// `None` before the first subscription, and after the end.
     events: Option<broadcast::Sender<Event>>,
-    subscribers: Subscribers,
+    subscribers: Limiter,
     event_capacity: usize,
     ended: bool,
     /// The tasks that call subscribed functions, by the id of the subscription.
     pub subscriptions: BTreeMap<String, Task>,
     pub joining: Option<Task>,
     /// Bounds the probes for other nodes that run at once.
-    pub relays: Rc<RefCell<Pool>>,
+    pub relays: Limiter,
     /// Resolves when the farewell has reached the first peers.
     pub farewell: Option<oneshot::Receiver<()>>,
 }
 
 impl MembershipState {
-    pub(crate) fn new(mut swim: Swim<Nid>, settings: &MembershipSettings) -> MembershipState {
+    pub(crate) fn new(mut swim: Swim<Nid>, state: &NodeState) -> MembershipState {
+        let settings = &state.settings.membership;
         // Gossip compares clusters with the sender of each request, even before the membership actor has started.
         swim.expect_to_join(!settings.seeds.is_empty());
         MembershipState {
@@ -136,19 +133,18 @@ impl MembershipState {
             entered_all: false,
             saved: (0, None),
             seed: None,
-            welcomed: false,
-            welcoming_members: Vec::new(),
+            join: Join::new(start_of(state)),
             verdict: Cell::default(),
             changes: RefCell::default(),
             due: BTreeMap::new(),
             timers: 0,
             events: None,
-            subscribers: Subscribers::new(MAX_SUBSCRIBERS),
+            subscribers: Limiter::new(MAX_SUBSCRIBERS),
             event_capacity: settings.events.clamp(1, 65_536),
             ended: false,
             subscriptions: BTreeMap::new(),
             joining: None,
-            relays: Rc::new(RefCell::new(Pool::new(MAX_RELAYS))),
+            relays: Limiter::new(defaults::RELAYS),
             farewell: None,
         }
     }
@@ -332,7 +328,7 @@ impl MembershipState {
     /// [`ErrorKind::Busy`] past [`MAX_SUBSCRIBERS`], and [`ErrorKind::Stopping`] once the node stops.
     pub(crate) fn subscribe(&mut self, client: Client) -> Result<Events, CallError> {
         let full = |why| CallError::new(ErrorKind::Busy, format!("the node has too many subscribers: {why}"));
-        let subscriber = self.subscribers.add(client).map_err(full)?;
+        let subscriber = self.subscribers.take(client, 1).map_err(full)?;
         if self.ended {
             return Err(CallError::new(ErrorKind::Stopping, "the node is stopping"));
         }
@@ -349,8 +345,8 @@ impl MembershipState {
             ("membership.members", Fill::new(self.swim.size(), config.members as usize)),
             ("membership.gone", Fill::new(gone, config.remembered as usize)),
             ("membership.addresses", Fill::new(addresses, most_addresses)),
-            ("membership.relays", Fill::new(self.relays.borrow().held(), MAX_RELAYS)),
-            ("membership.subscribers", Fill::new(self.subscribers.count(), MAX_SUBSCRIBERS)),
+            ("membership.relays", Fill::new(self.relays.held(), defaults::RELAYS)),
+            ("membership.subscribers", self.subscribers.fill()),
         ]
     }
 
@@ -365,4 +361,14 @@ impl MembershipState {
         self.news = Bulletin::new(Duration::ZERO);
         self.facts.due = None;
     }
+}
+
+/// Returns whom a node can join through when it starts.
+fn start_of(state: &NodeState) -> Start<NodeAddr> {
+    let seeds = &state.settings.membership.seeds;
+    if seeds.is_empty() {
+        return Start::Members(state.returning.as_ref().map(|returning| returning.members.clone()).unwrap_or_default());
+    }
+    let has_names = seeds.iter().any(|seed| host::canonical(seed.host()).parse::<IpAddr>().is_err());
+    Start::Seeds { count: seeds.len(), has_names }
 }

@@ -11,9 +11,9 @@ use std::{
 use chinwag_protocol::identity::Gid;
 use tokio::sync::watch;
 
-use super::Table;
 use crate::{
     cluster::{facts::KnownFacts, providers::offered_in},
+    dispatch::table::Table,
     scripts::{Change, Directory},
     wiring::{doors::Doors, state::NodeState},
 };

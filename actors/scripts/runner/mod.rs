@@ -12,7 +12,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{CallError, Client, ErrorKind, Reply, Rights},
+    call::{CallError, Client, DEFAULT_DEADLINE, ErrorKind, Reply, Rights},
     identity::NodeAddr,
     value::{Function, Value},
 };
@@ -101,17 +101,13 @@ enum QueuedTurn {
     Run {
         id: u64,
         account: Account,
-        deadline: Instant,
+        /// `None` for a one-way message, whose time starts with its turn.
+        deadline: Option<Instant>,
         job: Job,
         arguments: Arc<Vec<Value>>,
     },
     /// A reply, for the engine with this number.
-    Reply {
-        engine: u64,
-        number: u64,
-        account: Account,
-        reply: Reply,
-    },
+    Reply { engine: u64, number: u64, account: Account, reply: Reply },
 }
 
 impl QueuedTurn {
@@ -191,7 +187,7 @@ impl Runner {
         *self.host.borrow_mut() = Some(host);
     }
 
-    /// Runs code. Answers by the deadline of `origin`.
+    /// Runs code. Answers by the deadline of `origin`, if it has one.
     pub(super) fn run(self: &Rc<Runner>, job: Job, arguments: Vec<Value>, origin: Origin) -> ReplyFuture {
         if self.host.borrow().is_none() {
             return ready(Err(CallError::new(ErrorKind::Stopping, "the node is stopping")));
@@ -203,7 +199,7 @@ impl Runner {
         if let Job::Source(_) = job {
             self.scripts.borrow_mut().insert(id);
         }
-        let deadline = self.clock.clock.after(origin.time_left());
+        let deadline = origin.has_deadline().then(|| origin.deadline());
         let missing = self.missing_variables(&job);
         self.callers.borrow_mut().insert(id, Waiter { answer, origin, missing });
         let turn = QueuedTurn::Run { id, account, deadline, job, arguments: Arc::new(arguments) };
@@ -212,7 +208,11 @@ impl Runner {
         let guard = CallerGuard { runner: Rc::downgrade(self), id };
         Box::pin(async move {
             let _guard = guard;
-            match timeout_at(deadline, reply).await {
+            let reply = match deadline {
+                Some(deadline) => timeout_at(deadline, reply).await,
+                None => Ok(reply.await),
+            };
+            match reply {
                 Ok(Ok(reply)) => reply,
                 Ok(Err(_)) => Err(engine_restarted()),
                 Err(_) => {
@@ -355,7 +355,7 @@ impl Runner {
         let run = matches!(next, QueuedTurn::Run { .. }).then(|| next.clone());
         let (id, input) = match next {
             QueuedTurn::Run { id, account, deadline, job, arguments } => {
-                let left = self.clock.clock.until(deadline).as_millis();
+                let left = deadline.map_or(DEFAULT_DEADLINE, |deadline| self.clock.clock.until(deadline)).as_millis();
                 let milliseconds_left = u64::try_from(left).unwrap_or(u64::MAX);
                 let code = self.code(job, number);
                 (Some(id), Input::Run(Invocation { id, account, milliseconds_left, code, arguments }))

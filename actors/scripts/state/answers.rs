@@ -38,7 +38,7 @@ impl EngineState {
     /// Answers a task with what its own code returned, passed to the callback or threw. The code may continue.
     pub(in crate::scripts) fn answer_by_code(&self, task: &Task, reply: Reply) {
         task.answered_by_code.set(task.has_caller());
-        self.answer(task, reply);
+        self.answer(task, reply.map_err(CallError::of_handler));
     }
 
     /// Answers a task with what its code passed to the callback.

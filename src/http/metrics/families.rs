@@ -50,6 +50,7 @@ impl Collector for Families {
         self.calls(to)?;
         self.gossip(to)?;
         self.members(to)?;
+        self.message_failures(to)?;
         self.load(to)
     }
 }
@@ -118,6 +119,14 @@ impl Families {
         let help = "What this node saw happen to members. The cause of a failure is refused or silent if this node noticed it, and \
                     reported if another one did.";
         counter(to, "chinwag_member_changes", help, None, changes)
+    }
+
+    fn message_failures(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let failures = self.metrics.message_failures.iter().map(|failures| {
+            (vec![("kind", failures.kind.clone()), ("reason", failures.reason.clone())], failures.count)
+        });
+        let help = "Rumors and one-way messages that this node could not perform or deliver, or whose handlers failed.";
+        counter(to, "chinwag_message_failures", help, None, failures)
     }
 
     fn load(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {

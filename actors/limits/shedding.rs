@@ -1,4 +1,8 @@
-//! Places in a pool that are given back when they are dropped, at once or at the end of the thread's pass.
+//! Counts the calls that wait for the node's thread.
+//!
+//! Most calls are answered as soon as the thread turns to them. If there are more than it can answer, they wait in their connections,
+//! where nothing counts them. A call from the server therefore keeps its permit until the thread has finished its *pass*: all tasks
+//! that were ready with the call. Under overload, the permit is enlarged (see [`shedding`](chinwag_protocol::shedding)).
 
 use std::{
     cell::{Cell, RefCell},
@@ -9,50 +13,13 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{CallError, Client, ErrorKind},
-    pool::{Place, Pool, Refused},
+    call::{CallError, ErrorKind},
     shedding::Shedding,
 };
 use tokio::time::Instant;
 
+use super::limiter::Permit;
 use crate::runtime::{clock::Clock, task::spawn};
-
-/// The place of a client in a pool: of a call among those under way, for example. Dropping it gives the place back.
-#[derive(Debug)]
-pub(crate) struct Permit {
-    pool: Rc<RefCell<Pool>>,
-    place: Option<Place>,
-    /// What keeps the place for a while once this is dropped.
-    answered: Option<Rc<Answered>>,
-}
-
-impl Permit {
-    fn new(pool: &Rc<RefCell<Pool>>, place: Place) -> Permit {
-        Permit { pool: pool.clone(), place: Some(place), answered: None }
-    }
-
-    /// Takes a place for a client.
-    pub(crate) fn take(pool: &Rc<RefCell<Pool>>, client: Client) -> Result<Permit, Refused> {
-        let place = pool.borrow_mut().take(client, 1)?;
-        Ok(Permit::new(pool, place))
-    }
-
-    /// Makes the place stay taken until the end of the pass in which this is dropped.
-    pub(crate) fn kept_by(mut self, answered: &Rc<Answered>) -> Permit {
-        self.answered = Some(answered.clone());
-        self
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        let Some(place) = self.place.take() else { return };
-        match self.answered.take() {
-            Some(answered) => answered.keep(&self.pool, place),
-            None => self.pool.borrow_mut().give_back(place),
-        }
-    }
-}
 
 /// The places of calls that have been answered while others waited for the thread.
 #[derive(Debug)]
@@ -84,14 +51,16 @@ impl Answered {
         self.clock.since(self.created)
     }
 
-    /// Keeps a place until the thread has turned to everything that is ready now: tasks run in the order in which they are woken.
-    fn keep(&self, pool: &Rc<RefCell<Pool>>, place: Place) {
+    /// Keeps a permit until the end of the pass. Tasks run in the order in which they are woken.
+    pub(crate) fn keep(&self, permit: Permit) {
         let (mut places, mut shedding) = (self.places.borrow_mut(), self.shedding.borrow_mut());
         if places.is_empty() {
             shedding.begin_pass(self.now());
         }
-        pool.borrow_mut().enlarge(&place, shedding.weight() - 1);
-        places.push(Permit::new(pool, place));
+        if shedding.weight() > 1 {
+            permit.enlarge(shedding.weight() - 1);
+        }
+        places.push(permit);
         if let Some(waker) = self.waker.take() {
             waker.wake();
         }

@@ -1,4 +1,4 @@
-//! The route table, which maps names to the targets of calls, by group. It is held outside the actor, so that a panic loses no
+//! The route table, which maps names to services, by group. It is held outside the actor, so that a panic loses no
 //! name.
 
 use std::{
@@ -8,22 +8,20 @@ use std::{
     sync::Arc,
 };
 
-use actix::Recipient;
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, Rights},
+    call::{CallError, ErrorKind},
     identity::Gid,
     value::{Text, Value},
 };
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 
 use crate::{
     cluster::offered::Offered,
     limits::load::Fill,
-    request::Request,
+    request::Invoke,
     scripts::{Change, Directory, ShippedService},
     settings::Settings,
     telemetry::meters::Meter,
-    wiring::messages::{CallbackFuture, Lasting, RunsHere},
 };
 
 /// The most callbacks that a node keeps. Each is a closure and a name.
@@ -32,35 +30,48 @@ pub const MAX_CALLBACKS: usize = 65_536;
 /// The most services that users can put, and the most functions of one service.
 pub const MAX_SERVICES: usize = 4_096;
 
-/// The target of calls on a name.
-#[derive(Clone)]
-pub(crate) enum Target {
-    /// An actor, with the names of its methods, and the counts of those that were called.
-    Actor {
-        recipient: Recipient<Request>,
-        /// The same actor, if its methods can run without its mailbox.
-        here: Option<Rc<dyn RunsHere>>,
-        name: Rc<str>,
-        methods: Rc<[Text]>,
-        meters: Rc<[OnceCell<Rc<Meter>>]>,
-        builtin: bool,
-    },
-    /// A built-in actor that has not been needed yet. `start` starts it, and replaces this target with the actor.
-    OnDemand { start: Rc<dyn Fn()>, methods: Rc<[Text]> },
-    /// An actor of the program that this node offers, with the names of its methods.
-    Offered { offered: Arc<Offered>, methods: Rc<[Text]> },
+/// A name of the route table.
+pub(crate) struct Route {
+    pub kind: Kind,
+    pub methods: Vec<Text>,
+    /// The counts of the methods that were called.
+    pub(super) meters: Vec<OnceCell<Rc<Meter>>>,
+    pub(super) service: Rc<dyn Invoke>,
+}
+
+/// Where a route comes from, which decides who can replace it and how it is counted. Calls do not depend on it.
+pub(crate) enum Kind {
+    BuiltIn,
+    /// A service that the program has installed.
+    Installed,
+    /// An actor of the program that this node offers.
+    Offered,
     /// An object of functions that a user has put, and the memory that it takes.
-    Shipped { service: Rc<ShippedService>, bytes: usize },
-    /// A function that the script engine holds, and the rights of the code that registered it.
-    #[cfg_attr(not(feature = "scripts"), allow(dead_code))]
-    ScriptCallback(Rights),
-    /// A closure of this program.
-    Callback { lasting: Lasting, callback: Rc<dyn Fn(Vec<Value>) -> CallbackFuture> },
+    Put {
+        service: Rc<ShippedService>,
+        bytes: usize,
+    },
+    /// A function with the one method `call`.
+    Callback,
+}
+
+impl Route {
+    fn new(kind: Kind, methods: Vec<Text>, service: Rc<dyn Invoke>) -> Rc<Route> {
+        Rc::new(Route { kind, meters: vec![OnceCell::new(); methods.len()], methods, service })
+    }
+
+    /// Returns the memory of a service that was put, in bytes.
+    const fn service_bytes(&self) -> usize {
+        match self.kind {
+            Kind::Put { bytes, .. } => bytes,
+            _ => 0,
+        }
+    }
 }
 
 /// The route table of one node.
 pub(crate) struct Table {
-    groups: BTreeMap<Gid, BTreeMap<String, Target>>,
+    groups: BTreeMap<Gid, BTreeMap<String, Rc<Route>>>,
     callbacks: usize,
     /// How many services were put for a group, and not for the node itself.
     group_services: usize,
@@ -72,6 +83,8 @@ pub(crate) struct Table {
     by_deadline: BTreeSet<(Instant, String)>,
     /// The same names, as shipped code sees them.
     directory: Directory,
+    /// Notified when a service is added.
+    pub(super) added: Rc<Notify>,
 }
 
 /// How much memory services that were put may take, in bytes.
@@ -100,6 +113,7 @@ impl Table {
             unclaimed: BTreeMap::new(),
             by_deadline: BTreeSet::new(),
             directory,
+            added: Rc::default(),
         }
     }
 
@@ -109,28 +123,23 @@ impl Table {
         self.directory.change(Change::AddGroup(gid.to_string()));
     }
 
-    /// Adds a function that the script engine holds.
+    /// Adds a callback, which expires at `until` if that is given.
     ///
     /// # Errors
     /// [`ErrorKind::Busy`] past [`MAX_CALLBACKS`].
-    #[cfg_attr(not(feature = "scripts"), allow(dead_code))]
-    pub(crate) fn add_script_callback(&mut self, name: &str, rights: Rights) -> Result<(), CallError> {
-        self.insert_callback(name, Target::ScriptCallback(rights))
-    }
-
-    /// Adds a closure of this program. If it can be called once, it expires at `until`.
-    ///
-    /// # Errors
-    /// [`ErrorKind::Busy`] past [`MAX_CALLBACKS`].
-    pub(super) fn add_callback(
+    pub(crate) fn add_callback(
         &mut self,
         name: &str,
-        lasting: Lasting,
-        callback: Rc<dyn Fn(Vec<Value>) -> CallbackFuture>,
-        until: Instant,
+        callback: Rc<dyn Invoke>,
+        until: Option<Instant>,
     ) -> Result<(), CallError> {
-        self.insert_callback(name, Target::Callback { lasting, callback })?;
-        if lasting == Lasting::Once {
+        if self.callbacks >= MAX_CALLBACKS {
+            return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {MAX_CALLBACKS} callbacks")));
+        }
+        let route = Route::new(Kind::Callback, vec!["call".into()], callback);
+        self.groups.entry(Gid::local()).or_default().insert(name.to_owned(), route);
+        self.callbacks += 1;
+        if let Some(until) = until {
             self.unclaimed.insert(name.to_owned(), until);
             self.by_deadline.insert((until, name.to_owned()));
         }
@@ -138,7 +147,7 @@ impl Table {
     }
 
     /// Removes callbacks that were not called in time. Returns when the next one expires.
-    pub(super) fn expire_callbacks(&mut self, now: Instant) -> Option<Instant> {
+    pub(crate) fn expire_callbacks(&mut self, now: Instant) -> Option<Instant> {
         loop {
             let (until, name) = self.by_deadline.first()?.clone();
             if until > now {
@@ -148,15 +157,6 @@ impl Table {
         }
     }
 
-    fn insert_callback(&mut self, name: &str, target: Target) -> Result<(), CallError> {
-        if self.callbacks >= MAX_CALLBACKS {
-            return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {MAX_CALLBACKS} callbacks")));
-        }
-        self.groups.entry(Gid::local()).or_default().insert(name.to_owned(), target);
-        self.callbacks += 1;
-        Ok(())
-    }
-
     /// Adds an object of functions to a group, or to the node itself if the group is `local`. Replaces an object that was put
     /// there under the same name before.
     ///
@@ -164,12 +164,12 @@ impl Table {
     /// [`ErrorKind::UnknownGroup`] if this node does not know the group, [`ErrorKind::Reserved`] if the name is built in,
     /// [`ErrorKind::BadArgument`] if the service takes more memory than one may, and [`ErrorKind::Busy`] past
     /// [`MAX_SERVICES`] or if all services together would take more memory than they may. Nothing has changed then.
-    pub(super) fn put(
+    pub(crate) fn put(
         &mut self,
         gid: &Gid,
         name: &str,
-        service: Rc<ShippedService>,
-        methods: Vec<String>,
+        (service, invoke): (Rc<ShippedService>, Rc<dyn Invoke>),
+        methods: Vec<Text>,
     ) -> Result<(), CallError> {
         self.check_free(gid, name)?;
         let bytes = memory_bytes(name, service.object(), &methods);
@@ -179,7 +179,7 @@ impl Table {
             return Err(CallError::argument("routes.put", 1, "service", why));
         }
         let replaced = self.services_of(gid)?.get(name);
-        let (is_new, freed) = (replaced.is_none(), replaced.map_or(0, Target::service_bytes));
+        let (is_new, freed) = (replaced.is_none(), replaced.map_or(0, |route| route.service_bytes()));
         let held = self.service_bytes - freed;
         if held + bytes > total {
             let message = format!(
@@ -191,12 +191,9 @@ impl Table {
             return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {MAX_SERVICES} services")));
         }
         self.remove_of(gid, name);
-        if let Some(services) = self.groups.get_mut(gid) {
-            services.insert(name.to_owned(), Target::Shipped { service, bytes });
-            self.service_bytes += bytes;
-            self.group_services += usize::from(!gid.is_local());
-            self.directory.change(Change::SetService { gid: gid.to_string(), service: name.to_owned(), methods });
-        }
+        self.service_bytes += bytes;
+        self.group_services += usize::from(!gid.is_local());
+        self.insert(gid, name, Kind::Put { service, bytes }, methods, invoke);
         Ok(())
     }
 
@@ -213,21 +210,6 @@ impl Table {
             ("serviceBytes", Fill::new(self.service_bytes, self.limits.total)),
             ("callbacks", Fill::new(self.callbacks, MAX_CALLBACKS)),
         ]
-    }
-
-    /// Sets the actor of a name, or replaces it. Has no effect if the group has been removed.
-    pub(crate) fn set_actor(
-        &mut self,
-        gid: &Gid,
-        name: &str,
-        recipient: Recipient<Request>,
-        here: Option<Rc<dyn RunsHere>>,
-        methods: &Rc<[Text]>,
-        builtin: bool,
-    ) {
-        let meters = methods.iter().map(|_| OnceCell::new()).collect();
-        let target = Target::Actor { recipient, here, name: name.into(), methods: methods.clone(), meters, builtin };
-        self.insert(gid, name, methods, target);
     }
 
     /// Adds an actor that the node offers.
@@ -247,34 +229,35 @@ impl Table {
         if self.service_count() >= MAX_SERVICES {
             return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {MAX_SERVICES} services")));
         }
-        let methods: Rc<[Text]> = offered.methods.iter().map(|method| method.name.clone()).collect();
-        self.insert(&Gid::local(), &name, &methods, Target::Offered { offered, methods: methods.clone() });
+        let methods = offered.methods.iter().map(|method| method.name.clone()).collect();
+        self.insert(&Gid::local(), &name, Kind::Offered, methods, Rc::new(move |request| offered.perform(request)));
         Ok(())
     }
 
     /// Removes an actor that the node offers.
     pub(crate) fn withdraw(&mut self, name: &str) {
-        if matches!(self.find(&Gid::local(), name), Ok(Target::Offered { .. })) {
+        if matches!(self.kind_of(&Gid::local(), name), Some(Kind::Offered)) {
             self.remove(name);
         }
     }
 
-    /// Reserves a name for a built-in actor, which starts with the first call on it.
-    pub(crate) fn reserve(&mut self, name: &str, methods: &Rc<[Text]>, start: Rc<dyn Fn()>) {
-        self.insert(&Gid::local(), name, methods, Target::OnDemand { start, methods: methods.clone() });
-    }
-
-    fn insert(&mut self, gid: &Gid, name: &str, methods: &[Text], target: Target) {
+    /// Adds a service, or replaces it. Has no effect if the group has been removed.
+    pub(crate) fn insert(&mut self, gid: &Gid, name: &str, kind: Kind, methods: Vec<Text>, service: Rc<dyn Invoke>) {
         if let Some(services) = self.groups.get_mut(gid) {
-            let replaced = services.insert(name.to_owned(), target);
+            let names = methods.iter().map(Text::to_string).collect();
+            let replaced = services.insert(name.to_owned(), Route::new(kind, methods, service));
             self.note_removed(gid, replaced.as_ref());
-            let methods = methods.iter().map(Text::to_string).collect();
-            self.directory.change(Change::SetService { gid: gid.to_string(), service: name.to_owned(), methods });
+            self.directory.change(Change::SetService {
+                gid: gid.to_string(),
+                service: name.to_owned(),
+                methods: names,
+            });
+            self.added.notify_waiters();
         }
     }
 
     /// Whether a group's services are running. All of a group's names are added at once, some time after `open_group`.
-    pub(super) fn is_running(&self, gid: &Gid) -> bool {
+    pub(crate) fn is_running(&self, gid: &Gid) -> bool {
         self.groups.get(gid).is_some_and(|services| !services.is_empty())
     }
 
@@ -291,42 +274,45 @@ impl Table {
         self.groups.clear();
         (self.group_services, self.service_bytes) = (0, 0);
         self.directory.change(Change::Clear);
+        // the rumors that wait for a service find that the node has ended
+        self.added.notify_waiters();
     }
 
     /// The services that are neither built in nor callbacks, with their kinds and the names of their methods.
     pub(crate) fn own_services(&self) -> impl Iterator<Item = (&Gid, &str, &'static str, Vec<Text>)> {
         self.groups.iter().flat_map(|(gid, services)| {
-            services.iter().filter_map(move |(name, target)| {
-                let (kind, methods) = match target {
-                    Target::Actor { methods, builtin: false, .. } => ("actor", methods.to_vec()),
-                    Target::Offered { methods, .. } => ("offered", methods.to_vec()),
-                    Target::Shipped { service, .. } => {
-                        let keys = service.object().as_object().into_iter().flat_map(|object| object.keys());
-                        ("shipped", keys.map(Text::from).collect())
-                    }
-                    _ => return None,
+            services.iter().filter_map(move |(name, route)| {
+                let kind = match route.kind {
+                    Kind::Installed => "actor",
+                    Kind::Offered => "offered",
+                    Kind::Put { .. } => "shipped",
+                    Kind::BuiltIn | Kind::Callback => return None,
                 };
-                Some((gid, name.as_str(), kind, methods))
+                Some((gid, name.as_str(), kind, route.methods.clone()))
             })
         })
     }
 
     /// Whether a group has a service of this name.
-    pub(super) fn has(&self, gid: &Gid, service: &str) -> bool {
-        self.groups.get(gid).is_some_and(|services| services.contains_key(service))
+    pub(crate) fn has(&self, gid: &Gid, service: &str) -> bool {
+        self.kind_of(gid, service).is_some()
     }
 
-    pub(super) fn find(&self, gid: &Gid, service: &str) -> Result<&Target, CallError> {
+    fn kind_of(&self, gid: &Gid, service: &str) -> Option<&Kind> {
+        Some(&self.groups.get(gid)?.get(service)?.kind)
+    }
+
+    pub(crate) fn find(&self, gid: &Gid, service: &str) -> Result<&Rc<Route>, CallError> {
         self.services_of(gid)?.get(service).ok_or_else(|| unknown_service(gid, service))
     }
 
-    fn services_of(&self, gid: &Gid) -> Result<&BTreeMap<String, Target>, CallError> {
+    fn services_of(&self, gid: &Gid) -> Result<&BTreeMap<String, Rc<Route>>, CallError> {
         let unknown = || CallError::new(ErrorKind::UnknownGroup, format!("this node knows no group {gid}"));
         self.groups.get(gid).ok_or_else(unknown)
     }
 
     /// Removes a name of the node itself.
-    pub(super) fn remove(&mut self, name: &str) -> Option<Target> {
+    pub(crate) fn remove(&mut self, name: &str) -> Option<Rc<Route>> {
         if let Some(until) = self.unclaimed.remove(name) {
             self.by_deadline.remove(&(until, name.to_owned()));
         }
@@ -334,18 +320,18 @@ impl Table {
     }
 
     /// Removes a name of a group.
-    pub(super) fn remove_of(&mut self, gid: &Gid, name: &str) -> Option<Target> {
+    pub(crate) fn remove_of(&mut self, gid: &Gid, name: &str) -> Option<Rc<Route>> {
         let removed = self.groups.get_mut(gid)?.remove(name)?;
         self.note_removed(gid, Some(&removed));
         self.directory.change(Change::RemoveService { gid: gid.to_string(), service: name.to_owned() });
         Some(removed)
     }
 
-    /// Counts a target that a group no longer has.
-    fn note_removed(&mut self, gid: &Gid, removed: Option<&Target>) {
-        match removed {
-            Some(Target::Callback { .. } | Target::ScriptCallback(_)) => self.callbacks -= 1,
-            Some(Target::Shipped { bytes, .. }) => {
+    /// Counts a route that a group no longer has.
+    fn note_removed(&mut self, gid: &Gid, removed: Option<&Rc<Route>>) {
+        match removed.map(|route| &route.kind) {
+            Some(Kind::Callback) => self.callbacks -= 1,
+            Some(Kind::Put { bytes, .. }) => {
                 self.service_bytes -= bytes;
                 self.group_services -= usize::from(!gid.is_local());
             }
@@ -356,7 +342,7 @@ impl Table {
     /// Checks that a name is neither that of a built-in service of the group nor that of an offered actor.
     pub(crate) fn check_free(&self, gid: &Gid, name: &str) -> Result<(), CallError> {
         self.check_not_built_in(gid, name)?;
-        if let Ok(Target::Offered { .. }) = self.find(gid, name) {
+        if let Some(Kind::Offered) = self.kind_of(gid, name) {
             let message = format!("this node offers an actor {name}, which has to be withdrawn first");
             return Err(CallError::new(ErrorKind::Reserved, message));
         }
@@ -364,41 +350,30 @@ impl Table {
     }
 
     fn check_not_built_in(&self, gid: &Gid, name: &str) -> Result<(), CallError> {
-        match self.find(gid, name) {
-            Ok(Target::Actor { builtin: true, .. } | Target::OnDemand { .. }) => {
-                Err(CallError::new(ErrorKind::Reserved, format!("the service {name} is built in")))
-            }
+        match self.kind_of(gid, name) {
+            Some(Kind::BuiltIn) => Err(CallError::new(ErrorKind::Reserved, format!("the service {name} is built in"))),
             _ => Ok(()),
         }
     }
 }
 
-impl Target {
-    /// Returns the memory of a service that was put, in bytes.
-    const fn service_bytes(&self) -> usize {
-        match self {
-            Target::Shipped { bytes, .. } => *bytes,
-            _ => 0,
-        }
-    }
-}
-
 /// Returns about how many bytes of memory a service takes, with the names that the table and the directory keep.
-fn memory_bytes(name: &str, service: &Value, methods: &[String]) -> usize {
-    let names = methods.iter().map(|method| size_of::<String>() + method.capacity());
-    service.memory_bytes() + 2 * (size_of::<(String, Target)>() + name.len()) + names.sum::<usize>()
+fn memory_bytes(name: &str, service: &Value, methods: &[Text]) -> usize {
+    let names = methods.iter().map(|method| 2 * (size_of::<Text>() + method.len()));
+    service.memory_bytes() + 2 * (size_of::<(String, Route)>() + name.len()) + names.sum::<usize>()
 }
 
-pub(super) fn unknown_service(gid: &Gid, service: &str) -> CallError {
+fn unknown_service(gid: &Gid, service: &str) -> CallError {
     let shown: String = service.chars().take(64).collect();
     CallError::new(ErrorKind::UnknownService, format!("this node knows no service {shown} in group {gid}"))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
+    use crate::request::Response;
+
+    use std::time::Duration;
 
     /// A table with the node's own names and those of the group `all`, which are none.
     fn open(limits: ServiceLimits) -> Table {
@@ -408,8 +383,8 @@ mod tests {
         table
     }
 
-    fn null_callback() -> Rc<dyn Fn(Vec<Value>) -> CallbackFuture> {
-        Rc::new(|_| Box::pin(std::future::ready(Ok(Value::Null))))
+    fn null_callback() -> Rc<dyn Invoke> {
+        Rc::new(|_| Response::Now(Ok(Value::Null.into())))
     }
 
     #[actix::test]
@@ -419,15 +394,15 @@ mod tests {
         let second = Duration::from_secs(1);
         for number in 0..3 * MAX_CALLBACKS {
             let name = number.to_string();
-            table.add_callback(&name, Lasting::Once, null_callback(), now + second).unwrap();
+            table.add_callback(&name, null_callback(), Some(now + second)).unwrap();
             assert!(table.remove(&name).is_some());
         }
         assert!(table.unclaimed.is_empty() && table.by_deadline.is_empty());
         assert_eq!(table.expire_callbacks(now), None);
 
-        table.add_callback("first", Lasting::Once, null_callback(), now + second).unwrap();
-        table.add_callback("second", Lasting::Once, null_callback(), now + 2 * second).unwrap();
-        table.add_callback("always", Lasting::Always, null_callback(), now + second).unwrap();
+        table.add_callback("first", null_callback(), Some(now + second)).unwrap();
+        table.add_callback("second", null_callback(), Some(now + 2 * second)).unwrap();
+        table.add_callback("always", null_callback(), None).unwrap();
         assert_eq!(table.expire_callbacks(now + second), Some(now + 2 * second));
         assert_eq!(table.callbacks, 2);
         assert_eq!(table.expire_callbacks(now + 2 * second), None);
@@ -438,7 +413,7 @@ mod tests {
     #[actix::test]
     async fn a_full_table_still_accepts_a_service_under_a_name_in_use() {
         let mut table = open((&Settings::default()).into());
-        let service = Rc::new(ShippedService::new(Value::Null));
+        let service = service(0);
         let put = |table: &mut Table, gid: &Gid, name: &str| table.put(gid, name, service.clone(), Vec::new());
         let group = Gid::all();
         for number in 0..MAX_SERVICES {
@@ -458,8 +433,11 @@ mod tests {
     }
 
     /// A service that takes about this many bytes.
-    fn service(bytes: usize) -> Rc<ShippedService> {
-        Rc::new(ShippedService::new(Value::Object([("text", "x".repeat(bytes))].into_iter().collect())))
+    fn service(bytes: usize) -> (Rc<ShippedService>, Rc<dyn Invoke>) {
+        (
+            Rc::new(ShippedService::new(Value::Object([("text", "x".repeat(bytes))].into_iter().collect()))),
+            null_callback(),
+        )
     }
 
     #[actix::test]
@@ -468,7 +446,7 @@ mod tests {
         let mut table = open(limits);
         let refused = table.put(&Gid::local(), "large", service(10_000), Vec::new()).unwrap_err();
         assert_eq!(refused.kind, ErrorKind::BadArgument);
-        let bytes = memory_bytes("large", service(10_000).object(), &[]);
+        let bytes = memory_bytes("large", service(10_000).0.object(), &[]);
         assert!(refused.message.contains(&bytes.to_string()) && refused.message.contains("10000"), "{refused}");
         assert_eq!(table.service_bytes, 0);
         // exactly as much as one service may take, and a byte more
@@ -486,7 +464,7 @@ mod tests {
         table.put(&Gid::local(), "again", service(most), Vec::new()).unwrap();
         assert_eq!(table.service_bytes, 30_000);
         table.remove("first");
-        table.put(&Gid::local(), "fourth", service(1), vec!["a method".to_owned()]).unwrap();
+        table.put(&Gid::local(), "fourth", service(1), vec!["a method".into()]).unwrap();
         assert!(table.service_bytes > 20_000);
         for name in ["again", "third", "fourth"] {
             table.remove(name);
@@ -498,8 +476,7 @@ mod tests {
     #[actix::test]
     async fn a_callback_past_the_limit_is_refused() {
         let mut table = open((&Settings::default()).into());
-        let mut add =
-            |name: usize| table.add_callback(&name.to_string(), Lasting::Always, null_callback(), Instant::now());
+        let mut add = |name: usize| table.add_callback(&name.to_string(), null_callback(), None);
         (0..MAX_CALLBACKS).for_each(|name| add(name).unwrap());
         assert_eq!(add(MAX_CALLBACKS).unwrap_err().kind, ErrorKind::Busy);
     }

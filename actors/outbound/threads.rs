@@ -18,7 +18,7 @@ use std::{
 use actix::{Actor, Arbiter, Recipient};
 use tokio::runtime::{Handle, Id};
 
-use super::comm::{Comm, LaneBounds, Lanes};
+use super::lanes::{Comm, LaneBounds, Lanes};
 use crate::{
     platform::transport::MakeTransport,
     wiring::{caller::Caller, doors::Doors, messages::SendCall},

@@ -1,0 +1,231 @@
+//! The four steps of a call.
+
+use std::{
+    cell::RefCell,
+    fmt,
+    panic::{AssertUnwindSafe, catch_unwind},
+    rc::Rc,
+};
+
+use chinwag_protocol::{
+    call::{Call, CallError, ErrorKind, Performed, Reply},
+    identity::Gid,
+    peer,
+    value::Text,
+};
+use futures_util::FutureExt as _;
+use tokio::time::Instant;
+
+use super::{
+    rights::check_rights,
+    table::{Kind, Route, Table},
+};
+use crate::{
+    cluster::providers::is_offered,
+    limits::limiter::Permit,
+    outbound::choice::call_one_member,
+    request::{FromPeer, Request, Response, Source},
+    runtime::{
+        errors::{crashed, deadline_exceeded, unknown_method},
+        time_limit::{TimeLimit, wait},
+    },
+    telemetry::{meters::Meter, reports::is_missing},
+    wiring::{caller::Caller, doors::Ingress, messages::Reconcile, state::NodeState},
+};
+
+/// Returns a better error for a name that is not in the table, if it knows why the name is gone.
+pub(crate) type Explain = Box<dyn Fn(&str) -> Option<CallError>>;
+
+/// Answers the calls of one node, on its thread.
+pub(crate) struct Pipeline {
+    pub state: Rc<NodeState>,
+    pub caller: Caller,
+    pub table: Rc<RefCell<Table>>,
+    explain: Explain,
+}
+
+/// Where a call goes.
+enum Routed {
+    /// To a service of this node, and the method with this index.
+    Here(Rc<Route>, usize),
+    /// To a member of the call's group that offers the actor. The error is the answer if none does.
+    Member(CallError),
+    /// Nowhere yet, because the services of its group start with the first call.
+    Unstarted,
+}
+
+impl Ingress for Pipeline {
+    fn run(self: Rc<Pipeline>, source: Source, request: Request) -> Response {
+        debug_assert_eq!(request.is_one_way, source == Source::Inbox, "{}", request.call);
+        if let Err(why) = check_rights(&request.call) {
+            return refuse(why);
+        }
+        if request.call.is_protocol() {
+            return self.answer_peer(request);
+        }
+        let permit = match self.admit(source, &request.call) {
+            Ok(permit) => permit,
+            Err(why) => return refuse(why),
+        };
+        self.state.counts.set(self.state.counts.get() + 1);
+        if let Some(id) = &request.call.context.request {
+            log::debug!(target: "chinwag::routes", request:% = id; "{id}: {}", request.call);
+        }
+        let state = self.state.clone();
+        self.answer(request, move || {
+            if let Some(permit) = permit.filter(|_| source == Source::Server) {
+                state.admission.answered(permit);
+            }
+        })
+    }
+}
+
+impl Pipeline {
+    pub(crate) fn new(state: Rc<NodeState>, caller: Caller, table: Rc<RefCell<Table>>, explain: Explain) -> Pipeline {
+        Pipeline { state, caller, table, explain }
+    }
+
+    fn admit(&self, source: Source, call: &Call) -> Result<Option<Permit>, CallError> {
+        match source {
+            Source::Server => {
+                self.caller.doors().check_admits(source, call)?;
+                self.state.admission.admit_served(call)
+            }
+            // a call that a handle has made before the node was told to stop is still performed
+            Source::Handle | Source::Nested => self.state.admission.admit(call),
+            Source::Inbox => Ok(None),
+        }
+    }
+
+    fn route(&self, call: &Call) -> Result<Routed, CallError> {
+        let found = self.table.borrow().find(&call.gid, &call.service).cloned();
+        match found {
+            Ok(route) => match route.methods.iter().position(|method| *method == call.method) {
+                Some(method) => Ok(Routed::Here(route, method)),
+                None => Err(unknown_method(&call.service, &call.method)),
+            },
+            Err(unknown) if call.gid.is_local() => Err(unknown),
+            Err(_) if self.is_unstarted(&call.gid) => Ok(Routed::Unstarted),
+            Err(unknown) if is_offered(&self.caller.doors().facts.known(), &call.gid, &call.service) => {
+                Ok(Routed::Member(unknown))
+            }
+            Err(unknown) => Err(unknown),
+        }
+    }
+
+    /// Returns why a call would find no service or method now, if that is so.
+    pub(super) fn lacks(&self, call: &Call) -> Option<CallError> {
+        self.route(call).err().filter(|why| is_missing(why) && !call.is_protocol())
+    }
+
+    /// Whether this node knows a group and has not started its services yet.
+    pub(crate) fn is_unstarted(&self, gid: &Gid) -> bool {
+        !self.table.borrow().is_running(gid) && self.state.groups.borrow().entry(gid).is_ok()
+    }
+
+    /// Starts the services of a group.
+    pub(crate) async fn start_group(&self, gid: Gid) -> Result<(), CallError> {
+        self.caller.doors().lifecycle.deliver(Reconcile(gid)).await
+    }
+
+    /// Routes and invokes a call that has been admitted, and calls `answered` when it has its reply.
+    fn answer(self: Rc<Pipeline>, request: Request, answered: impl FnOnce() + 'static) -> Response {
+        let routed = self.route(&request.call);
+        if let Ok(Routed::Unstarted) = routed {
+            return Response::Later(Box::pin(async move {
+                self.start_group(request.call.gid.clone()).await?;
+                let routed = self.route(&request.call);
+                self.invoke(routed, request, answered).reply().await
+            }));
+        }
+        self.invoke(routed, request, answered)
+    }
+
+    /// Invokes the service of a call, within the call's deadline, and counts the call.
+    fn invoke(
+        self: Rc<Pipeline>,
+        routed: Result<Routed, CallError>,
+        request: Request,
+        answered: impl FnOnce() + 'static,
+    ) -> Response {
+        let Call { gid, service, method, .. } = &request.call;
+        let name = Name(gid.clone(), service.clone(), method.clone());
+        let (meter, began, deadline) = (self.meter(&routed, &request.call), request.began, request.deadline());
+        let invoked = Instant::now();
+        // the code that reads a message or answers it is the application's, and may panic
+        let response = catch_unwind(AssertUnwindSafe(|| match routed {
+            Ok(Routed::Here(route, _)) => route.service.invoke(request),
+            Ok(Routed::Member(unknown)) => {
+                let caller = self.caller.on_behalf_of(request.origin());
+                Response::Later(Box::pin(call_one_member(caller, request.call, unknown)))
+            }
+            Ok(Routed::Unstarted) => {
+                refuse(CallError::new(ErrorKind::Busy, format!("the services of {} are starting", name.0)))
+            }
+            Err(why) => (self.explain)(&name.1).map_or_else(|| refuse(why), |why| Response::Now(Err(why))),
+        }));
+        let finish = move |name: &Name, reply: Reply, without_pause: bool| {
+            let now = Instant::now();
+            meter.count(now - began, reply.is_err());
+            if without_pause {
+                self.caller.doors().reports.ran_without_pause(name, now - invoked);
+            }
+            answered();
+            reply
+        };
+        match response.unwrap_or_else(|_| Response::Now(Err(crashed(&name)))) {
+            Response::Now(reply) => Response::Now(finish(&name, reply, true)),
+            Response::Later(reply) => Response::Later(Box::pin(async move {
+                let waited = wait(deadline.map(TimeLimit::At), AssertUnwindSafe(reply).catch_unwind()).await;
+                let reply = match waited.result {
+                    Some(reply) => reply.unwrap_or_else(|_| Err(crashed(&name))),
+                    None => Err(deadline_exceeded(&name)),
+                };
+                finish(&name, reply, waited.without_pause)
+            })),
+        }
+    }
+
+    /// Returns the counts of a call's method. Callbacks have names of their own, and count as one.
+    fn meter(&self, routed: &Result<Routed, CallError>, call: &Call) -> Rc<Meter> {
+        let meters = &self.state.meters;
+        let Ok(Routed::Here(route, method)) = routed else { return meters.other(&call.gid) };
+        let service = if matches!(route.kind, Kind::Callback) { "callback" } else { &call.service };
+        route.meters[*method].get_or_init(|| meters.of(&call.gid, service, &call.method)).clone()
+    }
+
+    /// Reads the request of gossip or membership that a call carries, and passes it on.
+    fn answer_peer(&self, request: Request) -> Response {
+        let (doors, method) = (self.caller.doors(), peer::Method::of_name(&request.call.method));
+        let request = match (method, &doors.membership) {
+            (Some(method), membership) if method.is_gossip() || membership.is_some() => {
+                FromPeer::read(method, &request)
+            }
+            // the news that rumors carry
+            (None, Some(membership)) => return Response::delivered(membership.deliver(request)),
+            _ => Err(unknown_method("gossip", &request.call.method)),
+        };
+        match request {
+            Ok(request) => {
+                let (gid, me, answer) = (request.request.gid(), doors.me.clone(), doors.answer(request));
+                Response::Later(Box::pin(async move { Ok(answer.await??.to_call_answer(&gid, &me)) }))
+            }
+            Err(why) => Response::Now(Err(why)),
+        }
+    }
+}
+
+/// Answers a call that has reached no service.
+fn refuse(why: CallError) -> Response {
+    debug_assert_eq!(why.performed(), Performed::No, "{why}");
+    Response::Now(Err(why))
+}
+
+/// The group, service and method of a call, for errors and warnings.
+struct Name(Gid, Text, Text);
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}.{}", self.0, self.1, self.2)
+    }
+}

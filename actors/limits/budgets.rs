@@ -1,0 +1,111 @@
+//! [`Budgets`]: the limiters of a node beside those of calls, which are in `admission.rs`.
+
+use chinwag_protocol::call::Client;
+
+use super::{
+    limiter::{Limiter, Permit},
+    load::Fill,
+};
+use crate::settings::{Settings, defaults};
+
+/// The limiters that all groups and threads of a node share.
+pub(crate) struct Budgets {
+    /// The memory of timers.
+    pub timers: Limiter,
+    /// The arguments of the calls that calls on groups make on members.
+    pub arguments: Limiter,
+    /// The large answers of members, while a call on their group waits for other members.
+    pub answers: Limiter,
+    /// The messages in the inbox and their memory, by origin. They are apart from calls, so that neither keeps the other out.
+    messages: Limiter,
+    message_bytes: Limiter,
+    /// The messages of the inbox that are with their handlers, by origin and service.
+    pub performing: Limiter,
+    /// The memory of the rumors that wait for their service, by service.
+    pub unrouted: Limiter,
+    /// The memory of the messages that `do_send` has accepted, by destination.
+    pub posted: Limiter,
+    /// Those of them that are under way to other nodes, by node.
+    pub posting: Limiter,
+}
+
+impl Budgets {
+    pub(crate) fn new(settings: &Settings) -> Budgets {
+        Budgets {
+            timers: Limiter::new(defaults::TIMER_BYTES),
+            arguments: Limiter::new(defaults::GROUP_CALL_BYTES),
+            answers: Limiter::new(defaults::GROUP_CALL_BYTES),
+            messages: Limiter::new(defaults::MESSAGES),
+            message_bytes: Limiter::new(defaults::MESSAGE_BYTES),
+            performing: Limiter::new(settings.messages_in_flight.max(1)),
+            unrouted: Limiter::new(defaults::UNROUTED_BYTES),
+            posted: Limiter::new(defaults::POSTED_BYTES),
+            posting: Limiter::new(defaults::POSTING),
+        }
+    }
+
+    /// Whether the inbox accepts no further messages.
+    pub(crate) fn is_inbox_full(&self) -> bool {
+        self.messages.held() >= defaults::MESSAGES || self.message_bytes.held() >= defaults::MESSAGE_BYTES
+    }
+
+    /// Whether an origin holds less of the inbox than is still free.
+    pub(crate) fn has_room_in_inbox(&self, origin: Client) -> bool {
+        self.messages.has_room(origin) && self.message_bytes.has_room(origin)
+    }
+
+    /// Counts a message that the inbox has accepted.
+    pub(crate) fn add_to_inbox(&self, origin: Client, bytes: usize) -> Vec<Permit> {
+        vec![self.messages.charge(origin, 1), self.message_bytes.charge(origin, bytes)]
+    }
+
+    /// Whether accepted messages wait for their handlers or for other nodes.
+    pub(crate) fn has_messages(&self) -> bool {
+        [&self.messages, &self.performing, &self.posted].into_iter().any(|limiter| limiter.held() > 0)
+    }
+
+    /// Returns how full the limiters are.
+    pub(crate) fn load(&self) -> [(&'static str, Fill); 8] {
+        [
+            ("timerBytes", self.timers.fill()),
+            ("groupArgumentBytes", self.arguments.fill()),
+            ("groupAnswerBytes", self.answers.fill()),
+            ("gossip.performing", self.performing.fill()),
+            ("gossip.performs", Fill::new(self.messages.held(), defaults::MOST_MESSAGES)),
+            ("gossip.performBytes", Fill::new(self.message_bytes.held(), defaults::MOST_MESSAGE_BYTES)),
+            ("gossip.unroutedBytes", self.unrouted.fill()),
+            ("postedBytes", self.posted.fill()),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_takes_so_many_messages_and_bytes() {
+        let budgets = Budgets::new(&Settings::default());
+        let mut messages: Vec<_> =
+            (0..defaults::MESSAGES).map(|_| budgets.add_to_inbox(Client::origin(7), 10)).collect();
+        assert!(budgets.is_inbox_full());
+        messages.pop();
+        assert!(!budgets.is_inbox_full());
+        messages.clear();
+        assert!(budgets.load().iter().all(|(_, fill)| fill.held == 0));
+        let _large = budgets.add_to_inbox(Client::origin(8), defaults::MESSAGE_BYTES);
+        assert!(budgets.is_inbox_full());
+    }
+
+    #[test]
+    fn one_origin_leaves_room_in_the_queue_to_others() {
+        for bytes in [1, 7 << 20, (32 << 20) - 1, 32 << 20] {
+            let (budgets, greedy) = (Budgets::new(&Settings::default()), Client::origin(7));
+            let next = || budgets.has_room_in_inbox(greedy).then(|| budgets.add_to_inbox(greedy, bytes));
+            let held: Vec<_> = std::iter::from_fn(next).collect();
+            assert!(!budgets.is_inbox_full() && budgets.has_room_in_inbox(Client::origin(8)), "{bytes}");
+            drop(held);
+            assert!(!budgets.has_messages());
+        }
+    }
+}

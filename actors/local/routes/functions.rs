@@ -1,0 +1,136 @@
+//! Functions as services: objects that users put, and the callbacks of shipped code. They are invoked like any other service.
+
+use std::{cell::RefCell, rc::Rc};
+
+use chinwag_protocol::{
+    call::{Call, CallError, ErrorKind, Reply, Rights},
+    identity::Gid,
+    value::{Function, Value},
+};
+use futures_util::future::LocalBoxFuture;
+
+use super::published::Published;
+use crate::{
+    cluster::providers::offer_key,
+    dispatch::table::Table,
+    outbound::choice::check_tags,
+    request::{Invoke, Origin, ReplyFuture, Request, Response, ready, stub},
+    scripts::{Change, Host, ShippedService},
+    wiring::{caller::Caller, state::NodeState},
+};
+
+/// Calls functions that arrived as text.
+pub(crate) struct Functions {
+    state: Rc<NodeState>,
+    caller: Caller,
+    table: Rc<RefCell<Table>>,
+    /// The offered actors that shipped code sees.
+    published: RefCell<Published>,
+}
+
+impl Functions {
+    pub(crate) fn new(state: Rc<NodeState>, caller: Caller, table: Rc<RefCell<Table>>) -> Functions {
+        Functions { state, caller, table, published: RefCell::default() }
+    }
+
+    /// Returns the service of an object that was put.
+    pub(super) fn service(self: &Rc<Functions>, service: Rc<ShippedService>) -> Rc<dyn Invoke> {
+        let functions = self.clone();
+        Rc::new(move |request: Request| {
+            let (origin, mut call) = (request.origin().limited_to(service.rights), request.call);
+            if let Err(refused) = functions.read_options(&mut call) {
+                return Response::Now(Err(refused));
+            }
+            Response::Later(match service.object().get(&call.method) {
+                Some(Value::Function(function)) if stub::remote(function).is_some() => {
+                    functions.apply(function, call.arguments, origin)
+                }
+                _ => {
+                    functions.publish_groups();
+                    functions.state.scripts.call_method(service.clone(), &call.method, call.arguments, origin)
+                }
+            })
+        })
+    }
+
+    /// Makes the groups whose services have not been started yet visible to shipped code, and the actors that members offer.
+    pub(super) fn publish_groups(&self) {
+        if !self.state.scripts.enabled() {
+            return;
+        }
+        self.publish_unstarted_groups();
+        self.published.borrow_mut().refresh(self.caller.doors(), &self.state, &self.table.borrow());
+    }
+
+    fn publish_unstarted_groups(&self) {
+        let groups = self.state.groups.borrow();
+        let directory = self.state.scripts.directory();
+        // Groups with running services are in the directory already. Checking first keeps this cheap for each shipped call.
+        let unknown: Vec<&Gid> = groups.names().filter(|gid| !directory.knows(gid.as_str())).collect();
+        if unknown.is_empty() {
+            return;
+        }
+        for gid in unknown {
+            if let Ok(entry) = groups.entry(gid) {
+                directory.configure(&entry.config);
+            }
+            for (service, methods) in self.state.group_services.iter() {
+                let (gid, service, methods) = (gid.to_string(), service.clone(), methods.clone());
+                directory.change(Change::SetService { gid, service, methods });
+            }
+        }
+    }
+
+    /// Calls a function that arrived as text.
+    pub(super) fn apply(&self, function: &Function, arguments: Vec<Value>, origin: Origin) -> ReplyFuture {
+        let Some(remote) = stub::remote(function) else {
+            self.publish_groups();
+            return self.state.scripts.call_function(function, arguments, origin);
+        };
+        let Some(to) = remote.node else {
+            return ready(Err(CallError::new(ErrorKind::BadArgument, "the stub names no node")));
+        };
+        let caller = self.caller.on_behalf_of(origin);
+        let call = Call::new(remote.gid, remote.service, remote.method, arguments);
+        Box::pin(async move { caller.call_on(&to, call).await })
+    }
+
+    /// Reads the options of a call on a service of functions that this node offers, and leaves the message. An offered function is
+    /// called as an offered actor is.
+    fn read_options(&self, call: &mut Call) -> Result<(), CallError> {
+        if call.arguments.len() > 1 && call.gid.is_local() && self.stated_offer(&call.service).is_some() {
+            let name = format!("{}.{}", call.service, call.method);
+            check_tags(self.caller.doors(), &name, call.arguments.get(1))?;
+            call.arguments.truncate(1);
+        }
+        Ok(())
+    }
+
+    /// Returns what this node says of a service that it offers: the names of the methods.
+    pub(super) fn stated_offer(&self, name: &str) -> Option<Value> {
+        let doors = self.caller.doors();
+        doors.facts.known().members.get(&doors.me.key())?.entries.get(offer_key(name).as_str()).cloned()
+    }
+}
+
+impl Host for Rc<Functions> {
+    fn call(&self, origin: Origin, call: Call) -> LocalBoxFuture<'static, Reply> {
+        let caller = self.caller.on_behalf_of(origin);
+        Box::pin(async move { caller.call(call.gid, &call.service, &call.method, call.arguments).await })
+    }
+
+    fn register(&self, name: &str, rights: Rights) -> Result<(), CallError> {
+        let functions = self.clone();
+        let callback = move |request: Request| {
+            let (origin, call) = (request.origin().limited_to(rights), request.call);
+            functions.publish_groups();
+            Response::Later(functions.state.scripts.call_registered(&call.service, call.arguments, origin))
+        };
+        self.table.borrow_mut().add_callback(name, Rc::new(callback), None)
+    }
+
+    fn unregister(&self, names: &[String]) {
+        let mut table = self.table.borrow_mut();
+        names.iter().for_each(|name| drop(table.remove(name)));
+    }
+}

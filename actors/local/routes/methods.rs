@@ -1,0 +1,245 @@
+//! The methods of `local.routes`.
+
+use std::{cell::RefCell, rc::Rc};
+
+use chinwag_protocol::{
+    call::{Answer, Call, CallError, ErrorKind, Reply, Rights},
+    durable::Service,
+    identity::{Gid, is_path_segment},
+    value::{Object, Text, Value},
+};
+
+use super::functions::Functions;
+use crate::{
+    cluster::providers::{name_in, offer_key, offered_in},
+    dispatch::{
+        pipeline::Pipeline,
+        table::{Kind, MAX_SERVICES, Route, Table},
+    },
+    request::{Invoke, Request, Response, stub, value},
+    runtime::errors::unknown_method,
+    scripts::ShippedService,
+    wiring::{caller::Caller, state::NodeState},
+};
+
+/// The service `routes`.
+#[derive(Clone)]
+pub(crate) struct RouteMethods {
+    pub state: Rc<NodeState>,
+    pub caller: Caller,
+    pub table: Rc<RefCell<Table>>,
+    pub pipeline: Rc<Pipeline>,
+    pub functions: Rc<Functions>,
+}
+
+impl Invoke for RouteMethods {
+    fn invoke(&self, Request { call, .. }: Request) -> Response {
+        let position = usize::from(call.method == "put");
+        let named = call.arguments.get(position).and_then(|name| service_name(&call.method, position + 1, name).ok());
+        let Some((gid, _)) = named.filter(|(gid, _)| self.pipeline.is_unstarted(gid)) else {
+            return self.answer(&call);
+        };
+        let routes = self.clone();
+        Response::Later(Box::pin(async move {
+            routes.pipeline.start_group(gid).await?;
+            routes.answer(&call).reply().await
+        }))
+    }
+}
+
+impl RouteMethods {
+    /// Answers a call. A permanent service is answered once it is on the disk.
+    fn answer(&self, call: &Call) -> Response {
+        let reply = self.answer_itself(call);
+        let is_put = call.method == "put" && PutOptions::of(call).permanent;
+        let saving = self.state.saving.as_ref().filter(|_| is_put && reply.is_ok());
+        let Some(saving) = saving.cloned() else { return Response::Now(reply) };
+        let saved = saving.saved();
+        Response::Later(Box::pin(async move {
+            saved.await;
+            let unsaved =
+                "routes.put: the service is there, but not permanent until this node can write to its disk again";
+            if saving.is_failing() { Err(CallError::other(unsaved)) } else { reply }
+        }))
+    }
+
+    /// Answers a call on the service `routes`.
+    fn answer_itself(&self, call: &Call) -> Reply {
+        let argument = |index: usize| call.arguments.get(index).unwrap_or(&Value::Undefined);
+        match call.method.as_str() {
+            "get" => {
+                let (gid, name) = service_name("get", 1, argument(0))?;
+                if argument(0).get("schema") == Some(&Value::Boolean(true)) {
+                    return self.schemas(&gid, &name);
+                }
+                match self.table.borrow().find(&gid, &name) {
+                    Ok(route) => self.describe(&gid, &name, route),
+                    Err(unknown) => self.describe_offered(&gid, &name).ok_or(unknown),
+                }
+            }
+            "put" => {
+                let (gid, name) = service_name("put", 2, argument(1))?;
+                self.put(argument(0), &gid, &name, PutOptions::of(call))?;
+                value(argument(1).clone())
+            }
+            "rem" => {
+                let (gid, name) = service_name("rem", 1, argument(0))?;
+                let mut table = self.table.borrow_mut();
+                table.check_free(&gid, &name)?;
+                if let Some(saving) = &self.state.saving {
+                    saving.forget_service(&gid, &name);
+                }
+                self.state_offer(&gid, &name, None)?;
+                let removed = if gid.is_local() { table.remove(&name) } else { table.remove_of(&gid, &name) };
+                match removed {
+                    Some(removed) => self.describe(&gid, &name, &removed),
+                    None => value(Value::Undefined),
+                }
+            }
+            other => Err(unknown_method("routes", other)),
+        }
+    }
+
+    pub(super) fn put(
+        &self,
+        service: &Value,
+        gid: &Gid,
+        name: &str,
+        PutOptions { permanent, offered, rights }: PutOptions,
+    ) -> Result<(), CallError> {
+        if offered && !gid.is_local() {
+            let why = "a service of a group cannot be offered, only one that nodes have themselves".to_owned();
+            return Err(CallError::argument("routes.put", 2, "name", why));
+        }
+        if permanent && self.state.saving.is_none() {
+            let message = format!(
+                "routes.put: {name} cannot be permanent, because this node has no folder for its state (--data-dir)"
+            );
+            return Err(CallError::new(ErrorKind::Unsupported, message));
+        }
+        let rejected = |why: String| CallError::argument("routes.put", 1, "service", why);
+        let methods = service
+            .as_object()
+            .ok_or_else(|| rejected(format!("expected an object of functions, got {}", service.type_name())))?;
+        if methods.len() > MAX_SERVICES {
+            return Err(rejected(format!("a service has at most {MAX_SERVICES} keys")));
+        }
+        if !self.state.scripts.enabled() && methods.values().any(needs_engine) {
+            let message = format!("routes.put: this node runs no shipped functions, and {name} contains some");
+            return Err(CallError::new(ErrorKind::Unsupported, message));
+        }
+        let callable = |(key, value): (&str, &Value)| {
+            matches!(value, Value::Function(_) | Value::Native(_)).then(|| Text::from(key))
+        };
+        let methods: Vec<Text> = methods.iter().filter_map(callable).collect();
+        self.table.borrow().check_free(gid, name)?;
+        let before = self.functions.stated_offer(name);
+        let stated = offered.then(|| methods.iter().map(|name| Value::from(name.as_str())).collect::<Vec<_>>().into());
+        self.state_offer(gid, name, stated)?;
+        let shipped = Rc::new(ShippedService::new(service.clone()).limited_to(rights));
+        let put = self.table.borrow_mut().put(gid, name, (shipped.clone(), self.functions.service(shipped)), methods);
+        if let Err(refused) = put {
+            self.state_offer(gid, name, before)?;
+            return Err(refused);
+        }
+        match &self.state.saving {
+            Some(saving) if permanent => {
+                let service =
+                    Service { gid: gid.clone(), name: name.to_owned(), service: service.clone(), offered, rights };
+                saving.keep_service(&service).map_err(|why| rejected(why.to_string()))
+            }
+            Some(saving) => {
+                saving.forget_service(gid, name);
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Tells the members that this node offers a service with these methods, or that it no longer does. Has no effect for the service
+    /// of a group, which is not offered.
+    fn state_offer(&self, gid: &Gid, name: &str, methods: Option<Value>) -> Result<(), CallError> {
+        let doors = self.caller.doors();
+        if gid.is_local() && doors.facts.set(doors.me.key(), &offer_key(name), methods)? {
+            let doors = doors.clone();
+            crate::runtime::task::spawn(async move { doors.spread_facts().await });
+        }
+        Ok(())
+    }
+
+    /// Returns the JSON schemas of the messages that an actor takes, by method. A method whose offer states none has `null`.
+    fn schemas(&self, gid: &Gid, name: &str) -> Reply {
+        let offers = &self.caller.doors().offers;
+        let unknown = || {
+            let message = format!("this node offers no actor {name}; ask a node that does for the schemas");
+            CallError::new(ErrorKind::NoOffer, message)
+        };
+        value(offers.find(&name_in(gid, name)).or_else(|| offers.find(name)).ok_or_else(unknown)?.schemas())
+    }
+
+    /// Returns an actor that members of a group offer, as other nodes see it.
+    fn describe_offered(&self, gid: &Gid, name: &str) -> Option<Answer> {
+        let members = self.state.groups.borrow().get(gid).ok().filter(|_| !gid.is_local())?;
+        let mut offered = offered_in(&self.caller.doors().facts.known(), &members, gid);
+        let methods = offered.remove(name)?;
+        let stub = |method: &String| Value::Function(stub::function_of(&self.state.me, gid, name, method));
+        let stubs: Object = methods.iter().map(|method| (method.as_str(), stub(method))).collect();
+        Some(Answer::Value(stubs.into()))
+    }
+
+    /// Returns a service as other nodes see it.
+    fn describe(&self, gid: &Gid, name: &str, route: &Route) -> Reply {
+        let stub = |method: &str| Value::Function(stub::function_of(&self.state.me, gid, name, method));
+        match &route.kind {
+            Kind::Put { service, .. } => value(service.object().clone()),
+            _ => value(route.methods.iter().map(|method| (method.as_str(), stub(method))).collect::<Object>()),
+        }
+    }
+}
+
+/// How a service is put.
+#[derive(Clone, Copy)]
+pub(super) struct PutOptions {
+    /// The service outlives the process.
+    pub permanent: bool,
+    /// The node offers the service to the members.
+    pub offered: bool,
+    /// The rights of the caller.
+    pub rights: Rights,
+}
+
+impl PutOptions {
+    fn of(put: &Call) -> PutOptions {
+        let name = put.arguments.get(1);
+        let asks_for = |option| name.and_then(|name| name.get(option)) == Some(&Value::Boolean(true));
+        PutOptions { permanent: asks_for("permanent"), offered: asks_for("offered"), rights: put.context.rights }
+    }
+}
+
+/// Whether a value is a function that needs the script engine, because it is not a stub.
+fn needs_engine(value: &Value) -> bool {
+    match value {
+        Value::Function(function) => stub::remote(function).is_none(),
+        Value::Native(_) => true,
+        _ => false,
+    }
+}
+
+/// Reads the name of a service from a string or from `{service[, gid]}`.
+fn service_name(method: &str, position: usize, argument: &Value) -> Result<(Gid, String), CallError> {
+    let rejected = |why: String| CallError::argument(&format!("routes.{method}"), position, "name", why);
+    let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
+    let (gid, name) = match argument {
+        Value::Object(object) => {
+            let gid = text(object.get("gid")).map_or_else(|| Ok(Gid::local()), Gid::new);
+            (gid.map_err(|why| rejected(why.to_string()))?, text(object.get("service")))
+        }
+        other => (Gid::local(), text(Some(other))),
+    };
+    let name = name.ok_or_else(|| rejected(format!("expected a name, got {}", argument.type_name())))?;
+    if !is_path_segment(&name) {
+        let shown: String = name.chars().take(64).collect();
+        return Err(rejected(format!("{shown:?} is not the name of a service")));
+    }
+    Ok((gid, name))
+}

@@ -1,0 +1,194 @@
+//! The actor that makes calls on other nodes. All outgoing calls pass through it; the requests of gossip and membership do not.
+//!
+//! A call on this node itself goes to its route table and uses no socket. Each peer has a *lane*: a bounded number of calls
+//! under way, and a bounded queue of calls that wait. Past both bounds the caller gets `Busy`, so a slow peer delays no calls
+//! on other peers. The clients on whose behalf the node makes the calls have shares of both, so that nobody can fill a lane with calls
+//! that hang.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::{BTreeMap, btree_map},
+    rc::Rc,
+    sync::atomic::Ordering,
+    time::Duration,
+};
+
+use actix::{Actor, Context, Handler};
+use chinwag_protocol::{
+    call::{Call, CallError, Client, ErrorKind, Reply},
+    host,
+    identity::NodeAddr,
+    swim::Input,
+    value::Text,
+};
+use tokio::time::{Instant, timeout_at};
+
+use crate::{
+    limits::limiter::{Limiter, Permit},
+    platform::transport::Transport,
+    request::{ReplyFuture, Response, Source, ready},
+    runtime::clock::Clock,
+    settings::Settings,
+    wiring::{
+        caller::Caller,
+        messages::{Inputs, SendCall},
+    },
+};
+
+/// How long an unused lane is kept.
+const LANE_IDLE: Duration = Duration::from_secs(60);
+
+/// The actor that makes calls on other nodes.
+pub(crate) struct Comm(Rc<Lanes>);
+
+/// Makes calls on other nodes.
+pub(crate) struct Lanes {
+    transport: Rc<dyn Transport>,
+    bounds: LaneBounds,
+    caller: Caller,
+    lanes: RefCell<BTreeMap<Peer, Rc<Lane>>>,
+    last_sweep: Cell<Instant>,
+}
+
+/// A node, identified by the canonical form of its address. Unlike the node's key, this needs no hashing.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Peer {
+    port: u16,
+    host: Text,
+}
+
+impl From<&NodeAddr> for Peer {
+    fn from(node: &NodeAddr) -> Peer {
+        Peer { port: node.port(), host: host::canonical(node.ip()).into() }
+    }
+}
+
+/// How many calls on one peer there can be.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LaneBounds {
+    pub under_way: usize,
+    pub waiting: usize,
+}
+
+impl From<&Settings> for LaneBounds {
+    fn from(settings: &Settings) -> LaneBounds {
+        LaneBounds { under_way: settings.calls_to_a_peer, waiting: settings.calls_waiting_for_a_peer }
+    }
+}
+
+/// The calls on one peer.
+struct Lane {
+    /// The places of the calls under way.
+    under_way: Limiter,
+    /// The calls that wait for such a place.
+    waiting: Limiter,
+}
+
+impl Comm {
+    pub(crate) fn new(lanes: Rc<Lanes>) -> Comm {
+        Comm(lanes)
+    }
+}
+
+impl Lanes {
+    pub(crate) fn new(transport: Rc<dyn Transport>, bounds: LaneBounds, caller: Caller) -> Lanes {
+        Lanes { transport, bounds, caller, lanes: RefCell::default(), last_sweep: Cell::new(Instant::now()) }
+    }
+
+    /// Returns the most calls that are under way to one peer, and the most that wait for one.
+    pub(crate) fn fullest(&self) -> (usize, usize) {
+        self.lanes.borrow().values().fold((0, 0), |(under_way, waiting), lane| {
+            (under_way.max(lane.under_way.held()), waiting.max(lane.waiting.held()))
+        })
+    }
+
+    /// Makes a call, with the context that it has.
+    pub(crate) fn send(&self, to: &NodeAddr, call: Call) -> ReplyFuture {
+        if let Err(error) = call.check_names() {
+            return ready(Err(error));
+        }
+        if to.is_same_node(&self.caller.doors().me) {
+            let doors = self.caller.doors().clone();
+            return Box::pin(async move { doors.dispatch(Source::Nested, call).await });
+        }
+        self.drop_unused_lanes();
+        let LaneBounds { under_way, waiting } = self.bounds;
+        let new_lane = || Rc::new(Lane { under_way: Limiter::new(under_way.max(1)), waiting: Limiter::new(waiting) });
+        let lane = match self.lanes.borrow_mut().entry(Peer::from(to)) {
+            btree_map::Entry::Occupied(lane) => lane.get().clone(),
+            btree_map::Entry::Vacant(vacant) => {
+                // An address from the wire has been checked already, but one from this program has not.
+                if let Err(why) = to.check() {
+                    return ready(Err(CallError::argument("comm.send", 2, "remote", why)));
+                }
+                vacant.insert(new_lane()).clone()
+            }
+        };
+        let (to, transport, doors) = (to.clone(), self.transport.clone(), self.caller.doors().clone());
+        Box::pin(async move {
+            let reply = lane.make_call(&to, call, doors.clock, |to, call| transport.call(to, call)).await;
+            // An answer is a sign of life of a node that no member has heard from yet.
+            let answered = reply.as_ref().err().is_none_or(CallError::is_answer);
+            if answered && doors.unheard.load(Ordering::Relaxed) {
+                // A node with membership off returns an error, which is ignored.
+                let _ = doors.ask_membership(Inputs::of([Input::Answered(to.key())])).await;
+            }
+            reply
+        })
+    }
+
+    /// Drops unused lanes from time to time.
+    fn drop_unused_lanes(&self) {
+        if self.last_sweep.get().elapsed() > LANE_IDLE {
+            self.last_sweep.set(Instant::now());
+            self.lanes.borrow_mut().retain(|_, lane| Rc::strong_count(lane) > 1);
+        }
+    }
+}
+
+impl Lane {
+    /// Waits for a place within the call's deadline, and makes the call in the time that is left.
+    async fn make_call<F>(
+        &self,
+        to: &NodeAddr,
+        mut call: Call,
+        clock: Clock,
+        send: impl FnOnce(&NodeAddr, Call) -> F,
+    ) -> Reply
+    where
+        F: Future<Output = Reply>,
+    {
+        let client = call.context.client();
+        let _taken = match self.under_way.try_turn(client) {
+            Some(taken) => taken,
+            None => {
+                let deadline = clock.after(call.context.time_left);
+                let taken = self.wait(to, client, deadline).await?;
+                call.context.time_left = clock.until(deadline);
+                taken
+            }
+        };
+        send(to, call).await
+    }
+
+    async fn wait(&self, to: &NodeAddr, client: Client, deadline: Instant) -> Result<Permit, CallError> {
+        let busy = |why: String| CallError::new(ErrorKind::Busy, why);
+        let full = |why| busy(format!("too many calls to {to} are waiting: {why}"));
+        let _waits = self.waiting.take(client, 1).map_err(full)?;
+        let taken = timeout_at(deadline, self.under_way.turn(client)).await.ok();
+        let in_time = taken.filter(|_| Instant::now() < deadline);
+        in_time.ok_or_else(|| busy(format!("no call to {to} finished within the deadline to make room for this one")))
+    }
+}
+
+impl Actor for Comm {
+    type Context = Context<Comm>;
+}
+
+impl Handler<SendCall> for Comm {
+    type Result = Response;
+
+    fn handle(&mut self, message: SendCall, _: &mut Context<Comm>) -> Response {
+        Response::Later(self.0.send(&message.to, message.call))
+    }
+}

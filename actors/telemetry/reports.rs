@@ -1,0 +1,113 @@
+//! Reports what no caller learns: messages that were not performed, and handlers that block the node's thread.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use chinwag_protocol::call::{CallError, ErrorKind, Performed};
+use tokio::time::Instant;
+
+use super::metrics::MessageFailures;
+
+/// The least time between two warnings about one method.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The most methods that have warnings of their own within that time. Senders can make up names.
+const MOST_METHODS: usize = 16;
+
+/// How long a handler can block the node's thread without a warning. Members suspect a node that is silent for about this long.
+const BLOCKING: Duration = Duration::from_secs(1);
+
+/// What kind of message nobody waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum MessageKind {
+    Rumor,
+    OneWay,
+}
+
+impl MessageKind {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            MessageKind::Rumor => "rumor",
+            MessageKind::OneWay => "message",
+        }
+    }
+}
+
+/// The reports of one node, from any thread.
+#[derive(Default)]
+pub(crate) struct Reports {
+    failures: Mutex<BTreeMap<(MessageKind, &'static str), u64>>,
+    /// When each subject had its last warning.
+    warned: Mutex<BTreeMap<(&'static str, String), Instant>>,
+}
+
+impl Reports {
+    /// Counts and logs a message that was not performed, or whose handler has failed.
+    pub(crate) fn message_failed(&self, kind: MessageKind, method: &dyn fmt::Display, why: &CallError) {
+        let (reason, what) = match (why.performed(), &why.kind) {
+            (Performed::Yes, _) => ("failed", "has failed"),
+            (Performed::Unknown, _) => ("unknown", "may not have been performed"),
+            (Performed::No, _) if is_missing(why) => ("missing", "was not performed"),
+            (Performed::No, _) => ("refused", "was not performed"),
+        };
+        *self.failures.lock().unwrap_or_else(PoisonError::into_inner).entry((kind, reason)).or_default() += 1;
+        if let Some(method) = self.due(reason, method) {
+            log::warn!(target: "chinwag::messages", cause:% = why; "a {} for {method} {what}: {why}", kind.name());
+        }
+    }
+
+    /// Logs that a rumor waits for a method which the node does not have.
+    pub(crate) fn rumor_waits(&self, method: &dyn fmt::Display, time: Duration) {
+        if let Some(method) = self.due("waits", method) {
+            let seconds = time.as_secs();
+            log::info!(target: "chinwag::messages", "a rumor waits up to {seconds} s for {method}, which this node does not have");
+        }
+    }
+
+    /// Warns if a handler took long, and the node's thread was never idle meanwhile.
+    pub(crate) fn ran_without_pause(&self, method: &dyn fmt::Display, took: Duration) {
+        if took >= BLOCKING
+            && let Some(method) = self.due("blocks", method)
+        {
+            log::warn!(
+                target: "chinwag::node",
+                "the node's thread was blocked for {:.1} s while {method} ran, and the node answered nobody meanwhile; give a slow actor \
+                 its own thread (`on_own_thread`, or an `Arbiter`)",
+                took.as_secs_f64()
+            );
+        }
+    }
+
+    /// Returns the name to show, unless it has had this warning recently, or too many others have.
+    fn due(&self, warning: &'static str, method: &dyn fmt::Display) -> Option<String> {
+        let method: String = method.to_string().escape_debug().take(160).collect();
+        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        warned.retain(|_, last| last.elapsed() < WARNING_INTERVAL);
+        let alike = warned.keys().filter(|(other, _)| *other == warning).count();
+        let key = (warning, method.clone());
+        (alike < MOST_METHODS && !warned.contains_key(&key)).then(|| {
+            warned.insert(key, Instant::now());
+            method
+        })
+    }
+
+    /// Returns how many messages have failed since the node started.
+    pub(crate) fn failures(&self) -> Vec<MessageFailures> {
+        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let read = |((kind, reason), count): (&(MessageKind, &str), &u64)| MessageFailures {
+            kind: kind.name().to_owned(),
+            reason: (*reason).to_owned(),
+            count: *count,
+        };
+        failures.iter().map(read).collect()
+    }
+}
+
+/// Whether a call was refused because the node does not have its service or method.
+pub(crate) fn is_missing(why: &CallError) -> bool {
+    [ErrorKind::UnknownService, ErrorKind::UnknownMethod, ErrorKind::NoOffer].iter().any(|kind| why.is_refused_as(kind))
+}
