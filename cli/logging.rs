@@ -24,8 +24,8 @@ pub(super) const NODE: &str = "warn,chinwag=info";
 /// The default filter of prompts and scripts, whose users know that they have started a node.
 pub(super) const QUIET: &str = "warn,chinwag=info,chinwag::access=off";
 
-/// The default filter of simulations, without the many changes of membership.
-pub(super) const SIMULATION: &str = "warn,chinwag::members=off";
+/// The default filter of simulations, without the many changes of membership and the handlers that fail on purpose.
+pub(super) const SIMULATION: &str = "warn,chinwag::members=off,chinwag::messages=off";
 
 /// The variable with a filter for each part of the program.
 const FILTER: &str = "RUST_LOG";

@@ -7,13 +7,19 @@ use std::{
 
 use chinwag_protocol::swim::Status;
 
-use super::{Net, scenario::Demand};
+use super::{
+    Net,
+    handlers::{Handler, Sending},
+    scenario::Demand,
+};
 
 /// What has happened.
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     /// The messages that nodes were to start.
     pub told: Vec<Told>,
+    /// The messages that nodes have accepted for the built-in handlers, other than rumors that all members run.
+    pub sent: Vec<Sent>,
     /// The number of messages that were not started, because the node was not up or had just joined.
     pub untold: u64,
     /// Whether nodes have membership.
@@ -65,6 +71,17 @@ struct Merge {
 /// The longest time after which a node has told others of the nodes that were put on it. It asks them within two
 /// periods, and compares views when its own no longer changes. The time is generous, because requests are lost.
 const TELLING: Duration = Duration::from_secs(10);
+
+/// A message that a node has accepted for a built-in handler.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Sent {
+    /// The message, and its sender.
+    pub told: Told,
+    /// The receiver, and its life.
+    pub to: (usize, u32),
+    pub how: Sending,
+    pub handler: Handler,
+}
 
 /// A message that a node was to start.
 #[derive(Clone, Debug, PartialEq, Eq)]

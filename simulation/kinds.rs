@@ -6,11 +6,11 @@
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use chinwag_protocol::overlay::Overlay;
-use rand::{RngExt as _, seq::index};
-use rand::{SeedableRng as _, rngs::ChaCha8Rng};
+use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng, seq::index};
 
 use super::{
     Disk, Latency, SCENARIO, SimulationError, Skew,
+    handlers::{Handler, Sending},
     net::seed_of,
     scenario::{Action, Demand, SETTLED, Scenario, ScenarioEvent},
 };
@@ -64,33 +64,43 @@ pub enum Kind {
     Disks,
     /// An operator who replaces the secret of all nodes.
     Secrets,
+    /// Rumors, one-way messages and calls for handlers that are slow, fail, pass on errors, or are offered late.
+    Applications,
 }
 
-/// Every kind, in the order in which they are drawn.
-pub const KINDS: [Kind; 15] = [
-    Kind::Silent,
-    Kind::Restarts,
-    Kind::Clocks,
-    Kind::LargeJoins,
-    Kind::Clusters,
-    Kind::Joins,
-    Kind::Puts,
-    Kind::LatePuts,
-    Kind::Early,
-    Kind::Returns,
-    Kind::Takeovers,
-    Kind::Merges,
-    Kind::Lies,
-    Kind::Disks,
-    Kind::Secrets,
-];
+/// Every kind but [`Kind::Applications`].
+#[deprecated(note = "use `Kind::ALL`, which can grow")]
+pub const KINDS: [Kind; 15] = match Kind::ALL.first_chunk() {
+    Some(kinds) => *kinds,
+    None => unreachable!(),
+};
 
 /// The kinds that are drawn by default: all whose scenarios do not take minutes.
 pub fn usual() -> BTreeSet<Kind> {
-    KINDS.into_iter().filter(|kind| *kind != Kind::LargeJoins).collect()
+    Kind::ALL.iter().copied().filter(|kind| *kind != Kind::LargeJoins).collect()
 }
 
 impl Kind {
+    /// Every kind, in the order in which they are drawn.
+    pub const ALL: &[Kind] = &[
+        Kind::Silent,
+        Kind::Restarts,
+        Kind::Clocks,
+        Kind::LargeJoins,
+        Kind::Clusters,
+        Kind::Joins,
+        Kind::Puts,
+        Kind::LatePuts,
+        Kind::Early,
+        Kind::Returns,
+        Kind::Takeovers,
+        Kind::Merges,
+        Kind::Lies,
+        Kind::Disks,
+        Kind::Secrets,
+        Kind::Applications,
+    ];
+
     fn name(self) -> &'static str {
         match self {
             Kind::Silent => "silent",
@@ -108,6 +118,7 @@ impl Kind {
             Kind::Lies => "lies",
             Kind::Disks => "disks",
             Kind::Secrets => "secrets",
+            Kind::Applications => "applications",
         }
     }
 
@@ -118,7 +129,7 @@ impl Kind {
             Kind::LargeJoins => 100,
             Kind::Silent | Kind::Restarts | Kind::Clocks | Kind::Puts | Kind::LatePuts | Kind::Early => 3,
             Kind::Lies | Kind::Disks => 3,
-            Kind::Joins | Kind::Clusters | Kind::Secrets => 4,
+            Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications => 4,
             Kind::Takeovers | Kind::Merges => 2,
             Kind::Returns => 1,
         }
@@ -131,6 +142,7 @@ impl Kind {
             return;
         }
         match self {
+            Kind::Applications => applications(scenario, &mut rng),
             Kind::Silent => silent(scenario, &mut rng),
             Kind::Restarts => restarts(scenario, &mut rng),
             Kind::Clocks => clocks(scenario, &mut rng),
@@ -172,8 +184,11 @@ impl FromStr for Kind {
     /// # Errors
     /// [`SimulationError::Argument`] with the names of all kinds.
     fn from_str(text: &str) -> Result<Kind, SimulationError> {
-        KINDS.into_iter().find(|kind| kind.name() == text).ok_or_else(|| {
-            let (shown, names) = (text.chars().take(64).collect::<String>(), KINDS.map(Kind::name).join(", "));
+        Kind::ALL.iter().copied().find(|kind| kind.name() == text).ok_or_else(|| {
+            let (shown, names) = (
+                text.chars().take(64).collect::<String>(),
+                Kind::ALL.iter().copied().map(Kind::name).collect::<Vec<_>>().join(", "),
+            );
             SimulationError::Argument(format!("unknown kind {shown:?}: expected one of {names}"))
         })
     }
@@ -395,13 +410,24 @@ fn secrets(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     }
 }
 
+/// Nodes send messages to the built-in handlers. A network that repeats requests also repeats calls, so it carries rumors only.
+fn applications(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    let ways = if scenario.duplication > 0.0 { 1 } else { 3 };
+    for _ in 0..rng.random_range(1..=4) {
+        let send = [Sending::Gossip, Sending::Post, Sending::Call][rng.random_range(0..ways)];
+        let (node, handler) =
+            (rng.random_range(0..scenario.nodes), Handler::ALL[rng.random_range(0..Handler::ALL.len())]);
+        scenario.events.push(ScenarioEvent { at: moment(rng), what: Action::Work { node, send, handler } });
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn every_kind_is_drawn_and_gives_valid_scenarios() {
-        for kind in KINDS {
+        for kind in Kind::ALL.iter().copied() {
             assert_eq!(kind.to_string().parse::<Kind>().unwrap(), kind);
             // some kinds need a second cluster
             let kinds = [Kind::Clusters, Kind::Joins, kind].into();

@@ -46,6 +46,7 @@ pub mod checks;
 mod connections;
 pub mod disk;
 mod error;
+mod handlers;
 mod history;
 mod keys;
 pub mod kinds;
@@ -114,6 +115,7 @@ const SHIPPED: u64 = 1_000;
 /// Purposes of random generators. A node's own generator has the node's number as its purpose, and that of its disk this much
 /// more.
 const DISKS: u64 = 1 << 32;
+
 const NETWORK: u64 = u64::MAX;
 const OVERLAY: u64 = u64::MAX - 1;
 const SCENARIO: u64 = u64::MAX - 2;
@@ -147,6 +149,8 @@ pub struct Simulation {
     clocks: BTreeMap<usize, Skew>,
     disks: BTreeMap<usize, Disk>,
     acquainted: bool,
+    /// Whether the nodes have the handlers that a swarm draws.
+    has_handlers: bool,
     tracing: Tracing,
 }
 
@@ -179,6 +183,7 @@ impl Simulation {
             clocks: BTreeMap::new(),
             disks: BTreeMap::new(),
             acquainted: false,
+            has_handlers: false,
             tracing: Tracing::Off,
         }
     }
@@ -473,6 +478,7 @@ impl Simulation {
                 group: self.group,
                 views,
                 acquainted: self.acquainted,
+                has_handlers: self.has_handlers,
                 sharing: Sharing::default(),
                 settings,
                 services: self.services,

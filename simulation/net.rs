@@ -27,11 +27,13 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     overlay::Neighbours,
 };
+use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng};
 use tokio::time::{sleep, timeout};
 
 use super::{
     address::address,
     disk::Contents,
+    handlers,
     network::{Network, NodeTransport, Watched},
     process::Process,
     recorder::{Counts, Delivery, Reach, Recorder},
@@ -70,6 +72,7 @@ pub(super) struct Inner {
     pub views: Views,
     /// Whether nodes that know each other have heard from each other at the start.
     pub acquainted: bool,
+    pub has_handlers: bool,
     /// What the views share after they change.
     pub sharing: Sharing,
     pub settings: Settings,
@@ -164,6 +167,16 @@ impl Net {
             for start in &self.0.on_start {
                 tokio::task::spawn_local(start(node.clone()));
             }
+            if self.0.has_handlers {
+                let late = handlers::LATEST_OFFER
+                    * u32::from(
+                        ChaCha8Rng::from_seed(seed_of(self.0.seed, handlers::HANDLERS + index as u64, life))
+                            .random::<u8>(),
+                    )
+                    / 255;
+                let record = handlers::Record { recorder: self.0.recorder.clone(), node: index, life };
+                tokio::task::spawn_local(handlers::start(node.clone(), record, late));
+            }
             node
         });
         let entered = Rc::new(Cell::new(entered));
@@ -236,10 +249,15 @@ impl Net {
 
     /// Makes a node gossip a message to the service `record` of all nodes, without waiting for their answers.
     pub fn tell(&self, from: usize, message: &str) {
-        let (node, gid, message) = (self.node(from), self.group().to_owned(), message.to_owned());
+        self.spread(from, message.to_owned(), Remote::new("record", "hear"));
+    }
+
+    /// The same, for any method.
+    pub(super) fn spread(&self, from: usize, message: String, remote: Remote) {
+        let (node, gid) = (self.node(from), self.group().to_owned());
         self.0.network.event(format_args!("tell {from}"));
         tokio::task::spawn_local(async move {
-            let told = node.group(&gid).gossip().send((message,), &Remote::new("record", "hear")).await;
+            let told = node.group(&gid).gossip().send((message,), &remote).await;
             if let Err(why) = told {
                 log::debug!(target: "chinwag::simulation", "{node:?} could not send the message: {why}");
             }

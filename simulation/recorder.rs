@@ -132,7 +132,7 @@ impl Recorder {
         record.method("hear", move |node: &mut usize, heard: Vec<Value>| recorder.hear(*node, life, &heard)).into()
     }
 
-    fn hear(&self, node: usize, life: u32, heard: &[Value]) {
+    pub(super) fn hear(&self, node: usize, life: u32, heard: &[Value]) {
         let at = self.started.elapsed();
         let mut records = self.lock();
         let records = &mut *records;

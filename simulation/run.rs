@@ -2,15 +2,20 @@
 
 use std::time::Duration;
 
-use chinwag_protocol::group::Group;
+use chinwag_protocol::{
+    call::{Call, Performed, Remote},
+    group::Group,
+    identity::Gid,
+};
 use serde::Serialize;
 
 use super::{
     Net, SimulationError, Tracing,
     application::Application,
-    checks::{CHECKS, CheckResults, NO_PANICS, PADDING, Property, Violation},
+    checks::{ACCEPTED, CHECKS, CheckResults, NO_PANICS, PADDING, Property, Violation},
     gid,
-    history::{History, Told},
+    handlers::{self, BURST, Handler, Sending, Work},
+    history::{History, Sent, Told},
     lies::lie,
     panics,
     scenario::{Action, Link, SETTLED, Scenario, ScenarioEvent, TICK},
@@ -95,7 +100,11 @@ impl Scenario {
         }
         let mut events = self.events.clone();
         events.sort_by_key(|event| event.at);
-        let built_in = CHECKS.iter().filter(|check| (check.applies)(self)).map(|check| -> &dyn Property { check });
+        let built_in = CHECKS
+            .iter()
+            .chain([&ACCEPTED])
+            .filter(|check| (check.applies)(self))
+            .map(|check| -> &dyn Property { check });
         let own = application.checks.iter().map(|check| -> &dyn Property { check });
         let checks: Vec<&dyn Property> = built_in.chain(own).collect();
         let simulation = application.on(self.simulation(tracing));
@@ -173,6 +182,16 @@ impl Scenario {
         let watched = self.watch.map_or(0, |period| period * PERIODS);
         let slow = self.slowest() * (LATENCIES + LATENCIES_PER_NODE * self.nodes as f64) + self.slowest_disk() * WRITES;
         Duration::from_millis(TICK * (TICKS + TICKS_PER_NODE * self.total() as u64) + watched + slow as u64)
+            + self.handling_time()
+    }
+
+    /// The time that the built-in handlers may take: for their bursts, or until a rumor for a missing method is reported.
+    fn handling_time(&self) -> Duration {
+        if self.works() == 0 {
+            Duration::ZERO
+        } else {
+            2 * handlers::LATEST_OFFER + handlers::SLOW * BURST * self.works()
+        }
     }
 }
 
@@ -194,7 +213,10 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             net.tell(*node, &message);
             history.told.push(Told { message, node: *node, life: net.life(*node), at: net.now() });
         }
-        Action::Tell { .. } => history.untold += 1,
+        Action::Work { node, send, handler } if net.is_up(*node) && history.joined(net, *node).is_none() => {
+            work(net, history, *node, *send, *handler)
+        }
+        Action::Tell { .. } | Action::Work { .. } => history.untold += 1,
         Action::Act { name, node } => {
             if let Some(act) = application.actions.get(name).filter(|_| net.is_up(*node)) {
                 net.0.network.event(format_args!("act {name} {node}"));
@@ -241,6 +263,22 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
     }
 }
 
+/// Makes a node send a burst of messages to a built-in handler.
+fn work(net: &Net, history: &mut History, node: usize, how: Sending, handler: Handler) {
+    net.0.network.event(format_args!("work {node} {how:?} {handler:?}"));
+    let next = (node + 1) % net.len();
+    let receivers = if how == Sending::Post { vec![node, next] } else { vec![next] };
+    for to in receivers.into_iter().flat_map(|to| [to; BURST as usize]) {
+        let message = format!("work {}", history.told.len() + history.sent.len());
+        let told = Told { message: message.clone(), node, life: net.life(node), at: net.now() };
+        match send_work(net, (node, to), (how, handler), message) {
+            true if how == Sending::Gossip && handler != Handler::Missing => history.told.push(told),
+            true => history.sent.push(Sent { told, to: (to, net.life(to)), how, handler }),
+            false => history.untold += 1,
+        }
+    }
+}
+
 /// Puts a group of those members that have a process, on those nodes that are up.
 fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[usize]) {
     let members: Vec<usize> = members.iter().copied().filter(|member| net.lives(*member)).collect();
@@ -257,4 +295,23 @@ fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[u
             }
         });
     }
+}
+
+/// Sends a message from one node to another, or to all if it is a rumor. Returns whether the node has accepted it.
+fn send_work(net: &Net, (from, to): (usize, usize), (how, handler): (Sending, Handler), message: String) -> bool {
+    let (node, to, (service, method)) = (net.node(from), net.addr(to), handler.names());
+    match how {
+        Sending::Gossip => net.spread(from, message, Remote::new(service, method)),
+        Sending::Post => return node.recipient::<Work>(&to, service, method).do_send(Work(message)).is_ok(),
+        Sending::Call => drop(tokio::task::spawn_local(async move {
+            for _ in 0..BURST {
+                let reply =
+                    node.call_on(&to, Call::new(Gid::local(), service, method, vec![message.as_str().into()])).await;
+                if !reply.is_err_and(|why| why.performed() == Performed::No) {
+                    return;
+                }
+            }
+        })),
+    }
+    true
 }

@@ -30,6 +30,8 @@ use super::{
     Disk, GROUP, Latency, Simulation, SimulationError, Skew, Tracing, check_share, gid, latency, spread::MAX_PAYLOAD,
 };
 
+pub use super::handlers::{Handler, Sending};
+
 /// Milliseconds between comparisons in a scenario.
 pub(super) const TICK: u64 = 200;
 
@@ -163,6 +165,15 @@ pub enum Action {
         /// The node.
         node: usize,
     },
+    /// A node that is up sends three messages to handlers that every node has in a scenario with this action.
+    Work {
+        /// The node.
+        node: usize,
+        /// How the messages are sent.
+        send: Sending,
+        /// Their handler.
+        handler: Handler,
+    },
     /// A node that is up tells others lies for about a second, as any member can: claims about the others, messages in their
     /// names, and members that do not exist. It needs membership.
     Lie {
@@ -273,6 +284,7 @@ impl Action {
         match self {
             Action::Tell { node, .. }
             | Action::Act { node, .. }
+            | Action::Work { node, .. }
             | Action::Lie { node, .. }
             | Action::Crash { node }
             | Action::Vanish { node }
@@ -390,6 +402,11 @@ impl Scenario {
         self.events.iter().any(|event| matches!(event.what, Action::Put { .. }))
     }
 
+    /// How many events send messages to the built-in handlers.
+    pub(super) fn works(&self) -> u32 {
+        self.events.iter().filter(|event| matches!(event.what, Action::Work { .. })).count() as u32
+    }
+
     /// Whether a node joins others.
     pub(super) fn has_joins(&self) -> bool {
         self.events.iter().any(|event| matches!(event.what, Action::Join { .. }))
@@ -418,7 +435,7 @@ impl Scenario {
             .group(group);
         let simulation = self.clocks.iter().fold(simulation, |simulation, skew| simulation.clock(*skew));
         let simulation = self.disks.iter().fold(simulation, |simulation, disk| simulation.disk(*disk));
-        simulation.tracing(tracing)
+        Simulation { has_handlers: self.works() > 0, ..simulation.tracing(tracing) }
     }
 
     /// Checks the scenario without running it.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 use chinwag::protocol::fanout::Fanout;
 use chinwag_simulation::{
     Latency, Overlay, SimulationError, Tracing,
-    kinds::{KINDS, Kind, usual},
+    kinds::{Kind, usual},
     membership::{Death, Experiment, Pauses},
 };
 use clap::Args;
@@ -102,7 +102,7 @@ pub(super) struct Kinds(pub(super) BTreeSet<Kind>);
 fn kinds(text: &str) -> Result<Kinds, SimulationError> {
     Ok(Kinds(match text {
         "usual" => usual(),
-        "all" => KINDS.into(),
+        "all" => Kind::ALL.iter().copied().collect(),
         "none" => BTreeSet::new(),
         list => list.split(',').map(str::parse).collect::<Result<_, _>>()?,
     }))

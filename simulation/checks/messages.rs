@@ -1,9 +1,15 @@
 //! Checks of messages: nodes perform them once, and connected nodes have the same ones.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use chinwag_actors::metrics::Metrics;
 
 use super::future::CheckFuture;
-use crate::{Net, history::History};
+use crate::{
+    Net,
+    handlers::{Handler, Sending},
+    history::{History, Sent},
+};
 
 /// The character that pads messages to their length. No name in a call contains it.
 pub(in super::super) const PADDING: char = '~';
@@ -34,6 +40,44 @@ pub(super) fn unperformed_own_messages<'a>(net: &'a Net, history: &'a History) -
             let has = heard.iter().any(|heard| heard.life == told.life && *heard.message == *told.message);
             (!has).then(|| format!("node {} was to start {:?} and has not heard it", told.node, shown(&told.message)))
         })
+    })
+}
+
+/// A one-way message whose nodes still run has run, unless its sender has counted it as lost, which it cannot do for the slow actor of its
+/// own node. The sender of a rumor for a missing method has counted that, too.
+pub(super) fn unreported_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let runs = |node: usize, life: u32| net.is_up(node) && net.life(node) == life && !net.node(node).is_stopping();
+        let mut open: BTreeMap<(usize, &str), u64> = BTreeMap::new();
+        for Sent { told, to: (to, life), how, handler } in
+            history.sent.iter().filter(|sent| runs(sent.told.node, sent.told.life))
+        {
+            let has_run = || net.heard(*to).iter().any(|heard| *heard.message == *told.message);
+            match how {
+                Sending::Gossip => *open.entry((told.node, "rumor")).or_default() += 1,
+                Sending::Post if runs(*to, *life) && !has_run() => {
+                    if *to == told.node && *handler == Handler::Slow && told.life == 0 && !told.at.is_zero() {
+                        return Some(format!(
+                            "node {to} has accepted {:?} for its own actor, which has not run it",
+                            told.message
+                        ));
+                    }
+                    *open.entry((told.node, "message")).or_default() += 1;
+                }
+                Sending::Post | Sending::Call => {}
+            }
+        }
+        for ((node, kind), count) in open {
+            let metrics =
+                net.node(node).status().get("metrics").await.and_then(|metrics| Ok(metrics.deserialize::<Metrics>()?));
+            let failures = metrics.map(|metrics| metrics.message_failures).unwrap_or_default();
+            let reported: u64 =
+                failures.iter().filter(|of| of.kind == kind && of.reason != "failed").map(|of| of.count).sum();
+            if reported < count {
+                return Some(format!("{count} {kind}s of node {node} have not run, and it has reported {reported}"));
+            }
+        }
+        None
     })
 }
 

@@ -139,6 +139,14 @@ pub const CHECKS: [Check; 11] = [
     },
 ];
 
+/// The check of scenarios with the built-in handlers.
+pub(super) const ACCEPTED: Check = Check {
+    name: "an accepted message has run, or was reported",
+    applies: |scenario| scenario.works() > 0,
+    is_final: false,
+    find: messages::unreported_messages,
+};
+
 /// The results of checks.
 #[derive(Default)]
 pub(super) struct CheckResults {

@@ -92,7 +92,8 @@ impl Swarm {
     pub fn new() -> Swarm {
         Swarm {
             application: Application::default(),
-            kinds: usual(),
+            // the application takes the place of the built-in one
+            kinds: usual().into_iter().filter(|kind| *kind != Kind::Applications).collect(),
             nodes: MOST_NODES,
             adjust: Rc::new(|_| {}),
             command: String::new(),

@@ -23,7 +23,7 @@ use super::{
     Latency, SCENARIO, SimulationError, Skew, Tracing,
     application::Application,
     checks::{NO_PANICS, Violation},
-    kinds::{KINDS, Kind, WITHIN, usual},
+    kinds::{Kind, WITHIN, usual},
     net::seed_of,
     panics,
     run::Outcome,
@@ -54,7 +54,7 @@ impl Scenario {
     /// The scenario of a seed, with these kinds.
     pub fn drawn_with(seed: u64, kinds: &BTreeSet<Kind>) -> Scenario {
         let mut scenario = Scenario::plain(seed);
-        KINDS.into_iter().filter(|kind| kinds.contains(kind)).for_each(|kind| kind.draw(&mut scenario));
+        Kind::ALL.iter().copied().filter(|kind| kinds.contains(kind)).for_each(|kind| kind.draw(&mut scenario));
         scenario
     }
 

@@ -174,6 +174,7 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             what if !all_kept(&what.nodes()) => return false,
             Action::Tell { node, .. }
             | Action::Act { node, .. }
+            | Action::Work { node, .. }
             | Action::Lie { node, .. }
             | Action::Crash { node }
             | Action::Vanish { node }

@@ -2,6 +2,7 @@
 //! need a processor, and no clock.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod accepted;
 mod application;
 mod bursts;
 mod choosing;
