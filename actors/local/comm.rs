@@ -56,7 +56,11 @@ fn read_accept(accept: &Call) -> Result<Call, CallError> {
             "the requests of gossip and membership need an answer",
         ));
     }
-    Ok(call.within(accept.context.nested(DEFAULT_DEADLINE)?))
+    // The message has the depth that a call would have. Only one for `comm` itself is deeper, so that a chain of them ends.
+    let mut context =
+        if call.service == "comm" { accept.context.nested(DEFAULT_DEADLINE)? } else { accept.context.clone() };
+    context.time_left = DEFAULT_DEADLINE;
+    Ok(call.within(context))
 }
 
 /// Reads the arguments of `comm.send(args, remote)`.

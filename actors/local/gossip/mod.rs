@@ -23,7 +23,7 @@
 //!
 //! Requests between nodes go straight to the transport, past the lanes of `comm`, and straight to this actor, past the
 //! bounds on calls in flight. The state machine bounds both the requests that it has in flight and those that it accepts,
-//! and it answers at once. A message that is performed goes to the [inbox](crate::dispatch::inbox), which has bounds of its own.
+//! and it answers at once. A message that is performed goes to the inbox (`dispatch/inbox.rs`), which has bounds of its own.
 //!
 //! # Entering
 //!

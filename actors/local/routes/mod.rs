@@ -1,4 +1,4 @@
-//! `local.routes`: maps names to services. Its actor is also the mailbox of the [pipeline](crate::dispatch).
+//! `local.routes`: maps names to services. Its actor is also the mailbox of the pipeline in `dispatch/`.
 //!
 //! | method | answers | error |
 //! |---|---|---|
