@@ -104,8 +104,10 @@ pub mod host;
 pub mod identity;
 pub mod join;
 pub mod life;
+pub mod link;
 pub mod member_list;
 pub mod overlay;
+pub mod packed;
 mod pause;
 pub mod peer;
 mod peer_id;
@@ -114,7 +116,7 @@ pub mod routing;
 pub mod rumor;
 pub mod shedding;
 pub mod singleton;
-pub mod stream;
+
 mod stringify;
 pub mod swim;
 pub mod turns;
@@ -123,3 +125,9 @@ pub mod wire;
 
 pub use chance::Chance;
 pub use peer_id::PeerId;
+
+/// The messages of the call streams of earlier releases.
+#[deprecated(note = "nodes talk over links; see `link`")]
+pub mod stream {
+    pub use crate::deprecated::stream::*;
+}

@@ -1,23 +1,32 @@
 //! From a [`Value`] to a Rust type.
 
-use serde::de::value::{BytesDeserializer, StrDeserializer};
-use serde::de::{
-    self, DeserializeOwned, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor,
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use serde::{
+    de::{
+        self, DeserializeOwned, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, MapAccess, SeqAccess,
+        Visitor,
+        value::{BytesDeserializer, StrDeserializer},
+    },
+    forward_to_deserialize_any,
 };
-use serde::forward_to_deserialize_any;
 
 use super::native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, VALUE, key_number};
-use crate::value::reference::Step;
-use crate::value::walk::{Node, Visit, Walk};
-use crate::value::{ConversionError, Value};
-use crate::wire;
-use crate::wire::plain::whole;
+use crate::{
+    value::{
+        ConversionError, Value,
+        number::exact_integer,
+        reference::Step,
+        walk::{Node, Visit, Walk},
+    },
+    wire::{self, plain::whole},
+};
 
 impl Value {
     /// Converts the value to a Rust type.
     ///
     /// `null` and `undefined` become `None` or `()`. A number becomes an integer if it has no fraction and fits. A
-    /// BigInt becomes an integer if it fits, and text otherwise. A date can become ISO text, and a function its source.
+    /// BigInt becomes an integer if it fits, and text otherwise. `{"$bytes": "BASE64"}` becomes bytes where the type expects them.
+    /// A date can become ISO text, and a function its source.
     /// A reference becomes a copy of its target. [`Value`], [`Function`](crate::value::Function),
     /// [`ErrorValue`](crate::value::ErrorValue), [`Date`](crate::value::Date) and [`BigInt`](crate::value::BigInt) stay
     /// as they are, except inside `#[serde(flatten)]` and `#[serde(untagged)]`: there serde buffers the value, and they
@@ -47,8 +56,24 @@ impl Value {
 
 type Read<T> = Result<T, ConversionError>;
 
+/// Reads integers of 64 bits and more. Beyond 2^53, a number counts as one if it is printed with its exact digits.
+macro_rules! wide_integers {
+    ($($method:ident)*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+            let exact = self.visit()?.value.as_f64().filter(|number| whole(*number).is_none()).and_then(exact_integer);
+            match exact.map(|integer| (u64::try_from(integer), i64::try_from(integer))) {
+                Some((Ok(integer), _)) => visitor.visit_u64(integer),
+                Some((_, Ok(integer))) => visitor.visit_i64(integer),
+                _ => self.deserialize_any(visitor),
+            }
+        }
+    )*};
+}
+
 impl<'de> Deserializer<'de> for Node<'_, '_> {
     type Error = ConversionError;
+
+    wide_integers!(deserialize_i64 deserialize_u64 deserialize_i128 deserialize_u128);
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
         let visit = self.visit()?;
@@ -86,11 +111,12 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
                 self.walk.resume(&cause);
                 read
             }
-            Value::Array(array) => visitor.visit_seq(Elements {
-                visit: &visit,
-                left: array.len(),
-                elements: (0..).zip(array.slots().iter()),
-            }),
+            Value::Array(array) => {
+                let mut elements =
+                    Elements { visit: &visit, left: array.len(), elements: (0..).zip(array.slots().iter()) };
+                let read = visitor.visit_seq(&mut elements)?;
+                all_read(read, array.len(), elements.left)
+            }
             Value::Object(object) => {
                 visitor.visit_map(Members { visit: &visit, left: object.len(), members: object.iter(), next: None })
             }
@@ -152,13 +178,69 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
         }
     }
 
+    /// A whole number is no integer here, so that -0 keeps its sign.
+    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        let number = self.visit()?.value.as_f64();
+        match number {
+            Some(number) => visitor.visit_f64(number),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        self.deserialize_f64(visitor)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        let bytes = encoded_bytes(self.visit()?.value)?;
+        match bytes {
+            Some(bytes) => visit_bytes_as_seq(&bytes, visitor),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Read<V::Value> {
+        self.deserialize_seq(visitor)
+    }
+
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        let bytes = encoded_bytes(self.visit()?.value)?;
+        match bytes {
+            Some(bytes) => visitor.visit_byte_buf(bytes),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        self.deserialize_bytes(visitor)
+    }
+
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit
-        unit_struct seq tuple tuple_struct map struct identifier
+        bool i8 i16 i32 u8 u16 u32 char str string unit unit_struct tuple_struct map struct identifier
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
         visitor.visit_unit()
+    }
+}
+
+/// Reads `{"$bytes": "BASE64"}`, the form in which JSON has bytes. Returns `None` for any other value.
+fn encoded_bytes(value: &Value) -> Read<Option<Vec<u8>>> {
+    let text = value.as_object().filter(|object| object.len() == 1).and_then(|object| object.get("$bytes")?.as_str());
+    let malformed = |why| ConversionError::custom(format_args!("$bytes is not Base64: {why}"));
+    text.map(|text| BASE64_STANDARD.decode(text).map_err(malformed)).transpose()
+}
+
+/// Gives bytes to a type that expects a sequence of numbers.
+pub(crate) fn visit_bytes_as_seq<'de, V: Visitor<'de>>(bytes: &[u8], visitor: V) -> Read<V::Value> {
+    de::value::SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor)
+}
+
+/// Checks that a type has read all elements of a sequence. A pair would otherwise take the first two of three.
+pub(crate) fn all_read<T>(read: T, length: usize, left: usize) -> Read<T> {
+    match left {
+        0 => Ok(read),
+        _ => Err(ConversionError::found(format!("{} elements", length - left), format!("{length}"))),
     }
 }
 
@@ -263,7 +345,7 @@ impl<'de> MapAccess<'de> for ErrorAccess<'_, '_> {
 }
 
 /// Reads a key, which is text even where the type expects a number.
-struct Key<'v>(&'v str);
+pub(crate) struct Key<'v>(pub &'v str);
 
 macro_rules! numeric_key {
     ($($method:ident)*) => {$(
@@ -293,6 +375,20 @@ impl<'de> Deserializer<'de> for Key<'_> {
         visitor.visit_str(self.0)
     }
 
+    fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        match self.0.parse() {
+            Ok(integer) => visitor.visit_i128(integer),
+            Err(_) => visitor.visit_str(self.0),
+        }
+    }
+
+    fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        match self.0.parse() {
+            Ok(integer) => visitor.visit_u128(integer),
+            Err(_) => visitor.visit_str(self.0),
+        }
+    }
+
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
         match self.0 {
             "true" => visitor.visit_bool(true),
@@ -319,8 +415,7 @@ impl<'de> Deserializer<'de> for Key<'_> {
     }
 
     forward_to_deserialize_any! {
-        i128 u128 char str string bytes byte_buf unit unit_struct seq tuple tuple_struct map struct
-        identifier ignored_any
+        char str string bytes byte_buf unit unit_struct seq tuple tuple_struct map struct identifier ignored_any
     }
 }
 

@@ -2,10 +2,10 @@
 //!
 //! The methods are those of [`Value`](crate::value::Value); see the module [`value`](crate::value).
 
-mod de;
+pub(crate) mod de;
 mod json;
-mod native;
-mod ser;
+pub(crate) mod native;
+pub(crate) mod ser;
 
 #[cfg(test)]
 mod tests;

@@ -20,13 +20,13 @@ use crate::wire::plain::Plain;
 
 /// The length of the longest text as which a value passes through a type, in bytes. A message of the largest size that
 /// has no references passes: a million values in plain form take about 70 MB in typed form.
-pub(super) const PASSAGE: usize = 128 << 20;
+pub(crate) const PASSAGE: usize = 128 << 20;
 
-pub(super) const VALUE: &str = "$chinwag::Value";
-pub(super) const FUNCTION: &str = "$chinwag::Function";
-pub(super) const ERROR: &str = "$chinwag::Error";
-pub(super) const DATE: &str = "$chinwag::Date";
-pub(super) const BIGINT: &str = "$chinwag::BigInt";
+pub(crate) const VALUE: &str = "$chinwag::Value";
+pub(crate) const FUNCTION: &str = "$chinwag::Function";
+pub(crate) const ERROR: &str = "$chinwag::Error";
+pub(crate) const DATE: &str = "$chinwag::Date";
+pub(crate) const BIGINT: &str = "$chinwag::BigInt";
 
 impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -53,7 +53,7 @@ impl<'de> Deserialize<'de> for Value {
     }
 }
 
-struct ValueVisitor;
+pub(crate) struct ValueVisitor;
 
 impl<'de> Visitor<'de> for ValueVisitor {
     type Value = Value;

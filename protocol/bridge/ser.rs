@@ -196,6 +196,17 @@ fn restore(written: Value, make: impl FnOnce(Text) -> Made) -> Made {
     }
 }
 
+/// Returns the key of a map as text, as JSON has it.
+pub(crate) fn key_text<T: Serialize + ?Sized>(key: &T) -> Result<Text, ConversionError> {
+    Ok(match key.serialize(ToValue)? {
+        Value::String(text) => text,
+        Value::BigInt(integer) => integer.as_str().into(),
+        Value::Boolean(boolean) => boolean.to_string().into(),
+        Value::Number(number) => ryu_js::Buffer::new().format(number).into(),
+        other => return Err(ConversionError::found("a key", other.type_name())),
+    })
+}
+
 /// Puts the content of a variant into an object under the variant's name.
 fn tagged(variant: Option<&'static str>, value: Value) -> Value {
     match variant {
@@ -267,13 +278,7 @@ impl ser::SerializeMap for Members {
     type Error = ConversionError;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), ConversionError> {
-        self.key = match key.serialize(ToValue)? {
-            Value::String(text) => text,
-            Value::BigInt(integer) => integer.to_string().into(),
-            Value::Boolean(boolean) => boolean.to_string().into(),
-            Value::Number(number) => ryu_js::Buffer::new().format(number).into(),
-            other => return Err(ConversionError::found("a key", other.type_name())),
-        };
+        self.key = key_text(key)?;
         Ok(())
     }
 

@@ -15,7 +15,7 @@ mod arguments;
 mod client;
 mod error;
 mod methods;
-mod outcome;
+pub(crate) mod outcome;
 mod reply;
 mod rights;
 mod trace;

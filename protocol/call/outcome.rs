@@ -89,7 +89,7 @@ pub fn result_from_reply<R: DeserializeOwned>(reply: Reply) -> Result<R, CallErr
 }
 
 /// Returns whether a type is a `Result`.
-fn is_result<R: DeserializeOwned>() -> bool {
+pub(crate) fn is_result<R: DeserializeOwned>() -> bool {
     matches!(R::deserialize(Inquiry), Err(Found::Result))
 }
 

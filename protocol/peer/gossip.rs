@@ -1,7 +1,7 @@
 //! The requests and answers of gossip: those of [`rumor`](crate::rumor) as objects.
 //!
 //! ```text
-//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights]}})
+//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights][, place]}})
 //!                                         what the method answered; quiet: null at once
 //!                                         error: AlreadyReceived, Busy, Stale, or the method's own
 //! offer({ids, gid, from, life, turn})     null, error: Stale
@@ -24,16 +24,18 @@ use std::{
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::digest::digest;
-use super::fields::{self, Hex, is_false};
-use super::method::Method;
-use super::parts::{object, part, part_of_object, written};
-use super::stated::{self, Stated};
+use super::{
+    digest::digest,
+    fields::{self, Hex, is_false},
+    method::Method,
+    parts::{object, part, part_of_object, written},
+    stated::{self, Stated},
+};
 use crate::{
     call::{CallError, ErrorKind, Remote, Rights},
     identity::{Gid, Nid, NodeAddr},
     life::MOST,
-    rumor::{Answer, Content, GossipConfig, History, Id, MAX_OPAQUE_ID, Request, Rumor, Size, Urgency},
+    rumor::{Answer, Content, GossipConfig, History, Id, MAX_OPAQUE_ID, Place, Request, Rumor, Size, Urgency},
     value::{ConversionError, Object, Value},
     wire::{self, Limits},
 };
@@ -49,14 +51,17 @@ pub struct Message {
     pub mid: Option<Value>,
     /// The rights of the caller that sent the message. No member performs it with more.
     pub rights: Rights,
+    /// Where the rumor stands among those of its origin, or `None` if it needs no order.
+    pub(super) place: Option<Place>,
     /// Computed once the message is [`Shared`].
     pub(super) digest: OnceLock<Option<u64>>,
 }
 
 impl PartialEq for Message {
     fn eq(&self, other: &Message) -> bool {
-        let Message { arguments, remote, mid, rights, digest: _ } = self;
-        (arguments, remote, mid, rights) == (&other.arguments, &other.remote, &other.mid, &other.rights)
+        let Message { arguments, remote, mid, rights, place, digest: _ } = self;
+        (arguments, remote, mid, rights, place)
+            == (&other.arguments, &other.remote, &other.mid, &other.rights, &other.place)
     }
 }
 
@@ -72,13 +77,24 @@ impl Content for Shared {
 impl Message {
     /// Creates a message of a caller with all rights.
     pub const fn new(arguments: Value, remote: Remote) -> Message {
-        Message { arguments, remote, mid: None, rights: Rights::ALL, digest: OnceLock::new() }
+        Message { arguments, remote, mid: None, rights: Rights::ALL, place: None, digest: OnceLock::new() }
     }
 
     /// Returns the message of a caller with these rights.
     #[must_use]
     pub fn with_rights(self, rights: Rights) -> Message {
         Message { rights, ..self }
+    }
+
+    /// Returns the message at this place among those of its origin.
+    #[must_use]
+    pub fn at(self, place: Option<Place>) -> Message {
+        Message { place, ..self }
+    }
+
+    /// Returns where the rumor stands among those of its origin, if it has to be performed in their order.
+    pub const fn place(&self) -> Option<Place> {
+        self.place
     }
 
     /// The size of the longest message, in bytes on the wire. A request and an answer that carry one message are no longer
@@ -178,6 +194,8 @@ struct Ours {
     numbered: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     rights: Option<u8>,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
+    place: Option<String>,
 }
 
 /// The life and sequence under which a rumor was first started.
@@ -290,6 +308,7 @@ fn push(gid: &Gid, from: Option<&NodeAddr>, rumor: &Rumor<Nid, Shared>, quiet: b
         replay: rumor.replay,
         numbered: matches!(rumor.id, Id::Numbered { .. }),
         rights: (rumor.message.rights != Rights::ALL).then_some(rumor.message.rights.bits()),
+        place: rumor.message.place.map(|place| place.to_string()),
     };
     let mut ours = object(&ours);
     ours.extend(stated);
@@ -353,7 +372,8 @@ fn rumor(value: &Value, ours: Ours) -> Result<Rumor<Nid, Shared>, CallError> {
         return Err(bad("its message is not an array of arguments"));
     }
     let rights = ours.rights.map_or(Rights::ALL, Rights::from_bits);
-    let message = Message { mid, rights, ..Message::new(arguments, remote) };
+    let place = ours.place.and_then(|place| place.parse().ok());
+    let message = Message { mid, rights, place, ..Message::new(arguments, remote) };
     let size = message.size()?;
     Ok(Rumor {
         id,

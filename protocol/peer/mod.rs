@@ -16,6 +16,7 @@
 //! field says which. Payloads ([`Message`], the options of groups, facts) stay values, and so does news, which is the payload of
 //! a rumor.
 
+mod bundle;
 mod digest;
 mod facts;
 mod fields;
@@ -31,6 +32,7 @@ mod stated;
 #[cfg(test)]
 mod tests;
 
+pub use bundle::Bundle;
 pub use facts::{changes_to_value, read_changes};
 pub use fields::MAX_HEARD;
 pub use gossip::{Gossip, Message, Shared, answer_of_failure, failed};

@@ -411,6 +411,27 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.is_own(id) || self.started_formerly(id) || self.seen.contains(id, &self.config)
     }
 
+    /// Returns whether this rumor has been seen, or was started before this node entered the group.
+    pub fn knows(&self, id: &Id<P>) -> bool {
+        self.has_seen(id) || self.earlier.as_ref().is_some_and(|earlier| earlier.covers(id, None))
+    }
+
+    /// Asks the origin of a rumor for it, and compares once per tick again. Returns whether this node lacks the rumor.
+    pub fn seek<V: View<P> + ?Sized>(
+        &mut self,
+        context: &mut Context<'_, V>,
+        id: &Id<P>,
+        out: &mut Vec<Output<P, M>>,
+    ) -> bool {
+        let turn = &mut context.turn(out);
+        let lacks = id.origin().is_some_and(|origin| self.note(turn, id, origin, true));
+        if lacks {
+            self.wake(turn);
+            self.work(turn);
+        }
+        lacks
+    }
+
     pub(super) fn is_own(&self, id: &Id<P>) -> bool {
         matches!(id, Id::Numbered { origin, incarnation, .. }
             if *origin == self.me && *incarnation == self.incarnation)

@@ -120,7 +120,8 @@
 //!
 //! # What is not here
 //!
-//! There is no order between rumors, not even between those of one origin. There is no acknowledgement by all members:
+//! The machine keeps no order and makes no origin wait: [`Order`] and [`Window`] do that beside it. There
+//! is no acknowledgement by all members:
 //! `Settled` reports on the first peers. There are no trees; Plumtree's are cheaper while nothing fails, but here every
 //! send draws new peers, so there is nothing to repair. There is no membership: each call passes the members of the
 //! group. There are no counters that end a rumor, as in Karp's protocol: stopping the pushes in time results in n +
@@ -150,6 +151,7 @@ mod former;
 mod gossip;
 mod message;
 mod names;
+mod order;
 mod pace;
 mod receiving;
 mod resuming;
@@ -164,12 +166,15 @@ mod traffic;
 mod turn;
 mod verifying;
 mod wants;
+mod window;
 
 pub use config::GossipConfig;
 pub use gossip::{Gossip, Memory};
 pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};
+pub use order::{Arrival, Order, Place, Step};
 pub use receiving::MAX_OPAQUE_ID;
 pub use stored::{Remembered, SeenChange, SeenLife, SeenStretch};
+pub use window::{Progress, Window};
 
 #[allow(deprecated, reason = "programs still use it")]
 pub use crate::deprecated::rumor::Config;

@@ -20,6 +20,9 @@ use crate::peer_id::PeerId;
 /// 15.0, 21.6 and 25.0 requests a node. Without loss it costs nothing.
 pub(super) const REPLACEMENTS: u8 = 1;
 
+/// From how many requests under way and rumors in its queue a relay no longer pushes.
+const BUSY: usize = 1;
+
 /// The number of neighbours on the ring of all members.
 pub(super) const AROUND: usize = 2;
 
@@ -144,8 +147,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return;
         };
         held.waiting = false;
-        let eager = size.wire <= self.config.eager_bytes;
-        let young = held.hop < depth;
+        // Pushes buy latency with copies. A relay that is still busy with other rumors offers, so that each payload arrives once.
+        let is_busy = self.traffic.as_deref().is_some_and(|traffic| traffic.sent.len() + traffic.queue.len() >= BUSY);
+        let may_push = held.source == Source::Own || held.urgency.is_calm() || !is_busy;
+        let eager = may_push && size.wire <= self.config.eager_bytes;
+        let young = may_push && held.hop < depth;
         // A young rumor goes to as many peers as the group's fan-out. For an older one that would be wasteful, as most
         // peers have it.
         let (own, calm) = (held.source == Source::Own, held.urgency.is_calm());
@@ -158,7 +164,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         };
         let around = if own { 0 } else { neighbours_among(count) };
         if !young && !eager {
-            let (ids, from) = if calm { (Arc::from([id]), from) } else { self.gather(id, from, depth) };
+            let (ids, from) = if calm { (Arc::from([id]), from) } else { self.gather(id, from) };
             for peer in choose_around(turn.view, self.me, around, count, from, turn.chance) {
                 self.offer(turn, peer, &ids, REPLACEMENTS);
             }
@@ -177,17 +183,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Takes the next rumors from the queue as long as they have to be offered, too: they go to the same peers in the
-    /// same requests.
-    pub(super) fn gather(&mut self, id: Id<P>, from: Option<P>, depth: u32) -> (Arc<[Id<P>]>, Option<P>) {
+    /// Takes the next rumors of other origins from the queue: they go to the same peers in the same requests.
+    pub(super) fn gather(&mut self, id: Id<P>, from: Option<P>) -> (Arc<[Id<P>]>, Option<P>) {
         let Gossip { traffic, store, config, .. } = self;
         let mut ids = vec![id];
         while let Some(traffic) = traffic.as_deref_mut()
             && ids.len() < config.batch.max(1)
             && let Some(next) = traffic.queue.front()
             && let Some(held) = store.get_mut(&next.id)
-            && held.hop >= depth
-            && held.size.wire > config.eager_bytes
+            && held.source != Source::Own
             && !held.urgency.is_calm()
             && let Some(next) = traffic.next_waiting()
         {

@@ -148,3 +148,9 @@ pub(crate) fn array_index(key: &str) -> Option<u32> {
         _ => None,
     }
 }
+
+/// Returns the integer that a number is, if JavaScript prints the number with exactly its digits.
+pub(crate) fn exact_integer(number: f64) -> Option<i128> {
+    let integer = number as i128;
+    (ryu_js::Buffer::new().format(number) == itoa::Buffer::new().format(integer)).then_some(integer)
+}

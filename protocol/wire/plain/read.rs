@@ -4,9 +4,10 @@ use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-use crate::value::{Array, Value};
-use crate::wire::context::Context;
-use crate::wire::object;
+use crate::{
+    value::{Array, Value, number::exact_integer},
+    wire::{context::Context, object},
+};
 
 /// Reads a plain value that is `depth` levels below the root.
 pub(in crate::wire) struct Plain<'a, 'c> {
@@ -39,11 +40,11 @@ impl<'de> Visitor<'de> for Plain<'_, '_> {
     }
 
     fn visit_i64<E: Error>(self, integer: i64) -> Result<Value, E> {
-        Ok(Value::Number(integer as f64))
+        Ok(integer_value(integer.into()))
     }
 
     fn visit_u64<E: Error>(self, integer: u64) -> Result<Value, E> {
-        Ok(Value::Number(integer as f64))
+        Ok(integer_value(integer.into()))
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<Value, E> {
@@ -68,4 +69,11 @@ impl<'de> Visitor<'de> for Plain<'_, '_> {
         let Self { context, depth } = self;
         object::read(context, map, || Self { context, depth: depth + 1 })
     }
+}
+
+/// Returns an integer as a number, or as a BigInt if a number would change its digits.
+fn integer_value(integer: i128) -> Value {
+    let number = integer as f64;
+    let is_kept = integer.unsigned_abs() <= 1 << 53 || exact_integer(number) == Some(integer);
+    if is_kept { Value::Number(number) } else { Value::BigInt(integer.into()) }
 }

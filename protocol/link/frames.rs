@@ -1,0 +1,214 @@
+//! Cuts messages into frames, and joins them again.
+//!
+//! ```text
+//! batch   frame, frame, …
+//! frame   1 byte: slot * 2 + is_last     3 bytes: length     a whole message (slot 0), or the next part of the one in that slot
+//! ```
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use serde::Serialize;
+
+/// The most bytes in a frame, and so the most that a small message waits for on each lane. A message of 64 KiB needs no second one.
+const FRAME: usize = 66 << 10;
+
+/// The most bytes in a batch. It ends with the frame that fills half of it.
+pub const BATCH: usize = 2 * FRAME + 8;
+
+/// How many long messages can be under way at a time. It bounds what a receiver holds of unfinished ones.
+const SLOTS: usize = 4;
+
+/// The messages of one lane arrive in the order in which they were sent. Lanes take turns.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Lane(u64);
+
+impl Lane {
+    /// Returns the lane of an actor.
+    pub fn of(actor: &str) -> Lane {
+        Lane(
+            actor
+                .bytes()
+                .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)),
+        )
+    }
+
+    /// Returns a lane for a message that needs no order.
+    pub fn own(id: u32) -> Lane {
+        Lane(id.into())
+    }
+}
+
+/// The bytes are not what a link carries. Their receiver closes the link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("these bytes are not a message of a link")]
+pub struct Malformed;
+
+/// A message that has arrived.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Received {
+    /// The message, or its beginning if it is too long.
+    pub bytes: Bytes,
+    /// Whether the message is longer than the receiver reads.
+    pub is_too_long: bool,
+}
+
+/// Both directions of a link.
+#[derive(Debug)]
+pub struct Frames {
+    /// The next batch.
+    ready: BytesMut,
+    /// The messages that did not fit into it. No lane is empty.
+    lanes: BTreeMap<Lane, VecDeque<Unsent>>,
+    /// The lane that had the last turn.
+    turn: Lane,
+    is_taken: [bool; SLOTS],
+    unsent: usize,
+    /// What is left of the batch that arrived last.
+    arrived: Bytes,
+    partial: [Partial; SLOTS],
+    longest: usize,
+    /// Keeps its memory between the heads that are written.
+    head: Vec<u8>,
+}
+
+#[derive(Debug)]
+struct Unsent {
+    id: u32,
+    rest: bytes::buf::Chain<Bytes, Bytes>,
+    /// The slot, once a part has left.
+    slot: Option<usize>,
+}
+
+#[derive(Debug, Default)]
+struct Partial {
+    bytes: Vec<u8>,
+    is_too_long: bool,
+}
+
+impl Frames {
+    /// Begins a link that reads messages whose bodies have at most `longest` bytes.
+    pub fn new(longest: usize) -> Frames {
+        Frames {
+            ready: BytesMut::new(),
+            lanes: BTreeMap::new(),
+            turn: Lane::default(),
+            is_taken: [false; SLOTS],
+            unsent: 0,
+            arrived: Bytes::new(),
+            partial: Default::default(),
+            longest: longest.saturating_add(1 << 10),
+            head: Vec::new(),
+        }
+    }
+
+    /// Adds a message.
+    pub(super) fn push(&mut self, lane: Lane, id: u32, head: &impl Serialize, body: Bytes) {
+        self.head.clear();
+        // serializing into memory fails only for types without a length, of which there are none here
+        self.head = postcard::to_extend(head, std::mem::take(&mut self.head)).unwrap_or_default();
+        let length = self.head.len() + body.len();
+        if length <= FRAME && self.ready.len() < FRAME && self.lanes.is_empty() {
+            return write_frame(&mut self.ready, 1, length, self.head.as_slice().chain(body));
+        }
+        self.unsent += length;
+        let rest = Bytes::copy_from_slice(&self.head).chain(body);
+        self.lanes.entry(lane).or_default().push_back(Unsent { id, rest, slot: None });
+    }
+
+    /// Takes a message back. Returns false if a part of it is in a batch.
+    pub(super) fn withdraw(&mut self, lane: Lane, id: u32) -> bool {
+        let Some(queue) = self.lanes.get_mut(&lane) else { return false };
+        let at = queue.iter().position(|unsent| unsent.id == id && unsent.slot.is_none());
+        let Some(unsent) = at.and_then(|at| queue.remove(at)) else { return false };
+        self.unsent -= unsent.rest.remaining();
+        if queue.is_empty() {
+            self.lanes.remove(&lane);
+        }
+        true
+    }
+
+    /// Returns how many bytes wait to be sent.
+    pub fn unsent(&self) -> usize {
+        self.unsent + self.ready.len()
+    }
+
+    /// Returns how many bytes have arrived of unfinished messages.
+    pub fn unfinished(&self) -> usize {
+        self.partial.iter().map(|partial| partial.bytes.len()).sum()
+    }
+
+    /// Returns what is ready to be sent, if anything is.
+    pub fn next_batch(&mut self) -> Option<Bytes> {
+        while self.ready.len() < FRAME && self.write_next() {}
+        (!self.ready.is_empty()).then(|| self.ready.split().freeze())
+    }
+
+    /// Writes a frame of the next lane that can send one.
+    fn write_next(&mut self) -> bool {
+        use std::ops::Bound::{Excluded, Unbounded};
+        let free = self.is_taken.iter().position(|is_taken| !is_taken);
+        let can_send = |unsent: &Unsent| unsent.rest.remaining() <= FRAME || unsent.slot.or(free).is_some();
+        let mut lanes = self.lanes.range((Excluded(self.turn), Unbounded)).chain(self.lanes.range(..=self.turn));
+        let Some((&lane, _)) = lanes.find(|(_, queue)| queue.front().is_some_and(can_send)) else { return false };
+        self.turn = lane;
+        let Some(queue) = self.lanes.get_mut(&lane) else { return false };
+        let Some(unsent) = queue.front_mut() else { return false };
+        let (length, is_last) = (unsent.rest.remaining().min(FRAME), unsent.rest.remaining() <= FRAME);
+        unsent.slot = unsent.slot.or(free.filter(|_| !is_last));
+        if let Some(slot) = unsent.slot {
+            self.is_taken[slot] = !is_last;
+        }
+        let kind = unsent.slot.map_or(0, |slot| 2 * (slot as u8 + 1)) + u8::from(is_last);
+        write_frame(&mut self.ready, kind, length, (&mut unsent.rest).take(length));
+        self.unsent -= length;
+        if is_last {
+            queue.pop_front();
+        }
+        if queue.is_empty() {
+            self.lanes.remove(&lane);
+        }
+        true
+    }
+
+    /// Takes the next batch, after [`next_message`](Self::next_message) has returned `None`.
+    pub fn receive(&mut self, batch: Bytes) {
+        debug_assert!(self.arrived.is_empty(), "a batch is read before the next one");
+        self.arrived = batch;
+    }
+
+    /// Returns the next message that is complete.
+    ///
+    /// # Errors
+    /// [`Malformed`] if the batch is no sequence of frames.
+    pub fn next_message(&mut self) -> Result<Option<Received>, Malformed> {
+        while !self.arrived.is_empty() {
+            let head = self.arrived.try_get_u32().map_err(|_| Malformed)?;
+            let (slot, is_last, length) = ((head >> 25) as usize, head >> 24 & 1 == 1, (head & 0xff_ffff) as usize);
+            if length > FRAME.min(self.arrived.len()) || slot > SLOTS || (slot == 0 && !is_last) {
+                return Err(Malformed);
+            }
+            let part = self.arrived.split_to(length);
+            let Some(partial) = slot.checked_sub(1).map(|slot| &mut self.partial[slot]) else {
+                return Ok(Some(Received { is_too_long: length > self.longest, bytes: part }));
+            };
+            partial.is_too_long |= partial.bytes.len() + length > self.longest;
+            if !partial.is_too_long || partial.bytes.is_empty() {
+                partial.bytes.extend_from_slice(&part);
+            }
+            if is_last {
+                let Partial { bytes, is_too_long } = std::mem::take(partial);
+                return Ok(Some(Received { bytes: bytes.into(), is_too_long }));
+            }
+        }
+        // an empty slice would keep the buffer of the batch alive
+        self.arrived = Bytes::new();
+        Ok(None)
+    }
+}
+
+fn write_frame(batch: &mut BytesMut, kind: u8, length: usize, content: impl bytes::Buf) {
+    batch.reserve(4 + length);
+    batch.put_u32(u32::from(kind) << 24 | length as u32);
+    batch.put(content);
+}

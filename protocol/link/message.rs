@@ -1,0 +1,136 @@
+//! The heads of the messages. `postcard` writes them without names of fields, because both ends have agreed on the version.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::frames::{Frames, Lane, Malformed, Received};
+use crate::{
+    call::{Call, CallContext, CallError, ErrorKind, Rights},
+    identity::Gid,
+    value::Value,
+    wire::{self, Limits},
+};
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Head<'a> {
+    Call {
+        id: u32,
+        names: [&'a str; 3],
+        /// In milliseconds.
+        time_left: u64,
+        depth: u16,
+        rights: u8,
+        #[serde(borrow)]
+        request: Option<&'a str>,
+        #[serde(borrow)]
+        trace: Option<&'a str>,
+        is_packed: bool,
+    },
+    Cancel {
+        id: u32,
+    },
+    Ping {
+        id: u32,
+    },
+    Answer {
+        id: u32,
+        is_error: bool,
+    },
+}
+
+/// A call whose arguments are bytes.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Parcel {
+    /// The call, whose own arguments are not sent.
+    pub call: Call,
+    /// The arguments.
+    pub body: Bytes,
+    /// Whether the body is a [packed](crate::packed) message, and not the typed form of an array of values. The answer has the same form.
+    pub is_packed: bool,
+}
+
+impl Parcel {
+    pub(super) fn write(self, frames: &mut Frames, lane: Lane, id: u32) {
+        let Call { gid, service, method, context, .. } = &self.call;
+        let trace = context.trace.map(|trace| trace.to_string());
+        let head = Head::Call {
+            id,
+            names: [gid.as_str(), service, method],
+            time_left: u64::try_from(context.time_left.as_millis()).unwrap_or(u64::MAX).max(1),
+            depth: context.depth,
+            rights: context.rights.bits(),
+            request: context.request.as_deref(),
+            trace: trace.as_deref(),
+            is_packed: self.is_packed,
+        };
+        frames.push(lane, id, &head, self.body);
+    }
+}
+
+/// What a caller asks for.
+#[derive(Clone, Debug, PartialEq)]
+#[allow(clippy::large_enum_variant, reason = "nearly all requests are calls, and none is stored")]
+pub enum Request {
+    /// A call, or the error that answers it.
+    Call(u32, Result<Parcel, CallError>),
+    /// Nobody waits for the answer to the call with this id any more.
+    Cancel(u32),
+    /// An empty answer.
+    Ping(u32),
+}
+
+/// Reads what a caller has sent. No call may take longer than `longest`.
+///
+/// # Errors
+/// [`Malformed`] if it is no message of a caller.
+pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duration) -> Result<Request, Malformed> {
+    match postcard::take_from_bytes(bytes).map_err(|_| Malformed)? {
+        (Head::Cancel { id }, _) => Ok(Request::Cancel(id)),
+        (Head::Ping { id }, _) => Ok(Request::Ping(id)),
+        (Head::Answer { .. }, _) => Err(Malformed),
+        (
+            Head::Call { id, names: [gid, service, method], time_left, depth, rights, request, trace, is_packed },
+            body,
+        ) => {
+            let parcel = || {
+                let bad = |why: String| CallError::new(ErrorKind::BadCall, why);
+                if *is_too_long {
+                    return Err(bad("the message is larger than this node reads".to_owned()));
+                }
+                let gid =
+                    if gid == "local" { Gid::local() } else { Gid::new(gid).map_err(|why| bad(why.to_string()))? };
+                let mut context =
+                    CallContext::stated(Duration::from_millis(time_left).min(longest), depth.into(), request, trace)?;
+                context.rights = Rights::from_bits(rights);
+                let call = Call { gid, service: service.into(), method: method.into(), arguments: Vec::new(), context };
+                Ok(Parcel { call, body: bytes.slice_ref(body), is_packed })
+            };
+            Ok(Request::Call(id, parcel()))
+        }
+    }
+}
+
+/// Adds the answer to a request.
+pub fn write_answer(frames: &mut Frames, id: u32, answer: Result<Bytes, CallError>) {
+    let head = Head::Answer { id, is_error: answer.is_err() };
+    let body = answer.unwrap_or_else(|error| {
+        let text = wire::encode_within(&Value::from(error), Limits::default().written);
+        text.unwrap_or_else(|why| wire::encode(&CallError::unwritten_answer(&why).into())).into()
+    });
+    frames.push(Lane::own(id), id, &head, body);
+}
+
+/// Reads the answer to a request, and the request's id.
+pub(super) fn read_answer(
+    Received { bytes, is_too_long }: &Received,
+) -> Result<(u32, Result<Bytes, CallError>), Malformed> {
+    let Ok((Head::Answer { id, is_error }, body)) = postcard::take_from_bytes(bytes) else { return Err(Malformed) };
+    let answer = match (is_too_long, is_error) {
+        (true, _) => Err(CallError::new(ErrorKind::BadAnswer, "the answer is larger than this node reads")),
+        (false, true) => Err(CallError::from_value(wire::decode(body, &Limits::default()).map_err(|_| Malformed)?)),
+        (false, false) => Ok(bytes.slice_ref(body)),
+    };
+    Ok((id, answer))
+}

@@ -1,0 +1,34 @@
+//! A *link*: one connection that carries the calls of a node on another, many at a time.
+//!
+//! ```text
+//! caller -> node   Call { id, names, context, is_packed }, arguments
+//!                  Cancel { id }                    nobody waits for the answer any more
+//!                  Ping { id }                      answered once the earlier calls of its lane have begun
+//! node -> caller   Answer { id, is_error }, answer
+//! ```
+//!
+//! The arguments are one [packed](crate::packed) message, or the body that the same call would have over HTTP. So is the answer.
+//! Gossip and membership are calls like any other, and one-way messages are calls that carry [`posts`].
+//!
+//! - `frames.rs` cuts messages into frames and joins frames into batches. It keeps the order within a *lane*, which is an actor.
+//! - `message.rs` has the heads of the messages.
+//! - `caller.rs` is the end that makes calls: their deadlines, and when the link is silent or unused.
+//!
+//! Nothing here knows the socket, which carries whole batches in order: a WebSocket between processes, a queue in the simulator. The
+//! socket also authenticates. A link has one direction, so that the node that is called knows of each call who makes it.
+
+mod caller;
+mod frames;
+mod message;
+pub mod posts;
+#[cfg(test)]
+mod tests;
+
+pub use self::{
+    caller::{CallerEnd, Ended, Health},
+    frames::{BATCH, Frames, Lane, Malformed, Received},
+    message::{Parcel, Request, read_request, write_answer},
+};
+
+/// The version of the messages. It rises when one of them changes.
+pub const VERSION: u32 = 1;

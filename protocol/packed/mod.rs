@@ -1,0 +1,173 @@
+//! [`Packed`]: a typed message as bytes, from its sender to the handler that reads it.
+//!
+//! The format is CBOR (RFC 8949) with the data model of serde_json, so that a type means the same on a link, in plain JSON and in
+//! JavaScript, and two versions of a program can differ by optional fields:
+//!
+//! | Rust | CBOR |
+//! |---|---|
+//! | struct, map | a map whose keys are text |
+//! | unit variant; any other variant | its name; a map with its name as the only key |
+//! | `None`, `()` | null |
+//! | integers up to 128 bits, floats | integers or bignums, and floats of the same width |
+//! | `Vec<u8>`, `&[u8]`, `serde_bytes` | a byte string |
+//! | [`Value`] and the types in it | tag 262 around the text of the [typed form](crate::wire) |
+//!
+//! `cbor4ii` writes and reads the items. Its binding to serde is not used, because it has another data model: it is not human-readable,
+//! which changes addresses and UUIDs and breaks them inside untagged enums, it writes `()` as an array, and it reads no integer as a float.
+
+mod read;
+#[cfg(test)]
+mod tests;
+mod write;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::{
+    call::{Answer, CallError, ErrorKind, Reply, outcome::is_result, reply_from_result, result_from_reply},
+    value::{ConversionError, Value},
+};
+
+/// The head of an embedded [`Value`]: the tag for embedded JSON.
+const EMBEDDED: [u8; 3] = [0xd9, 0x01, 0x06];
+
+/// The head of a [blob](Packed::blob): the tag for bytes that JSON shows as Base64, and a byte string with a length of four bytes.
+const BLOB: [u8; 2] = [0xd6, 0x5a];
+
+/// The head of a result that is no error: a map with the key `Ok`.
+const OK: &[u8] = b"\xa1\x62Ok";
+
+/// A message or a result as bytes. A clone shares them.
+///
+/// ```
+/// use chinwag_protocol::packed::Packed;
+///
+/// let packed = Packed::new(&(vec![7_u8; 1_000], -0.0_f64, u128::MAX))?;
+/// assert!(packed.bytes().len() < 1_050);
+/// let (bytes, zero, large): (Vec<u8>, f64, u128) = packed.read()?;
+/// assert_eq!((bytes.len(), zero.is_sign_negative(), large), (1_000, true, u128::MAX));
+/// # Ok::<(), chinwag_protocol::value::ConversionError>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Packed(Bytes);
+
+impl From<Bytes> for Packed {
+    /// Takes bytes as they have arrived. They are checked when they are read.
+    fn from(bytes: Bytes) -> Packed {
+        Packed(bytes)
+    }
+}
+
+impl From<Packed> for Bytes {
+    fn from(packed: Packed) -> Bytes {
+        packed.0
+    }
+}
+
+impl Packed {
+    /// Serializes a message.
+    ///
+    /// # Errors
+    /// As [`Value::from_serialize`].
+    pub fn new<T: Serialize + ?Sized>(message: &T) -> Result<Packed, ConversionError> {
+        write::after(&[], message).map(Packed)
+    }
+
+    /// Returns the bytes.
+    pub fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// Deserializes the message, within the default [`Limits`](crate::value::Limits) on depth and on the number of values.
+    ///
+    /// # Errors
+    /// If the type expects something else, with the position and what was found there, or if the bytes are malformed.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, ConversionError> {
+        read::whole(&self.0, |reader| T::deserialize(reader))
+    }
+
+    /// Returns what [`Value::from_serialize`] makes of the message, for a receiver that takes values.
+    ///
+    /// # Errors
+    /// If the bytes are malformed or exceed the limits. Each byte of a byte string counts as a value.
+    pub fn to_value(&self) -> Result<Value, ConversionError> {
+        match self.as_blob() {
+            Some(blob) => Ok(BASE64_STANDARD.encode(blob).into()),
+            None => read::whole(&self.0, read::Reader::value),
+        }
+    }
+
+    /// Returns whether the message may contain a [`Value`], and so a function. It does not if this is false.
+    pub fn may_embed_values(&self) -> bool {
+        self.as_blob().is_none() && memchr::memmem::find(&self.0, &EMBEDDED).is_some()
+    }
+
+    /// Packs the bytes that `write` appends, which have a format of their own. As a value, they are Base64.
+    pub fn blob(write: impl FnOnce(Vec<u8>) -> Vec<u8>) -> Packed {
+        let mut bytes = write([&BLOB[..], &[0; 4]].concat());
+        let length = u32::try_from(bytes.len() - 6).unwrap_or(u32::MAX);
+        bytes[2..6].copy_from_slice(&length.to_be_bytes());
+        Packed(bytes.into())
+    }
+
+    /// Returns the bytes of a [blob](Packed::blob).
+    pub fn as_blob(&self) -> Option<Bytes> {
+        self.0.strip_prefix(&BLOB)?.get(4..).map(|blob| self.0.slice_ref(blob))
+    }
+
+    /// Returns the bytes of a blob that has become a value.
+    pub fn blob_of_value(value: &Value) -> Option<Bytes> {
+        BASE64_STANDARD.decode(value.as_str()?).ok().map(Bytes::from)
+    }
+
+    /// The result of a handler that returns nothing.
+    pub const NOTHING: Packed = Packed(Bytes::from_static(b"\xa1\x62Ok\xf6"));
+
+    /// Serializes the result of an actor. Every result is packed as a `Result`, so that sender and receiver can differ in that.
+    ///
+    /// # Errors
+    /// If the result cannot be serialized. The error says that the handler has run.
+    pub fn of_result<R: Serialize + DeserializeOwned>(result: &R) -> Result<Packed, CallError> {
+        let head = if is_result::<R>() { &[] } else { OK };
+        write::after(head, result).map(Packed).map_err(|why| CallError::from(why).of_handler())
+    }
+
+    /// Packs the answer of a service as a result.
+    ///
+    /// # Errors
+    /// As [`of_result`](Packed::of_result).
+    pub fn of_answer(answer: Answer) -> Result<Packed, CallError> {
+        Packed::of_result(&answer.into_value())
+    }
+
+    /// Returns whether this result is an error that the actor has returned.
+    pub fn is_error(&self) -> bool {
+        !self.0.starts_with(OK)
+    }
+
+    /// Returns a result as the reply that a caller with values gets.
+    ///
+    /// # Errors
+    /// [`ErrorKind::ActorError`] if the actor has returned an error, and [`ErrorKind::BadAnswer`] if the bytes are no result.
+    pub fn to_reply(&self) -> Reply {
+        reply_from_result(&self.read::<Result<Value, Value>>().map_err(bad_result)?)
+    }
+}
+
+/// Reads the result of an actor. This is [`result_from_reply`] for a packed result.
+///
+/// # Errors
+/// As [`result_from_reply`].
+pub fn read_result<R: DeserializeOwned>(reply: Result<Packed, CallError>) -> Result<R, CallError> {
+    match reply {
+        Ok(packed) if is_result::<R>() => packed.read().map_err(bad_result),
+        Ok(packed) if packed.is_error() => result_from_reply(packed.to_reply()),
+        Ok(packed) => read::whole(&packed.0[OK.len()..], |reader| R::deserialize(reader)).map_err(bad_result),
+        Err(error) => result_from_reply(Err(error)),
+    }
+}
+
+fn bad_result(why: ConversionError) -> CallError {
+    CallError::new(ErrorKind::BadAnswer, format!("the actor's result: {why}"))
+}

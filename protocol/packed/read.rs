@@ -1,0 +1,321 @@
+//! From CBOR to a Rust type, or to a [`Value`].
+
+use std::convert::Infallible;
+
+use cbor4ii::core::{
+    dec::{self, Decode, Reference},
+    major, marker, types,
+};
+use serde::{
+    de::{
+        self, DeserializeSeed, Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor,
+        value::MapAccessDeserializer,
+    },
+    forward_to_deserialize_any,
+};
+
+use super::EMBEDDED;
+use crate::{
+    bridge::{
+        de::{Key, all_read, visit_bytes_as_seq},
+        native::{BIGINT, DATE, ERROR, FUNCTION, VALUE},
+    },
+    value::{Array, ConversionError, Limits, Object, Value, walk::Walk},
+    wire,
+};
+
+type Read<T> = Result<T, ConversionError>;
+
+/// The first bytes of a positive and a negative bignum.
+const POSITIVE: u8 = 0xc2;
+const NEGATIVE: u8 = 0xc3;
+
+/// Reads one item, after which the bytes must end.
+pub(super) fn whole<'b, T>(bytes: &'b [u8], read: impl FnOnce(&mut Reader<'b>) -> Read<T>) -> Read<T> {
+    let Limits { depth, values, .. } = Limits::default();
+    let mut reader = Reader { rest: bytes, levels: depth, values };
+    let item = read(&mut reader)?;
+    if reader.rest.is_empty() { Ok(item) } else { Err(malformed("bytes follow the message")) }
+}
+
+pub(super) struct Reader<'b> {
+    rest: &'b [u8],
+    /// How many more levels and values the message may have.
+    levels: usize,
+    values: usize,
+}
+
+impl<'b> dec::Read<'b> for Reader<'b> {
+    type Error = Infallible;
+
+    #[inline]
+    fn fill<'short>(&'short mut self, _: usize) -> Result<Reference<'b, 'short>, Infallible> {
+        Ok(Reference::Long(self.rest))
+    }
+
+    #[inline]
+    fn advance(&mut self, length: usize) {
+        self.rest = self.rest.get(length..).unwrap_or_default();
+    }
+}
+
+#[cold]
+fn malformed(why: impl std::fmt::Display) -> ConversionError {
+    ConversionError::custom(format_args!("the bytes are no message: {why}"))
+}
+
+#[cold]
+fn exceeded(what: &str, most: usize) -> ConversionError {
+    ConversionError::custom(format_args!("a message has at most {most} {what}"))
+}
+
+impl<'b> Reader<'b> {
+    #[inline]
+    fn item<T: Decode<'b>>(&mut self) -> Read<T> {
+        T::decode(self).map_err(malformed)
+    }
+
+    #[inline]
+    fn peek(&self) -> Read<u8> {
+        self.rest.first().copied().ok_or_else(|| malformed("they end too early"))
+    }
+
+    #[inline]
+    fn count(&mut self, values: usize) -> Read<()> {
+        self.values = self.values.checked_sub(values).ok_or_else(|| exceeded("values", Limits::default().values))?;
+        Ok(())
+    }
+
+    /// Reads what is one level deeper.
+    #[inline]
+    fn below<T>(&mut self, read: impl FnOnce(&mut Self) -> Read<T>) -> Read<T> {
+        self.levels = self.levels.checked_sub(1).ok_or_else(|| exceeded("levels", Limits::default().depth))?;
+        let item = read(self);
+        self.levels += 1;
+        item
+    }
+
+    /// Reads an array or a map, all of whose entries `read` has to take.
+    #[inline]
+    fn container<T>(&mut self, read: impl FnOnce(&mut Entries<'_, 'b>) -> Read<T>) -> Read<T> {
+        let is_map = dec::if_major(self.peek()?) == major::MAP;
+        let left = if is_map { types::Map::len(self) } else { types::Array::len(self) }.map_err(malformed)?;
+        self.below(|reader| {
+            let mut entries = Entries { reader, left, index: 0, key: "" };
+            let item = read(&mut entries)?;
+            if entries.left == Some(0) { Ok(item) } else { entries.end(is_map).map(|()| item) }
+        })
+    }
+
+    #[inline]
+    fn is_embedded(&self) -> bool {
+        self.rest.starts_with(&EMBEDDED)
+    }
+
+    /// Reads the next item as a value.
+    pub(super) fn value(&mut self) -> Read<Value> {
+        if self.is_embedded() {
+            self.rest = &self.rest[EMBEDDED.len()..];
+            let limits = Limits { bytes: usize::MAX, depth: self.levels, values: self.values, ..Limits::default() };
+            let value =
+                wire::decode(self.item::<types::Bytes<&[u8]>>()?.0, &limits).map_err(ConversionError::custom)?;
+            // holes make many values of a short text
+            self.values = self.values.saturating_sub(value.memory_bytes() / (8 * size_of::<Value>()));
+            return Ok(value);
+        }
+        match dec::if_major(self.peek()?) {
+            major::BYTES => {
+                let bytes = self.item::<types::Bytes<&[u8]>>()?.0;
+                self.count(bytes.len())?;
+                Ok(bytes.iter().copied().collect::<Array>().into())
+            }
+            major::ARRAY => self.container(|entries| {
+                let mut array = Array::new();
+                while entries.has_next()? {
+                    array.push(entries.reader.value()?);
+                }
+                Ok(array.into())
+            }),
+            major::MAP => self.container(|entries| {
+                let mut object = Object::new();
+                while entries.has_next()? {
+                    object.insert(entries.reader.item::<&str>()?, entries.reader.value()?);
+                }
+                Ok(object.into())
+            }),
+            _ => self.deserialize_any(crate::bridge::native::ValueVisitor),
+        }
+    }
+}
+
+/// Lets the deserializer of values answer for the next item.
+macro_rules! as_value {
+    ($reader:ident.$method:ident($($argument:expr),*)) => {
+        Walk::new(&$reader.value()?).node().$method($($argument),*)
+    };
+}
+
+impl<'de> Deserializer<'de> for &mut Reader<'_> {
+    type Error = ConversionError;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        let first = self.peek()?;
+        match (dec::if_major(first), first) {
+            (major::UNSIGNED, _) => visitor.visit_u64(self.item()?),
+            (major::NEGATIVE, _) | (_, NEGATIVE) => {
+                let integer: i128 = self.item()?;
+                match i64::try_from(integer) {
+                    Ok(integer) => visitor.visit_i64(integer),
+                    Err(_) => visitor.visit_i128(integer),
+                }
+            }
+            (_, POSITIVE) => visitor.visit_u128(self.item()?),
+            (major::STRING, _) => visitor.visit_str(self.item()?),
+            // as in JSON: serde cannot read a `Vec<u8>` from bytes that it has buffered for an untagged enum
+            (major::BYTES, _) => visit_bytes_as_seq(self.item::<types::Bytes<&[u8]>>()?.0, visitor),
+            (major::ARRAY, _) => self.container(|entries| visitor.visit_seq(entries)),
+            (major::MAP, _) => self.container(|entries| visitor.visit_map(entries)),
+            (_, marker::FALSE | marker::TRUE) => visitor.visit_bool(self.item()?),
+            (_, marker::F32) => visitor.visit_f32(self.item()?),
+            (_, marker::F64) => visitor.visit_f64(self.item()?),
+            (_, marker::NULL) => {
+                self.rest = &self.rest[1..];
+                visitor.visit_unit()
+            }
+            _ if self.is_embedded() => as_value!(self.deserialize_any(visitor)),
+            _ => Err(malformed(format_args!("no item begins with {first:#04x}"))),
+        }
+    }
+
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        match dec::if_major(self.peek()?) {
+            major::BYTES => visitor.visit_bytes(self.item::<types::Bytes<&[u8]>>()?.0),
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        self.deserialize_bytes(visitor)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        match self.peek()? {
+            marker::NULL => {
+                self.rest = &self.rest[1..];
+                visitor.visit_none()
+            }
+            _ if self.is_embedded() => as_value!(self.deserialize_option(visitor)),
+            _ => visitor.visit_some(self),
+        }
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Read<V::Value> {
+        match [VALUE, FUNCTION, BIGINT, DATE, ERROR].contains(&name) {
+            true => as_value!(self.deserialize_newtype_struct(name, visitor)),
+            false => visitor.visit_newtype_struct(self),
+        }
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Read<V::Value> {
+        match dec::if_major(self.peek()?) {
+            major::STRING => visitor.visit_enum(de::value::StrDeserializer::new(self.item()?)),
+            major::MAP => self.container(|entries| visitor.visit_enum(MapAccessDeserializer::new(entries))),
+            _ => as_value!(self.deserialize_enum(name, variants, visitor)),
+        }
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        self.deserialize_bytes(IgnoredAny)?;
+        visitor.visit_unit()
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string unit unit_struct seq tuple tuple_struct map struct
+        identifier
+    }
+}
+
+/// Reads the elements of an array, or the keys and values of a map.
+struct Entries<'r, 'b> {
+    reader: &'r mut Reader<'b>,
+    /// `None` while the length is unknown.
+    left: Option<usize>,
+    /// The number of entries that have been begun.
+    index: u32,
+    key: &'b str,
+}
+
+impl Entries<'_, '_> {
+    /// Begins the next entry, if there is one.
+    #[inline]
+    fn has_next(&mut self) -> Read<bool> {
+        if self.left.is_none() && dec::is_break(self.reader).map_err(malformed)? {
+            self.left = Some(0);
+        }
+        if self.left == Some(0) {
+            return Ok(false);
+        }
+        self.left = self.left.map(|left| left - 1);
+        self.index += 1;
+        self.reader.count(1).map(|()| true)
+    }
+
+    /// Checks that no entry is left.
+    fn end(&mut self, is_map: bool) -> Read<()> {
+        let taken = self.index;
+        while self.has_next()? {
+            for _ in 0..=usize::from(is_map) {
+                self.reader.deserialize_bytes(IgnoredAny)?;
+            }
+        }
+        all_read((), self.index as usize, (self.index - taken) as usize)
+    }
+
+    /// A length from outside does not decide how much memory a type reserves.
+    fn hint(&self) -> Option<usize> {
+        self.left.map(|left| left.min(self.reader.rest.len()))
+    }
+}
+
+impl<'de> SeqAccess<'de> for Entries<'_, '_> {
+    type Error = ConversionError;
+
+    #[inline]
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
+        if !self.has_next()? {
+            return Ok(None);
+        }
+        seed.deserialize(&mut *self.reader).map(Some).map_err(|error| error.within(self.index - 1))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.hint()
+    }
+}
+
+impl<'de> MapAccess<'de> for Entries<'_, '_> {
+    type Error = ConversionError;
+
+    #[inline]
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
+        if !self.has_next()? {
+            return Ok(None);
+        }
+        self.key = self.reader.item()?;
+        seed.deserialize(Key(self.key)).map(Some)
+    }
+
+    #[inline]
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {
+        seed.deserialize(&mut *self.reader).map_err(|error| error.within(self.key))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.hint()
+    }
+}

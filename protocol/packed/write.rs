@@ -1,0 +1,353 @@
+//! From a Rust type to CBOR.
+
+use std::{any::type_name, convert::Infallible, ops::Range};
+
+use bytes::Bytes;
+use cbor4ii::core::{
+    enc::{self, Encode},
+    types,
+};
+use serde::ser::{self, Error as _, Impossible, Serialize};
+
+use super::EMBEDDED;
+use crate::{
+    bridge::{
+        native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, VALUE},
+        ser::key_text,
+    },
+    value::{ConversionError, Text, Value},
+    wire,
+};
+
+type Written = Result<(), ConversionError>;
+
+/// The first byte of an array or map of unknown length has these bits set, and [`BREAK`] ends it.
+const UNKNOWN_LENGTH: u8 = 0x1f;
+const BREAK: u8 = 0xff;
+
+/// Returns `head`, followed by a value.
+pub(super) fn after<T: Serialize + ?Sized>(head: &[u8], value: &T) -> Result<Bytes, ConversionError> {
+    // a guess: most messages fit, so that they are not copied while they grow
+    let mut writer = Writer(Vec::with_capacity(192));
+    writer.0.extend_from_slice(head);
+    value.serialize(&mut writer)?;
+    Ok(writer.0.into())
+}
+
+struct Writer(Vec<u8>);
+
+impl enc::Write for Writer {
+    type Error = Infallible;
+
+    #[inline]
+    fn push(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+}
+
+impl Writer {
+    #[inline]
+    fn item(&mut self, item: impl Encode) -> Written {
+        item.encode(self).map_err(ConversionError::custom)
+    }
+
+    /// Begins an array or a map.
+    #[inline]
+    fn open(&mut self, is_map: bool, length: Option<usize>) -> Result<Container<'_>, ConversionError> {
+        let start = self.0.len();
+        let written = match is_map {
+            true => types::Map::bounded(length.unwrap_or(0), self),
+            false => types::Array::bounded(length.unwrap_or(0), self),
+        };
+        written.map_err(ConversionError::custom)?;
+        Ok(Container {
+            head: start..self.0.len(),
+            stated: length.unwrap_or(0),
+            count: 0,
+            key: Text::default(),
+            writer: self,
+        })
+    }
+
+    /// Begins the content of a variant.
+    #[inline]
+    fn variant(&mut self, name: &str) -> Written {
+        types::Map::bounded(1, self).map_err(ConversionError::custom)?;
+        self.item(name)
+    }
+}
+
+macro_rules! items {
+    ($($method:ident($kind:ty))*) => {$(
+        #[inline]
+        fn $method(self, item: $kind) -> Written {
+            self.item(item)
+        }
+    )*};
+}
+
+impl<'w> ser::Serializer for &'w mut Writer {
+    type Ok = ();
+    type Error = ConversionError;
+    type SerializeSeq = Container<'w>;
+    type SerializeTuple = Container<'w>;
+    type SerializeTupleStruct = Container<'w>;
+    type SerializeTupleVariant = Container<'w>;
+    type SerializeMap = Container<'w>;
+    type SerializeStruct = Container<'w>;
+    type SerializeStructVariant = Container<'w>;
+
+    items! {
+        serialize_bool(bool) serialize_str(&str) serialize_f32(f32) serialize_f64(f64)
+        serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64) serialize_i128(i128)
+        serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_u128(u128)
+    }
+
+    fn serialize_char(self, letter: char) -> Written {
+        self.item(&*letter.encode_utf8(&mut [0; 4]))
+    }
+
+    fn serialize_bytes(self, bytes: &[u8]) -> Written {
+        // the fields that follow must not make the vector copy the bytes again
+        self.0.reserve(bytes.len() + 256);
+        self.item(types::Bytes(bytes))
+    }
+
+    fn serialize_none(self) -> Written {
+        self.item(types::Null)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Written {
+        value.serialize(self)
+    }
+
+    fn serialize_unit(self) -> Written {
+        self.item(types::Null)
+    }
+
+    fn serialize_unit_struct(self, _: &'static str) -> Written {
+        self.item(types::Null)
+    }
+
+    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Written {
+        self.item(variant)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Written {
+        if ![VALUE, FUNCTION, BIGINT, DATE, ERROR].contains(&name) {
+            return value.serialize(self);
+        }
+        let text = wire::encode_within(&Value::from_serialize(&Newtype(name, value))?, PASSAGE);
+        self.0.extend_from_slice(&EMBEDDED);
+        self.serialize_bytes(text.map_err(ConversionError::custom)?.as_bytes())
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &'static str,
+        _: u32,
+        variant: &'static str,
+        value: &T,
+    ) -> Written {
+        self.variant(variant)?;
+        value.serialize(self).map_err(|error| error.within(variant))
+    }
+
+    /// serde writes a `Vec<u8>` as a sequence like any other. The type of the elements tells it apart; if its name ever changes, such
+    /// a vector only becomes longer.
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, elements: I) -> Written {
+        let mut elements = elements.into_iter();
+        let length = Some(elements.size_hint()).and_then(|(least, most)| most.filter(|most| *most == least));
+        if type_name::<I::Item>() == "&u8" && length != Some(0) {
+            let bytes: Vec<u8> = elements.map(|byte| byte.serialize(Byte).unwrap_or_default()).collect();
+            return self.serialize_bytes(&bytes);
+        }
+        let mut array = self.open(false, length)?;
+        elements.try_for_each(|element| array.element(&element))?;
+        array.close()
+    }
+
+    fn serialize_seq(self, length: Option<usize>) -> Result<Container<'w>, ConversionError> {
+        self.open(false, length)
+    }
+
+    fn serialize_tuple(self, length: usize) -> Result<Container<'w>, ConversionError> {
+        self.open(false, Some(length))
+    }
+
+    fn serialize_tuple_struct(self, _: &'static str, length: usize) -> Result<Container<'w>, ConversionError> {
+        self.open(false, Some(length))
+    }
+
+    fn serialize_tuple_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        variant: &'static str,
+        length: usize,
+    ) -> Result<Container<'w>, ConversionError> {
+        self.variant(variant)?;
+        self.open(false, Some(length))
+    }
+
+    fn serialize_map(self, length: Option<usize>) -> Result<Container<'w>, ConversionError> {
+        self.open(true, length)
+    }
+
+    #[inline]
+    fn serialize_struct(self, _: &'static str, length: usize) -> Result<Container<'w>, ConversionError> {
+        self.open(true, Some(length))
+    }
+
+    fn serialize_struct_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        variant: &'static str,
+        length: usize,
+    ) -> Result<Container<'w>, ConversionError> {
+        self.variant(variant)?;
+        self.open(true, Some(length))
+    }
+}
+
+/// A newtype struct with its content.
+struct Newtype<'a, T: ?Sized>(&'static str, &'a T);
+
+impl<T: Serialize + ?Sized> Serialize for Newtype<'_, T> {
+    fn serialize<S: ser::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_newtype_struct(self.0, self.1)
+    }
+}
+
+/// An array or a map that is being written.
+struct Container<'w> {
+    writer: &'w mut Writer,
+    head: Range<usize>,
+    /// The length that the head states.
+    stated: usize,
+    count: usize,
+    /// The last key of a map.
+    key: Text,
+}
+
+impl Container<'_> {
+    #[inline]
+    fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
+        let index = u32::try_from(self.count).unwrap_or(u32::MAX);
+        self.count += 1;
+        value.serialize(&mut *self.writer).map_err(|error| error.within(index))
+    }
+
+    #[inline]
+    fn field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Written {
+        self.count += 1;
+        self.writer.item(key)?;
+        value.serialize(&mut *self.writer).map_err(|error| error.within(key))
+    }
+
+    /// Ends the container. A type need not state its length, and JSON forgives a wrong one.
+    #[inline]
+    fn close(self) -> Written {
+        if self.count != self.stated {
+            let bytes = &mut self.writer.0;
+            bytes[self.head.start] |= UNKNOWN_LENGTH;
+            bytes.drain(self.head.start + 1..self.head.end);
+            bytes.push(BREAK);
+        }
+        Ok(())
+    }
+}
+
+macro_rules! containers {
+    ($($trait:ident $method:ident($($key:ident)?) $add:ident;)*) => {$(
+        impl ser::$trait for Container<'_> {
+            type Ok = ();
+            type Error = ConversionError;
+
+            #[inline]
+            fn $method<T: Serialize + ?Sized>(&mut self, $($key: &'static str,)? value: &T) -> Written {
+                self.$add($($key,)? value)
+            }
+
+            #[inline]
+            fn end(self) -> Written {
+                self.close()
+            }
+        }
+    )*};
+}
+containers! {
+    SerializeSeq serialize_element() element;
+    SerializeTuple serialize_element() element;
+    SerializeTupleStruct serialize_field() element;
+    SerializeTupleVariant serialize_field() element;
+    SerializeStruct serialize_field(key) field;
+    SerializeStructVariant serialize_field(key) field;
+}
+
+impl ser::SerializeMap for Container<'_> {
+    type Ok = ();
+    type Error = ConversionError;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Written {
+        self.count += 1;
+        self.key = key_text(key)?;
+        self.writer.item(self.key.as_str())
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
+        value.serialize(&mut *self.writer).map_err(|error| error.within(self.key.as_str()))
+    }
+
+    fn end(self) -> Written {
+        self.close()
+    }
+}
+
+/// A serializer that takes a `u8` and nothing else.
+struct Byte;
+
+type Never = Impossible<u8, std::fmt::Error>;
+
+macro_rules! refuse {
+    ($($method:ident $(<$T:ident>)? ($($argument:ty),*) -> $made:ty;)*) => {$(
+        fn $method $(<$T: Serialize + ?Sized>)? (self, $(_: $argument),*) -> Result<$made, std::fmt::Error> {
+            Err(std::fmt::Error)
+        }
+    )*};
+}
+
+impl ser::Serializer for Byte {
+    type Ok = u8;
+    type Error = std::fmt::Error;
+    type SerializeSeq = Never;
+    type SerializeTuple = Never;
+    type SerializeTupleStruct = Never;
+    type SerializeTupleVariant = Never;
+    type SerializeMap = Never;
+    type SerializeStruct = Never;
+    type SerializeStructVariant = Never;
+
+    #[inline]
+    fn serialize_u8(self, byte: u8) -> Result<u8, std::fmt::Error> {
+        Ok(byte)
+    }
+
+    refuse! {
+        serialize_bool(bool) -> u8; serialize_char(char) -> u8; serialize_str(&str) -> u8; serialize_bytes(&[u8]) -> u8;
+        serialize_i8(i8) -> u8; serialize_i16(i16) -> u8; serialize_i32(i32) -> u8; serialize_i64(i64) -> u8;
+        serialize_u16(u16) -> u8; serialize_u32(u32) -> u8; serialize_u64(u64) -> u8;
+        serialize_f32(f32) -> u8; serialize_f64(f64) -> u8;
+        serialize_none() -> u8; serialize_some<T>(&T) -> u8; serialize_unit() -> u8;
+        serialize_unit_struct(&'static str) -> u8;
+        serialize_unit_variant(&'static str, u32, &'static str) -> u8;
+        serialize_newtype_struct<T>(&'static str, &T) -> u8;
+        serialize_newtype_variant<T>(&'static str, u32, &'static str, &T) -> u8;
+        serialize_seq(Option<usize>) -> Never; serialize_tuple(usize) -> Never; serialize_map(Option<usize>) -> Never;
+        serialize_tuple_struct(&'static str, usize) -> Never; serialize_struct(&'static str, usize) -> Never;
+        serialize_tuple_variant(&'static str, u32, &'static str, usize) -> Never;
+        serialize_struct_variant(&'static str, u32, &'static str, usize) -> Never;
+    }
+}

@@ -1,0 +1,79 @@
+//! [`Bundle`]: the typed messages of one origin for one actor that travel as one rumor.
+//!
+//! ```text
+//! remote    {service: "gossip", method: "bundle"}
+//! message   [actor, the first method, the number of letters, the letters in Base64[, options]]
+//! ```
+//!
+//! A bundle is an ordinary rumor with a text in it. Every relay therefore passes its bytes on unchanged, also a reference node or one of
+//! an earlier release, and all nodes compute the same digest. Only members that perform it decode it.
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+
+use super::Message;
+use crate::{
+    call::{CallError, ErrorKind, Remote},
+    link::posts::{Letter, MOST_LETTERS, read_letters, write_letters},
+    packed::Packed,
+    value::{Text, Value},
+};
+
+/// Typed messages for one actor.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Bundle {
+    /// The name of the actor.
+    pub actor: Text,
+    /// The messages, in order.
+    pub letters: Vec<Letter>,
+    /// The options of the calls, which say what tags a member must have.
+    pub options: Option<Value>,
+}
+
+impl Bundle {
+    /// Returns the bundle as the message of a rumor.
+    pub fn to_message(&self) -> Message {
+        let method = self.letters.first().map(|letter| letter.method.clone()).unwrap_or_default();
+        let text = BASE64_STANDARD.encode(write_letters(&self.letters, Vec::new()));
+        let head = [self.actor.clone().into(), method.into(), Value::from(self.letters.len() as u64), text.into()];
+        Message::new(
+            Vec::from_iter(head.into_iter().chain(self.options.clone())).into(),
+            Remote::new("gossip", "bundle"),
+        )
+    }
+
+    /// Reads the bundle in a message, or returns `None` if the message is a single call.
+    pub fn read(message: &Message) -> Option<Result<Bundle, CallError>> {
+        let (actor, _, count) = head(message)?;
+        let arguments = message.arguments.as_array()?;
+        let letters = arguments.get(3).and_then(Packed::blob_of_value).and_then(|bytes| read_letters(&bytes).ok());
+        let bundle = |letters| Bundle { actor: actor.into(), letters, options: arguments.get(4).cloned() };
+        let malformed = || CallError::new(ErrorKind::BadArgument, format!("the messages for {actor} are malformed"));
+        Some(letters.filter(|letters| letters.len() as u64 == count).map(bundle).ok_or_else(malformed))
+    }
+}
+
+/// Returns the actor, the first method and the number of letters, if the message is a bundle.
+fn head(message: &Message) -> Option<(&str, &str, u64)> {
+    let Remote { gid, service, method, .. } = &message.remote;
+    let arguments =
+        message.arguments.as_array().filter(|_| gid.is_local() && service == "gossip" && method == "bundle")?;
+    let count = arguments.get(2)?.as_f64().filter(|count| (1.0..=MOST_LETTERS as f64).contains(count))?;
+    Some((arguments.get(0)?.as_str()?, arguments.get(1)?.as_str()?, count as u64))
+}
+
+impl Message {
+    /// Returns the service and the method that the message calls, or the first one of a [`Bundle`], and the number of calls.
+    pub fn calls(&self) -> (&str, &str, u64) {
+        head(self).unwrap_or((&self.remote.service, &self.remote.method, 1))
+    }
+
+    /// Returns whether the message is a [`Bundle`].
+    pub fn is_bundle(&self) -> bool {
+        head(self).is_some()
+    }
+
+    /// Returns whether the message is news of membership, and none of an application.
+    pub fn is_news(&self) -> bool {
+        self.remote.gid.is_local() && self.remote.service == "gossip" && !self.is_bundle()
+    }
+}

@@ -1,0 +1,320 @@
+//! [`Order`]: holds a rumor back until the earlier ones of its origin have been performed, or are known to be lost.
+//!
+//! ```text
+//! a rumor is new                    add      it waits behind the earlier ones of its origin
+//! the one before it was performed   next  -> Perform
+//! it has waited for a tick          missing  the driver asks the origin for the one before it
+//! the origin has not, or is dead    denied   after a few of these, in which comparisons go on: next -> Gap, Perform
+//! ```
+//!
+//! A rumor names its predecessor ([`Place`]), because the numbers of an origin have holes: the news of membership use them, too, and
+//! need no order. While an origin is cut off, its missing rumor may still come, so the later ones wait for as long as rumors are retained.
+
+use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
+
+use super::{GossipConfig, Id};
+use crate::life::MOST;
+
+/// How often an origin has to deny a rumor until it counts as lost. A guess: comparisons find a rumor within as many ticks if any member
+/// holds it.
+const DENIALS: u8 = 8;
+
+/// Where a rumor stands among those of its origin in its group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Place {
+    /// The life of the origin.
+    pub life: u64,
+    /// The sequence of the rumor before it. It is 0 if there is none, or if no member retains that one any more.
+    pub previous: u64,
+    /// How many messages the origin has sent before it in this life. A rumor can carry several.
+    pub number: u64,
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}/{}", self.life, self.previous, self.number)
+    }
+}
+
+impl FromStr for Place {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Place, &'static str> {
+        let mut numbers = text.split('/').map(|number| number.parse().ok().filter(|number| *number <= MOST));
+        match [(); 4].map(|()| numbers.next()) {
+            [Some(Some(life)), Some(Some(previous)), Some(Some(number)), None] => Ok(Place { life, previous, number }),
+            _ => Err("a place is LIFE/PREVIOUS/NUMBER"),
+        }
+    }
+}
+
+/// A new rumor. `T` is what performs it.
+#[derive(Debug)]
+pub struct Arrival<T> {
+    /// Its place.
+    pub place: Place,
+    /// The number of its messages.
+    pub messages: u64,
+    /// The memory that it takes.
+    pub bytes: usize,
+    /// What performs it, or `None` if it only says that its predecessor exists.
+    pub rumor: Option<T>,
+}
+
+/// What a member does next.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Step<T> {
+    /// Perform this rumor.
+    Perform(T),
+    /// Report that this many messages of the origin are lost.
+    Gap(u64),
+    /// Drop this rumor, which has been reported as lost.
+    Skip(T),
+}
+
+/// The rumors of one group that a member holds back.
+#[derive(Debug)]
+pub struct Order<P, T> {
+    /// By life and sequence. No origin is without one.
+    held: BTreeMap<P, Held<T>>,
+    done: BTreeMap<P, Done>,
+    count: usize,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct Held<T> {
+    rumors: BTreeMap<(u64, u64), Arrival<T>>,
+    /// Since when the first of them has been the first, and how often its predecessor was denied since.
+    since: Duration,
+    denials: u8,
+}
+
+/// How far the rumors of an origin have been performed.
+#[derive(Clone, Copy, Debug, Default)]
+struct Done {
+    life: u64,
+    /// The number of the next message, if it is known.
+    number: Option<u64>,
+    /// The rumors up to this sequence that have not come yet were reported as lost.
+    lost: u64,
+}
+
+impl<P, T> Default for Order<P, T> {
+    fn default() -> Self {
+        Order { held: BTreeMap::new(), done: BTreeMap::new(), count: 0, bytes: 0 }
+    }
+}
+
+impl<P: Copy + Ord, T> Order<P, T> {
+    /// Adds a rumor that is new here.
+    pub fn add(&mut self, now: Duration, origin: P, sequence: u64, arrival: Arrival<T>) {
+        let held = self.held.entry(origin).or_insert_with(|| Held { rumors: BTreeMap::new(), since: now, denials: 0 });
+        let key = (arrival.place.life, sequence);
+        if arrival.rumor.is_none() && held.rumors.contains_key(&key) {
+            return;
+        }
+        if held.rumors.first_key_value().is_some_and(|(first, _)| key < *first) {
+            (held.since, held.denials) = (now, 0);
+        }
+        (self.count, self.bytes) = (self.count + 1, self.bytes + arrival.bytes);
+        if let Some(replaced) = held.rumors.insert(key, arrival) {
+            (self.count, self.bytes) = (self.count - 1, self.bytes - replaced.bytes);
+        }
+    }
+
+    /// Notes that a rumor without a place was performed, such as one that a node of an earlier release has passed on.
+    pub fn passed(&mut self, origin: P) {
+        if let Some(done) = self.done.get_mut(&origin) {
+            done.number = None;
+        }
+    }
+
+    /// Returns the origins whose rumors wait.
+    pub fn origins(&self) -> Vec<P> {
+        self.held.keys().copied().collect()
+    }
+
+    /// Returns the next step for the rumors of an origin, if there is one now. `is_known` says whether this member has seen a rumor, or
+    /// has entered the group after it.
+    pub fn next(
+        &mut self,
+        now: Duration,
+        origin: P,
+        config: &GossipConfig,
+        is_known: impl Fn(&Id<P>) -> bool,
+    ) -> Option<Step<T>> {
+        loop {
+            let held = self.held.get_mut(&origin)?;
+            let mut first = held.rumors.first_entry()?;
+            let ((life, sequence), Place { previous, number, .. }) = (*first.key(), first.get().place);
+            let is_known = |sequence| is_known(&Id::Numbered { origin, incarnation: life, sequence });
+            let known = self.done.get(&origin).copied();
+            let mut done = known.filter(|done| done.life == life).unwrap_or(Done { life, ..Done::default() });
+            let is_late = sequence <= done.lost;
+            let is_missing = !is_late && previous > done.lost && previous < sequence && !is_known(previous);
+            if is_missing && held.denials < DENIALS && now.saturating_sub(held.since) < config.retained_age {
+                return None;
+            }
+            let lost = match done.number {
+                _ if is_late => 0,
+                Some(next) => number.saturating_sub(next),
+                // without the number of the last message, each missing rumor counts as one
+                None if is_missing => {
+                    match (1..=previous).rev().take(1 << 16).take_while(|at| !is_known(*at)).count() as u64 {
+                        missing if missing == previous => number,
+                        missing => missing.min(number),
+                    }
+                }
+                None => 0,
+            };
+            let mut step = None;
+            if is_missing || lost > 0 {
+                (done.lost, done.number) = (if is_missing { previous } else { done.lost }, Some(number));
+                first.get_mut().place.previous = 0;
+                step = (lost > 0).then_some(Step::Gap(lost));
+            } else {
+                let Arrival { messages, bytes, rumor, .. } = first.remove();
+                (self.count, self.bytes, held.since, held.denials) = (self.count - 1, self.bytes - bytes, now, 0);
+                if held.rumors.is_empty() {
+                    self.held.remove(&origin);
+                }
+                if is_late {
+                    step = rumor.map(Step::Skip);
+                } else if let Some(rumor) = rumor {
+                    (done.number, step) = (Some(number + messages), Some(Step::Perform(rumor)));
+                }
+            }
+            // the first message of a life needs no memory, so that one rumor costs a large group none
+            if known.map_or(done.number > Some(1) || done.lost > 0, |known| known.life <= life) {
+                if known.is_none() && self.done.len() >= config.origins.max(1) {
+                    self.done.pop_first();
+                }
+                self.done.insert(origin, done);
+            }
+            if step.is_some() {
+                return step;
+            }
+        }
+    }
+
+    /// Returns the rumor that the others of an origin wait for, and since when.
+    pub fn missing(&self, origin: P) -> Option<(Id<P>, Duration)> {
+        let held = self.held.get(&origin)?;
+        let Place { life, previous, .. } = held.rumors.first_key_value()?.1.place;
+        Some((Id::Numbered { origin, incarnation: life, sequence: previous }, held.since))
+    }
+
+    /// Notes that the origin of a rumor does not hold it, or that its process has ended.
+    pub fn denied(&mut self, id: &Id<P>) {
+        let origin = id.origin().filter(|origin| self.missing(*origin).is_some_and(|(missing, _)| missing == *id));
+        if let Some(held) = origin.and_then(|origin| self.held.get_mut(&origin)) {
+            held.denials = held.denials.saturating_add(1);
+        }
+    }
+
+    /// Returns whether a rumor waits here that is not later than this one.
+    pub fn holds_up_to(&self, id: &Id<P>) -> bool {
+        let Id::Numbered { origin, incarnation, sequence } = *id else { return false };
+        let first = self.held.get(&origin).and_then(|held| held.rumors.keys().next());
+        first.is_some_and(|first| *first <= (incarnation, sequence))
+    }
+
+    /// Returns whether there is no room for a rumor. The last room is for those that others wait for.
+    pub fn refuses(&self, id: &Id<P>, config: &GossipConfig) -> bool {
+        let is_beyond =
+            |times: usize| self.count >= times * config.queue_count.max(1) || self.bytes > times * config.queue_bytes;
+        is_beyond(1)
+            && (self.holds_up_to(id)
+                || (is_beyond(2) && id.origin().is_some_and(|origin| !self.held.contains_key(&origin))))
+    }
+
+    /// Returns a number that changes whenever a rumor of an origin arrives or is passed on.
+    pub fn progress(&self, origin: P) -> u64 {
+        let done = self.done.get(&origin).and_then(|done| done.number).unwrap_or(0);
+        done.wrapping_mul(1 << 14).wrapping_add(self.held.get(&origin).map_or(0, |held| held.rumors.len() as u64))
+    }
+
+    /// Returns how many rumors wait.
+    pub fn waiting(&self) -> usize {
+        self.count
+    }
+
+    /// Returns all rumors that wait, in order, because the group ends.
+    pub fn into_rumors(self) -> impl Iterator<Item = T> {
+        self.held.into_values().flat_map(|held| held.rumors.into_values()).filter_map(|arrival| arrival.rumor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// A member, and one origin whose rumors have even sequences and three messages each.
+    #[derive(Default)]
+    struct Member {
+        order: Order<u32, u64>,
+        seen: BTreeSet<u64>,
+        now: Duration,
+    }
+
+    impl Member {
+        fn receive(&mut self, index: u64) -> Vec<Step<u64>> {
+            let place = Place { life: 1, previous: 2 * index, number: 3 * index };
+            self.seen.insert(2 * index + 2);
+            self.order.add(self.now, 0, 2 * index + 2, Arrival { place, messages: 3, bytes: 10, rumor: Some(index) });
+            self.steps()
+        }
+
+        fn steps(&mut self) -> Vec<Step<u64>> {
+            let is_known = |id: &Id<u32>| matches!(id, Id::Numbered { sequence, .. } if self.seen.contains(sequence));
+            std::iter::from_fn(|| self.order.next(self.now, 0, &GossipConfig::default(), is_known)).collect()
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn rumors_are_performed_in_order_however_they_arrive(arriving in Just(Vec::from_iter(0..30_u64)).prop_shuffle()) {
+            let mut member = Member::default();
+            let steps: Vec<_> = arriving.into_iter().flat_map(|index| member.receive(index)).collect();
+            prop_assert_eq!(steps, Vec::from_iter((0..30).map(Step::Perform)));
+            prop_assert_eq!((member.order.count, member.order.bytes), (0, 0));
+        }
+    }
+
+    #[test]
+    fn messages_that_the_origin_denies_are_counted_and_not_performed_later() {
+        let mut member = Member::default();
+        assert_eq!(member.receive(0), [Step::Perform(0)]);
+        assert_eq!(member.receive(3), []);
+        let (missing, _) = member.order.missing(0).unwrap();
+        (1..DENIALS).for_each(|_| member.order.denied(&missing));
+        assert_eq!(member.steps(), []);
+        member.order.denied(&missing);
+        assert_eq!(member.steps(), [Step::Gap(6), Step::Perform(3)]);
+        assert_eq!(member.receive(1), [Step::Skip(1)]);
+        assert_eq!(member.receive(4), [Step::Perform(4)]);
+    }
+
+    #[test]
+    fn the_rumors_of_a_silent_origin_wait_for_as_long_as_the_missing_one_can_come() {
+        let mut member = Member::default();
+        assert_eq!(member.receive(2), []);
+        member.now = GossipConfig::default().retained_age - Duration::from_secs(1);
+        assert_eq!(member.steps(), []);
+        member.now += Duration::from_secs(1);
+        assert_eq!(member.steps(), [Step::Gap(6), Step::Perform(2)]);
+    }
+
+    #[test]
+    fn a_full_member_still_takes_the_rumor_that_the_others_wait_for() {
+        let (mut member, config) = (Member::default(), GossipConfig { queue_count: 2, ..GossipConfig::default() });
+        (1..5).for_each(|index| drop(member.receive(index)));
+        let refuses = |sequence| member.order.refuses(&Id::Numbered { origin: 0, incarnation: 1, sequence }, &config);
+        assert_eq!([2, 12].map(refuses), [false, true]);
+    }
+}

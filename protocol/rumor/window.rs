@@ -1,0 +1,245 @@
+//! [`Window`]: makes an origin wait before the members drop a rumor that one of them still lacks.
+//!
+//! ```text
+//! since the oldest own rumor that is not confirmed, the group has had
+//!   a quarter of what members retain    the origin asks every member whether it has all own rumors up to now
+//!   a half                              the origin starts no rumor until all have
+//! a member reports no progress for `stall_time`, or is gone    it is left behind, until it makes progress again
+//! ```
+//!
+//! The rumors of all origins count, because members retain them together. An origin that sends little asks nobody. One that sends all the
+//! time adds a request for each member and thousand rumors, which is less than a minimum that all members gossip would cost.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use super::{GossipConfig, Place};
+
+/// The pause before a member is asked again that is behind. A guess.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// The most questions under way. A guess.
+const QUESTIONS: usize = 256;
+
+/// A number of rumors, and their memory.
+#[derive(Clone, Copy, Debug, Default)]
+struct Amount {
+    count: u64,
+    bytes: u64,
+}
+
+/// What a member says of the rumors of an origin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// It has all that it was asked about, or it is no living member.
+    Reached,
+    /// It lacks some. The number changes whenever it gets or performs one.
+    Behind(u64),
+    /// It has not answered.
+    Silent,
+}
+
+/// The own rumors of a node in one group.
+#[derive(Debug)]
+pub struct Window<P> {
+    /// The place of the next own rumor, and when the last one was started.
+    next: Place,
+    last_start: Duration,
+    /// The rumors of all origins that this node has had.
+    total: Amount,
+    /// `total` before the oldest own rumor that is not confirmed.
+    since: Option<Amount>,
+    round: Option<Round<P>>,
+    /// The last answers of the members that are left behind.
+    left_behind: BTreeMap<P, Option<u64>>,
+    /// The progress of this node itself while it is behind, and since when it has been the same.
+    own: Option<(u64, Duration)>,
+}
+
+#[derive(Debug)]
+struct Round<P> {
+    /// The place after the last rumor that the members are asked about.
+    mark: Place,
+    total: Amount,
+    open: BTreeMap<P, Asked>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Asked {
+    progress: Option<u64>,
+    progressed: Duration,
+    /// When to ask again, or `None` while a question is under way.
+    due: Option<Duration>,
+}
+
+impl<P> Default for Window<P> {
+    fn default() -> Self {
+        let (next, total, left_behind) = Default::default();
+        Window { next, last_start: Duration::ZERO, total, since: None, round: None, left_behind, own: None }
+    }
+}
+
+impl<P: Copy + Ord> Window<P> {
+    /// Returns the place of an own rumor that is started now.
+    pub fn place(&self, now: Duration, life: u64, config: &GossipConfig) -> Place {
+        match self.next {
+            next if next.life != life => Place { life, previous: 0, number: 0 },
+            next if now.saturating_sub(self.last_start) > config.retained_age => Place { previous: 0, ..next },
+            next => next,
+        }
+    }
+
+    /// Notes an own rumor.
+    pub fn started(&mut self, now: Duration, (place, sequence): (Place, u64), messages: u64, bytes: usize) {
+        (self.next, self.last_start) = (Place { previous: sequence, number: place.number + messages, ..place }, now);
+        self.since.get_or_insert(self.total);
+        self.received(bytes);
+    }
+
+    /// Notes a rumor of another origin.
+    pub fn received(&mut self, bytes: usize) {
+        self.total = Amount { count: self.total.count + 1, bytes: self.total.bytes + bytes as u64 };
+    }
+
+    /// Returns whether the rumors since the oldest unconfirmed one take this share of what members retain.
+    fn has_used(&self, share: u64, config: &GossipConfig) -> bool {
+        self.since.is_some_and(|since| {
+            (self.total.count - since.count) * share >= config.retained_count as u64
+                || (self.total.bytes - since.bytes) * share >= config.retained_bytes as u64
+        })
+    }
+
+    /// Returns whether an own rumor may start. Begins to ask the `members` if it is time for that.
+    pub fn admits<I: Iterator<Item = P>>(
+        &mut self,
+        now: Duration,
+        config: &GossipConfig,
+        members: impl FnOnce() -> I,
+    ) -> bool {
+        if self.round.is_none() && self.has_used(4, config) {
+            let asked = Asked { progress: None, progressed: now, due: Some(now) };
+            let open: BTreeMap<P, Asked> = members().map(|member| (member, asked)).collect();
+            self.left_behind.retain(|member, _| open.contains_key(member));
+            self.round = Some(Round { mark: self.next, total: self.total, open });
+            self.end_round();
+        }
+        !self.has_used(2, config)
+    }
+
+    /// Returns whether an own rumor waits for the actors of this node, which are a member like any other.
+    pub fn waits_for_itself(&mut self, now: Duration, own: Progress, stall_time: Duration) -> bool {
+        self.own = match own {
+            Progress::Behind(number) => self.own.filter(|(last, _)| *last == number).or(Some((number, now))),
+            Progress::Reached | Progress::Silent => None,
+        };
+        self.own.is_some_and(|(_, since)| now.saturating_sub(since) < stall_time)
+    }
+
+    /// Returns whether members are being asked.
+    pub fn is_asking(&self) -> bool {
+        self.round.is_some()
+    }
+
+    /// Returns the members to ask now, each with the place after the last rumor that it should have.
+    pub fn questions(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, Place)> {
+        let Some(Round { mark, open, .. }) = &mut self.round else { return Vec::new() };
+        open.retain(|member, _| is_member(member));
+        let room = QUESTIONS.saturating_sub(open.values().filter(|asked| asked.due.is_none()).count());
+        let due = open
+            .iter_mut()
+            .filter_map(|(member, asked)| asked.due.take_if(|due| *due <= now).map(|_| (*member, *mark)));
+        let questions: Vec<_> = due.take(room).collect();
+        // the round does not wait for a member that is left behind, whose answer only shows whether it is back
+        open.retain(|member, asked| asked.due.is_some() || !self.left_behind.contains_key(member));
+        self.end_round();
+        questions
+    }
+
+    /// Takes the answer to a question about `mark`. Returns whether the member is left behind from now on.
+    pub fn answered(
+        &mut self,
+        now: Duration,
+        (member, mark): (P, Place),
+        progress: Progress,
+        stall_time: Duration,
+    ) -> bool {
+        let number = if let Progress::Behind(number) = progress { Some(number) } else { None };
+        if progress != Progress::Silent
+            && self.left_behind.get(&member).is_some_and(|last| number.is_none() || *last != number)
+        {
+            self.left_behind.remove(&member);
+        }
+        let Some(round) = self.round.as_mut().filter(|round| round.mark == mark) else { return false };
+        let Some(asked) = round.open.get_mut(&member) else { return false };
+        if number.is_some() && number != asked.progress {
+            (asked.progress, asked.progressed) = (number, now);
+        }
+        asked.due = Some(now + PAUSE);
+        let is_stalled = progress != Progress::Reached && now.saturating_sub(asked.progressed) >= stall_time;
+        if is_stalled {
+            self.left_behind.insert(member, asked.progress);
+        }
+        if is_stalled || progress == Progress::Reached {
+            round.open.remove(&member);
+            self.end_round();
+        }
+        is_stalled
+    }
+
+    fn end_round(&mut self) {
+        if let Some(round) = self.round.take_if(|round| round.open.is_empty()) {
+            self.since = (round.mark != self.next).then_some(round.total);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STALL: Duration = Duration::from_secs(10);
+
+    /// Starts rumors until the window is closed, at most a hundred. Members retain 40.
+    fn send(window: &mut Window<u8>, now: Duration) -> usize {
+        let config = GossipConfig { retained_count: 40, ..GossipConfig::default() };
+        let start = |_: &usize| {
+            let place = window.place(now, 1, &config);
+            window
+                .admits(now, &config, || 1..=2)
+                .then(|| window.started(now, (place, place.previous + 1), 1, 10))
+                .is_some()
+        };
+        (0..100).take_while(start).count()
+    }
+
+    /// Lets member 1 say that it has all, and member 2 something else. Returns whether one is left behind.
+    fn ask(window: &mut Window<u8>, now: Duration, second: Progress) -> bool {
+        let questions = window.questions(now, |_| true);
+        let answer = |member| if member == 1 { Progress::Reached } else { second };
+        questions.into_iter().filter(|asked| window.answered(now, *asked, answer(asked.0), STALL)).count() > 0
+    }
+
+    #[test]
+    fn an_origin_waits_for_a_slow_member_for_as_long_as_it_makes_progress() {
+        let mut window = Window::default();
+        assert_eq!(send(&mut window, Duration::ZERO), 20);
+        for round in 0..10 {
+            assert!(!ask(&mut window, STALL * round, Progress::Behind(round.into())));
+            assert_eq!(send(&mut window, STALL * round), 0);
+        }
+        ask(&mut window, STALL * 10, Progress::Reached);
+        assert_eq!(send(&mut window, STALL * 10), 10);
+    }
+
+    #[test]
+    fn a_member_without_progress_is_left_behind_until_it_has_some() {
+        let mut window = Window::default();
+        send(&mut window, Duration::ZERO);
+        assert!(!ask(&mut window, Duration::ZERO, Progress::Behind(1)) && ask(&mut window, STALL, Progress::Behind(1)));
+        assert!(send(&mut window, STALL) > 0);
+        for (second, sends) in [(Progress::Behind(1), true), (Progress::Behind(2), true), (Progress::Behind(2), false)]
+        {
+            assert!(!ask(&mut window, STALL, second));
+            assert_eq!(send(&mut window, STALL) > 0, sends, "{second:?}");
+        }
+    }
+}
