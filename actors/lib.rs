@@ -14,11 +14,12 @@
 //! platform/      what the program gives a node: Transport, Storage, Launcher
 //! telemetry/     counts of calls, metrics, and reports of messages that have failed
 //! request/       Request, Response, and Invoke: the interface of every service; the arguments of `send`
+//! link/          both ends of the links between nodes, over any socket
 //! scripts/       shipped functions: code of other nodes, in a sandbox
 //! cluster/       what a node knows of the members: events, facts, offered actors
 //! persistence/   saves the state that outlives a process
 //! wiring/        the messages between the actors, their addresses, and the state that they share
-//! outbound/      calls on other nodes: lanes, the choice of a member, calls on all, one-way messages
+//! outbound/      calls on other nodes: lanes, the choice of a member, calls on all, one-way messages, bundles of rumors
 //! dispatch/      the pipeline through which every call enters, the route table, and the inbox
 //! local/         the node's own services: routes, comm, groups, status, gossip, membership
 //! handle/        NodeHandle and Group: the typed Rust API
@@ -67,6 +68,7 @@ mod dispatch;
 mod group;
 pub mod handle;
 mod limits;
+pub mod link;
 pub mod local;
 pub mod node;
 pub mod offer;

@@ -10,6 +10,8 @@
 //! a killed node       nodes that have joined through one seed: from SIGKILL until the last has removed it; the same for serf
 //! ```
 //!
+//! A second table has the everyday work of `support/work/`, beside Erlang and NATS.
+//!
 //! Times are medians. The benchmark fails if a run fails, or writes to standard error. serf is left out unless it is on the
 //! path, or `CHINWAG_SERF` names it.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
@@ -31,7 +33,7 @@ use support::{
     cluster::{Change, Cluster, Kind},
     figure, median, none, proc,
     program::PROGRAM,
-    words,
+    words, work,
 };
 
 /// The pause before processes count as idle, and the time for which they are watched.
@@ -97,6 +99,7 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
         row("a killed node is out of all views, ms".to_owned(), median(&removals), 0, of_serf(|serf| serf.removal)),
     ]);
     report.table("rows", &["what", "chinwag", "beside", "its figure", "ratio"], &rows);
+    work::compare(&mut report, &work::ROWS, quick).await;
     report
 }
 

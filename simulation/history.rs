@@ -86,6 +86,8 @@ pub(super) struct Sent {
 /// A message that a node was to start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Told {
+    /// The service that it calls.
+    pub service: &'static str,
     /// The message.
     pub message: String,
     /// The node.

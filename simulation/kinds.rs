@@ -322,6 +322,7 @@ fn large_joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         latency: Latency::Constant(rng.random_range(1..=20)),
         loss: 0.0,
         duplication: 0.0,
+        bandwidth: None,
         watch: Some(1_000),
         early: true,
         demands: BTreeSet::new(),
@@ -418,6 +419,19 @@ fn applications(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         let (node, handler) =
             (rng.random_range(0..scenario.nodes), Handler::ALL[rng.random_range(0..Handler::ALL.len())]);
         scenario.events.push(ScenarioEvent { at: moment(rng), what: Action::Work { node, send, handler } });
+    }
+    if rng.random() {
+        // a large message takes 150 ms then, and some links break meanwhile
+        scenario.bandwidth = Some(1_000_000);
+        let post = |event: &ScenarioEvent| match event.what {
+            Action::Work { node, send: Sending::Post, .. } => Some((event.at, node)),
+            _ => None,
+        };
+        for (at, node) in scenario.events.iter().filter_map(post).collect::<Vec<_>>() {
+            scenario
+                .events
+                .push(ScenarioEvent { at: at + rng.random_range(0..300), what: Action::Disconnect { node } });
+        }
     }
 }
 

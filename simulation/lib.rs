@@ -52,6 +52,7 @@ mod keys;
 pub mod kinds;
 pub mod latency;
 mod lies;
+mod links;
 pub mod membership;
 mod net;
 mod network;
@@ -173,7 +174,7 @@ impl Simulation {
             nodes: 2,
             beside: Vec::new(),
             overlay: Overlay::Clique,
-            conditions: Conditions { latency: Latency::Constant(1), loss: 0.0, duplication: 0.0 },
+            conditions: Conditions { latency: Latency::Constant(1), loss: 0.0, duplication: 0.0, bandwidth: None },
             group: Arc::new(GroupConfig::new(gid(GROUP))),
             // off by default, because every node would keep the status of every other node
             settings: Membership::off().into(),
@@ -246,6 +247,15 @@ impl Simulation {
     #[must_use]
     pub fn duplication(mut self, share: f64) -> Simulation {
         self.conditions.duplication = share;
+        self
+    }
+
+    /// Sends typed messages over links, as real nodes do, each of which carries this many bytes a second. A link keeps the order, sends
+    /// again what the network loses, and can [break](Net::break_links). Default: a typed message is a call like any other, which takes
+    /// one latency and can be lost, repeated or overtaken.
+    #[must_use]
+    pub fn bandwidth(mut self, bytes_per_second: u64) -> Simulation {
+        self.conditions.bandwidth = Some(bytes_per_second.max(1));
         self
     }
 

@@ -15,6 +15,7 @@ use std::{
 use chinwag_actors::{
     environment::{Environment, GroupServices},
     handle::NodeHandle,
+    link::Links,
     local::membership::Seed,
     node,
     service::AnyService,
@@ -26,6 +27,7 @@ use chinwag_protocol::{
     group::{Group, GroupConfig, Sharing},
     identity::{Gid, NodeAddr},
     overlay::Neighbours,
+    wire::Limits,
 };
 use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng};
 use tokio::time::{sleep, timeout};
@@ -193,7 +195,11 @@ impl Net {
     }
 
     fn node_transport(&self, index: usize, life: u32, skew: Skew) -> NodeTransport {
-        NodeTransport { network: self.0.network.clone(), index, life, clock: skew.clock() }
+        let transport =
+            |links| NodeTransport { network: self.0.network.clone(), index, life, clock: skew.clock(), links };
+        transport(
+            self.0.network.conditions.get().bandwidth.map(|_| Links::new(transport(None), Limits::default().bytes)),
+        )
     }
 
     fn skew(&self, index: usize) -> Skew {

@@ -26,7 +26,8 @@
 //! Requests of gossip and membership pass from node to node unchanged. They are not encoded and decoded, as they would
 //! be over HTTP.
 //!
-//! Connections are not simulated, but their end is. A membership ping that asks for it
+//! With a bandwidth, typed messages travel over links (`links.rs`). Other connections are not simulated, but their end is.
+//! A membership ping that asks for it
 //! ([`Request::keeps_connection`](peer::Request::keeps_connection)) leaves a connection open. When the sender is
 //! killed, the network notifies the receiver one latency later ([`Network::closed_connections`]). A host that is gone
 //! closes no connection.
@@ -40,10 +41,15 @@ use std::{
     time::Duration,
 };
 
-use chinwag_actors::{clock::Clock, transport::Transport};
+use chinwag_actors::{
+    clock::Clock,
+    link::{Bytes, Links},
+    transport::{Replier, Transport, Typed},
+};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, MAX_DEADLINE, Reply},
     identity::NodeAddr,
+    link::Lane,
     peer::{self, Outgoing},
     value::Value,
 };
@@ -60,6 +66,7 @@ use super::{
     connections::Connections,
     keys::Keys,
     latency::Latency,
+    links::Pipes,
     outbound::{Outbound, answer_payloads, contains, is_same},
     pending_calls::{CallInfo, Key, PendingCalls},
     recorder::Recorder,
@@ -77,6 +84,8 @@ pub(super) struct Conditions {
     pub loss: f64,
     /// The share of calls that arrive twice.
     pub duplication: f64,
+    /// The bytes that a link carries each second, or `None` if typed messages are calls like any other.
+    pub bandwidth: Option<u64>,
 }
 
 pub(super) struct Network {
@@ -94,6 +103,7 @@ pub(super) struct Network {
     pub changed: Notify,
     pub watched: RefCell<Option<Watched>>,
     pub keys: Keys,
+    pub pipes: Pipes,
     /// The connections that nodes keep open after a membership ping.
     kept: Connections,
     calls: Rc<PendingCalls>,
@@ -141,6 +151,7 @@ impl Network {
             changed: Notify::new(),
             watched: RefCell::default(),
             keys: Keys::default(),
+            pipes: Pipes::default(),
             kept: Connections::default(),
             calls: Rc::default(),
             schedule: Schedule::default(),
@@ -166,7 +177,7 @@ impl Network {
         }
     }
 
-    fn state(&self, index: usize) -> NodeState {
+    pub(super) fn state(&self, index: usize) -> NodeState {
         self.slots.borrow().get(index).map_or(NodeState::Crashed, |slot| slot.state)
     }
 
@@ -201,7 +212,7 @@ impl Network {
     }
 
     /// Draws the latency of a message that leaves now, or the reason why it is lost.
-    fn depart(&self, from: usize, to: usize) -> Result<Duration, Outcome> {
+    pub(super) fn depart(&self, from: usize, to: usize) -> Result<Duration, Outcome> {
         let (conditions, link) = (self.conditions.get(), self.link(from, to));
         let loss = link.loss.unwrap_or(conditions.loss);
         let mut rng = self.rng.borrow_mut();
@@ -262,12 +273,14 @@ pub(super) struct NodeTransport {
     pub life: u32,
     /// The clock of the node, which measures the deadlines of its calls.
     pub clock: Clock,
+    /// The links of the node, if the network has a bandwidth.
+    pub links: Option<Links<NodeTransport>>,
 }
 
 impl Transport for NodeTransport {
     fn call(&self, to: &NodeAddr, call: Call) -> LocalBoxFuture<'static, Reply> {
         let time_left = call.context.time_left;
-        let asking = self.send(to, Outbound::Call(Box::new(call)), time_left);
+        let asking = self.request(to, Outbound::Call(Box::new(call)), time_left);
         let answered = async move {
             match asking.await? {
                 peer::Answer::Performed(answer) => Ok(answer),
@@ -278,12 +291,30 @@ impl Transport for NodeTransport {
     }
 
     fn ask(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> LocalBoxFuture<'static, peer::Reply> {
-        self.send(to, Outbound::Request(request, time_left), time_left)
+        self.request(to, Outbound::Request(request, time_left), time_left)
+    }
+
+    fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
+        match &self.links {
+            Some(links) => links.send(to, typed, replier),
+            None => typed.send_as_value(replier, |call| self.call(to, call)),
+        }
+    }
+
+    fn is_linked(&self, to: &NodeAddr) -> bool {
+        self.links.as_ref().is_some_and(|links| links.has(to))
+    }
+
+    fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
+        match &self.links {
+            Some(links) => links.flush(to, lane, replier),
+            None => replier.reply(Ok(Bytes::new())),
+        }
     }
 }
 
 impl NodeTransport {
-    fn send(&self, to: &NodeAddr, outbound: Outbound, time_left: Duration) -> LocalBoxFuture<'static, peer::Reply> {
+    fn request(&self, to: &NodeAddr, outbound: Outbound, time_left: Duration) -> LocalBoxFuture<'static, peer::Reply> {
         let (network, from, life) = (self.network.clone(), self.index, self.life);
         let to = index(to).unwrap_or(usize::MAX);
         let deadline = Instant::now() + self.clock.to_real(time_left.min(MAX_DEADLINE));

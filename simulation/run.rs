@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::{
     Net, SimulationError, Tracing,
     application::Application,
-    checks::{ACCEPTED, CHECKS, CheckResults, NO_PANICS, PADDING, Property, Violation},
+    checks::{ACCEPTED, CHECKS, CheckResults, NO_PANICS, ORDER_CHECKS, PADDING, Property, Violation},
     gid,
     handlers::{self, BURST, Handler, Sending, Work},
     history::{History, Sent, Told},
@@ -102,6 +102,7 @@ impl Scenario {
         events.sort_by_key(|event| event.at);
         let built_in = CHECKS
             .iter()
+            .chain(&ORDER_CHECKS)
             .chain([&ACCEPTED])
             .filter(|check| (check.applies)(self))
             .map(|check| -> &dyn Property { check });
@@ -211,7 +212,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             let mut message = format!("message {}", history.told.len());
             message.extend(std::iter::repeat_n(PADDING, bytes.saturating_sub(message.len())));
             net.tell(*node, &message);
-            history.told.push(Told { message, node: *node, life: net.life(*node), at: net.now() });
+            history.told.push(Told { message, service: "record", node: *node, life: net.life(*node), at: net.now() });
         }
         Action::Work { node, send, handler } if net.is_up(*node) && history.joined(net, *node).is_none() => {
             work(net, history, *node, *send, *handler)
@@ -260,6 +261,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         // the clock was checked
         Action::Clock(skew) => drop(net.set_clock(*skew)),
         Action::Rotate {} => net.rotate_secret(),
+        Action::Disconnect { node } => net.break_links(*node),
     }
 }
 
@@ -269,8 +271,16 @@ fn work(net: &Net, history: &mut History, node: usize, how: Sending, handler: Ha
     let next = (node + 1) % net.len();
     let receivers = if how == Sending::Post { vec![node, next] } else { vec![next] };
     for to in receivers.into_iter().flat_map(|to| [to; BURST as usize]) {
-        let message = format!("work {}", history.told.len() + history.sent.len());
-        let told = Told { message: message.clone(), node, life: net.life(node), at: net.now() };
+        let mut message = format!("work {}", history.told.len() + history.sent.len());
+        // on a link, the first message of a burst takes several frames
+        if how == Sending::Post
+            && net.0.network.conditions.get().bandwidth.is_some()
+            && history.sent.len() % BURST as usize == 0
+        {
+            message.extend(std::iter::repeat_n(PADDING, 150_000));
+        }
+        let told =
+            Told { message: message.clone(), service: handler.names().0, node, life: net.life(node), at: net.now() };
         match send_work(net, (node, to), (how, handler), message) {
             true if how == Sending::Gossip && handler != Handler::Missing => history.told.push(told),
             true => history.sent.push(Sent { told, to: (to, net.life(to)), how, handler }),

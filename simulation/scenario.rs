@@ -68,6 +68,9 @@ pub struct Scenario {
     /// The share of calls that arrive twice, also after the network has healed.
     #[serde(default)]
     pub duplication: f64,
+    /// The bytes that a link carries each second. Without it, typed messages do not use links.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bandwidth: Option<u64>,
     /// The protocol period of membership in milliseconds, or `None` for nodes without membership. With membership,
     /// losses and events begin after the nodes have had time to hear from each other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -268,6 +271,11 @@ pub enum Action {
     Clock(Skew),
     /// An operator replaces the secret of all nodes while they run.
     Rotate {},
+    /// The links of a node break, in the middle of what they carry.
+    Disconnect {
+        /// The node.
+        node: usize,
+    },
 }
 
 fn is_false(value: &bool) -> bool {
@@ -285,6 +293,7 @@ impl Action {
             Action::Tell { node, .. }
             | Action::Act { node, .. }
             | Action::Work { node, .. }
+            | Action::Disconnect { node }
             | Action::Lie { node, .. }
             | Action::Crash { node }
             | Action::Vanish { node }
@@ -381,6 +390,7 @@ impl Scenario {
             latency: Latency::Constant(1),
             loss: 0.0,
             duplication: 0.0,
+            bandwidth: None,
             watch: None,
             early: false,
             demands: BTreeSet::new(),
@@ -395,6 +405,10 @@ impl Scenario {
     /// The number of all nodes, with those of further cliques.
     pub fn total(&self) -> usize {
         self.beside.iter().fold(self.nodes, |total, size| total.saturating_add(*size))
+    }
+
+    pub(super) fn has_lies(&self) -> bool {
+        self.events.iter().any(|event| matches!(event.what, Action::Lie { .. }))
     }
 
     /// Whether an operator puts a group.
@@ -435,6 +449,7 @@ impl Scenario {
             .group(group);
         let simulation = self.clocks.iter().fold(simulation, |simulation, skew| simulation.clock(*skew));
         let simulation = self.disks.iter().fold(simulation, |simulation, disk| simulation.disk(*disk));
+        let simulation = self.bandwidth.into_iter().fold(simulation, Simulation::bandwidth);
         Simulation { has_handlers: self.works() > 0, ..simulation.tracing(tracing) }
     }
 

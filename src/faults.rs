@@ -18,11 +18,13 @@ use std::{
 
 use chinwag_actors::{
     service::{AnyService, Service},
-    transport::{Transport, TransportFuture},
+    transport::{Replier, Transport, TransportFuture, Typed},
 };
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind, Reply},
+    call::{Call, CallContext, CallError, ErrorKind, Reply},
     identity::NodeAddr,
+    link::Lane,
+    peer::{self, Outgoing},
     value::Value,
 };
 use serde::{Deserialize, Serialize};
@@ -98,6 +100,10 @@ impl Faults {
             );
         }
         Ok(state.clone())
+    }
+
+    fn are_none(&self) -> bool {
+        *self.state() == State::default()
     }
 
     /// Decides what happens to a call, or returns `None` if nothing does.
@@ -199,6 +205,31 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
 
     fn call_kept(&self, to: &NodeAddr, call: Call) -> TransportFuture<Reply> {
         self.disturb(to, call, T::call_kept)
+    }
+
+    fn ask(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<peer::Reply> {
+        if self.faults.are_none() {
+            return self.transport.ask(to, request, time_left);
+        }
+        let (method, call) = (request.request().method(), request.call().within(CallContext::new(time_left)));
+        let reply = if request.request().keeps_connection() { self.call_kept(to, call) } else { self.call(to, call) };
+        Box::pin(async move { method.read_reply(reply.await) })
+    }
+
+    /// A link loses nothing, so a message that is to meet faults becomes a call of its own.
+    fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
+        match self.faults.are_none() {
+            true => self.transport.send(to, typed, replier),
+            false => typed.send_as_value(replier, |call| self.call(to, call)),
+        }
+    }
+
+    fn is_linked(&self, to: &NodeAddr) -> bool {
+        self.faults.are_none() && self.transport.is_linked(to)
+    }
+
+    fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
+        self.transport.flush(to, lane, replier);
     }
 
     fn resolve(&self, host: &str, port: u16) -> TransportFuture<Result<Vec<NodeAddr>, CallError>> {

@@ -89,6 +89,10 @@ mod tls {
     pub(crate) enum Tls {}
 
     impl Tls {
+        pub(crate) fn socket_of_any<'a>(&self, _: &'a dyn Any) -> Option<&'a actix_web::rt::net::TcpStream> {
+            match *self {}
+        }
+
         pub(crate) fn identity_of_any(&self, _: &dyn Any) -> Option<Identity> {
             match *self {}
         }

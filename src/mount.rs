@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use actix_web::{dev::Extensions, web};
+use actix_web::{dev::Extensions, rt::net::TcpStream, web};
 use chinwag_actors::{crossing::Crossing, handle::NodeHandle};
 use chinwag_protocol::identity::NodeAddr;
 use tokio::{runtime::Handle, sync::watch, time::timeout};
@@ -136,6 +136,9 @@ impl Mount {
         }));
         let tls = self.0.guest.tls.clone();
         move |connection: &dyn Any, data: &mut Extensions| {
+            // the answers of a link must not wait for each other; a socket that has failed says so when it is read
+            let socket = connection.downcast_ref::<TcpStream>().or_else(|| tls.as_ref()?.socket_of_any(connection));
+            let _ = socket.map(|socket| socket.set_nodelay(true));
             let identity = tls.as_ref().and_then(|tls| tls.identity_of_any(connection));
             data.insert(Connection::new(&report, None, identity, None));
         }

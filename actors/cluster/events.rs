@@ -84,6 +84,15 @@ pub enum Event {
         /// The group's name.
         gid: Gid,
     },
+    /// This node has missed rumors that no member retains any more, and goes on with the later ones.
+    Gap {
+        /// The group.
+        gid: Gid,
+        /// The node that has sent them.
+        origin: Nid,
+        /// How many messages they had.
+        missed: u64,
+    },
     /// The subscriber was too slow and has missed events.
     Lagged {
         /// The number of events that it missed.
@@ -118,6 +127,7 @@ impl Event {
             Event::AddressTaken { .. } => "addressTaken",
             Event::Merged { .. } => "merged",
             Event::GroupChanged { .. } => "groupChanged",
+            Event::Gap { .. } => "gap",
             Event::Lagged { .. } => "lagged",
         }
     }
@@ -129,7 +139,7 @@ impl Event {
             Event::Left(peer) | Event::Rejoined(peer) => Some(peer),
             Event::Suspected { peer, .. } | Event::Failed { peer, .. } => Some(peer),
             Event::AddressTaken { .. } | Event::Merged { .. } => None,
-            Event::GroupChanged { .. } | Event::Lagged { .. } => None,
+            Event::GroupChanged { .. } | Event::Gap { .. } | Event::Lagged { .. } => None,
         }
     }
 
@@ -158,6 +168,14 @@ impl Event {
         match self {
             Event::Suspected { by, .. } | Event::Failed { by, .. } => drop(object.insert("by", by.to_string())),
             Event::GroupChanged { gid } => drop(object.insert("gid", gid.as_str())),
+            Event::Gap { gid, origin, missed } => {
+                object.extend([
+                    ("gid", gid.to_string()),
+                    ("sid", origin.sid().to_string()),
+                    ("nid", origin.to_string()),
+                ]);
+                object.insert("missed", *missed);
+            }
             Event::Lagged { missed } => drop(object.insert("missed", *missed as f64)),
             Event::AddressTaken { life } => drop(object.insert("life", *life as f64)),
             Event::Merged { from, into } => {

@@ -15,13 +15,18 @@ use std::{
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::Nid,
+    packed::Packed,
     routing::{STEP, mix},
     value::{Object, Text, Value},
 };
 use tokio::sync::watch;
 
 use crate::{
-    request::{Request, Response, span::Span},
+    request::{
+        Invoke, Request, Response,
+        form::{Form, Values},
+        span::Span,
+    },
     runtime::errors::unknown_method,
 };
 
@@ -128,15 +133,27 @@ pub(crate) struct Offered {
 pub(crate) struct Method {
     pub name: Text,
     /// Performs a call, which holds the message as a value.
-    pub perform: Perform,
+    pub perform: Perform<Values>,
+    /// The same for a packed message.
+    pub perform_packed: Perform<Packed>,
     /// The JSON schemas of the message and its result, `{message, result}`, if the offer states them.
     pub schema: Option<Value>,
     /// The address for messages of the same program, a `LocalAddress<M>`.
     pub local: Arc<dyn Any + Send + Sync>,
 }
 
-/// Performs a call, which holds the message as a value.
-pub(crate) type Perform = Box<dyn Fn(Request, Place) -> Response + Send + Sync>;
+/// Performs a call of this form.
+pub(crate) type Perform<F> = Box<dyn Fn(Request, F, Place) -> Response<<F as Form>::Answer> + Send + Sync>;
+
+impl Invoke for Arc<Offered> {
+    fn invoke(&self, request: Request) -> Response {
+        self.perform(request, Values, |method| &method.perform)
+    }
+
+    fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
+        self.perform(request, message, |method| &method.perform_packed)
+    }
+}
 
 impl Offered {
     pub(crate) fn new(name: Text, methods: Vec<Method>, is_connected: Box<dyn Fn() -> bool + Send + Sync>) -> Offered {
@@ -152,14 +169,19 @@ impl Offered {
     }
 
     /// Performs a call on the thread of the node.
-    pub(crate) fn perform(self: &Arc<Offered>, request: Request) -> Response {
+    fn perform<F: Form>(
+        self: &Arc<Offered>,
+        request: Request,
+        form: F,
+        of: fn(&Method) -> &Perform<F>,
+    ) -> Response<F::Answer> {
         let Some(method) = self.methods.iter().find(|method| method.name == request.call.method) else {
             return Response::Now(Err(unknown_method(&request.call.service, &request.call.method)));
         };
         match self.enter(request.is_one_way) {
             Ok(place) => {
                 let span = Span::of(&request.call);
-                span.around(|| (method.perform)(request, place))
+                span.around(|| of(method)(request, form, place))
             }
             Err(error) => Response::Now(Err(error)),
         }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `offer/NAME` | the names of the methods of an actor that is offered in every group |
 //! | `offer/NAME@GID` | the same, of an actor that is offered in one group, where it comes before the other |
+//! | `bundles` | the node performs bundles of rumors, which earlier releases only pass on; stated with the first offer |
 //! | `draining` | the node is about to stop, and takes only messages that no other member can take |
 
 use std::{
@@ -20,6 +21,9 @@ use chinwag_protocol::{
 };
 
 use crate::cluster::facts::{KnownFacts, MemberFacts};
+
+/// The key of the fact by which a node says that it performs [bundles](chinwag_protocol::peer::Bundle).
+pub(crate) const BUNDLES: &str = "bundles";
 
 /// The key of the fact by which a node says that it offers an actor under this name.
 pub(crate) fn offer_key(service: &str) -> Text {

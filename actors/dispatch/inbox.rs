@@ -1,7 +1,8 @@
 //! The messages that a node has accepted and that have no deadline: rumors, and those of `do_send`.
 //!
 //! ```text
-//! accepted   -> waits until the node has its method      a rumor only, for 30 s
+//! accepted   -> waits behind the earlier ones of its sender to its actor
+//!            -> waits until the node has its method      a rumor only, for 30 s
 //!            -> waits for its turn
 //!            -> is stored as seen                        a rumor only, on a node with a folder for its state
 //!            -> goes through the pipeline                again for 60 s if it is refused for the moment
@@ -11,12 +12,25 @@
 //! The inbox is bounded where messages are accepted, and drops none silently. Each pair of an origin and a service has a share of the turns, and
 //! rumors that wait for their method are counted apart, so neither a slow actor nor a missing one holds up the others.
 
-use std::{pin::pin, rc::Rc, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, VecDeque, btree_map},
+    pin::pin,
+    rc::Rc,
+    time::Duration,
+};
 
 use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Performed, Reply},
     identity::Gid,
-    value::memory_bytes,
+    link::posts::Letter,
+    packed::Packed,
+    value::{Text, Value, memory_bytes},
+};
+use futures_util::{
+    FutureExt as _, StreamExt as _,
+    future::{LocalBoxFuture, OptionFuture, join_all},
+    stream::FuturesUnordered,
 };
 use tokio::{
     sync::{Mutex, oneshot},
@@ -29,7 +43,8 @@ use crate::{
     cluster::providers::{is_offered, name_in},
     limits::limiter::{Permit, client_of},
     outbound::choice::check_tags,
-    request::{Request, Source},
+    persistence::saving::Performing,
+    request::{Request, Response, Source, value},
     runtime::task::spawn,
     settings::defaults::TASK_BYTES,
     telemetry::reports::{MessageKind, is_missing},
@@ -45,29 +60,74 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 /// The pause before a message is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// The most letters that an actor gets before the thread's other work has a turn. Their number doubles while they take less than
+/// [`QUICK`] together. Both are guesses.
+const MOST_AT_ONCE: usize = 32;
+const QUICK: Duration = Duration::from_millis(1);
+
 /// The messages that a node has accepted.
 pub(crate) struct Inbox {
     pipeline: Rc<Pipeline>,
-    /// Held while a message is handed to its service. actix empties a mailbox without yielding, so an actor on the node's thread
+    /// What waits, by sender, group and service. A task empties each line.
+    lines: RefCell<BTreeMap<Line, VecDeque<Queued>>>,
+    /// The number of messages of each origin that have not ended.
+    unfinished: RefCell<BTreeMap<Client, usize>>,
+    /// Held while messages are handed to their service. actix empties a mailbox without yielding, so an actor on the node's thread
     /// that got all messages at once would keep the node from answering probes.
     handing_over: Mutex<()>,
 }
 
-/// A message for the inbox.
+/// A sender, a group, a service, and the method that is missing if the line is one of rumors that wait for it.
+type Line = (u64, Option<Gid>, Text, Option<Text>);
+
+/// Stores a rumor as seen. If it fails, the node is stopping and leaves the rumor to its next process.
+pub(crate) type Begin = LocalBoxFuture<'static, Result<Vec<Performing>, CallError>>;
+
+/// A call for the inbox, or several typed messages for one actor.
 pub(crate) struct Accepted {
-    pub call: Call,
+    call: Call,
+    /// Each takes the place of the call's method and first argument.
+    letters: Option<Vec<Letter>>,
+    /// The client that it is charged to.
+    origin: Client,
+    /// What keeps it in order with the others of its sender.
+    sender: u64,
     /// The group in which it spreads, if it is a rumor.
-    pub rumor_of: Option<Gid>,
-    pub origin: Client,
+    rumor_of: Option<Gid>,
     /// The memory that it takes.
     pub bytes: usize,
 }
 
-/// A message in the inbox.
+impl Accepted {
+    pub(crate) fn new(
+        call: Call,
+        letters: Option<Vec<Letter>>,
+        origin: Client,
+        (sender, rumor_of): (u64, Option<Gid>),
+    ) -> Accepted {
+        let of_letters = letters.iter().flatten().map(|letter| size_of::<Letter>() + letter.message.bytes().len());
+        let bytes = memory_bytes(&call.arguments) + of_letters.sum::<usize>();
+        Accepted { call, letters, origin, sender, rumor_of, bytes }
+    }
+
+    /// The number of its messages.
+    pub(crate) fn count(&self) -> usize {
+        self.letters.as_ref().map_or(1, Vec::len)
+    }
+
+    fn letter(&self, index: usize) -> Option<&Letter> {
+        self.letters.as_ref()?.get(index)
+    }
+}
+
+/// What is in the inbox.
 struct Queued {
-    message: Accepted,
+    message: Rc<Accepted>,
     permits: Vec<Permit>,
-    /// Takes the first thing that is known of the message: its result, or that its method is missing.
+    begin: Option<Begin>,
+    /// Until when it waits for its method, if that was missing when it came.
+    waits_until: Option<Instant>,
+    /// Takes the first thing that is known: that the method is missing, the result of a call, or that letters are with their actor.
     outcome: Option<oneshot::Sender<Reply>>,
 }
 
@@ -78,73 +138,223 @@ impl Queued {
     }
 }
 
+/// A message that has gone into the pipeline.
+enum Started {
+    Call(Response),
+    Letter(Response<Packed>),
+}
+
+impl Started {
+    /// Returns the reply if it is there, or else its future.
+    fn now(self) -> Result<Reply, LocalBoxFuture<'static, Reply>> {
+        let read = |reply: Result<Packed, CallError>| {
+            reply.and_then(|result| if result.is_error() { result.to_reply() } else { value(Value::Null) })
+        };
+        match self {
+            Started::Call(response) => response.now(),
+            Started::Letter(response) => response.now().map(read).map_err(|reply| reply.map(read).boxed_local()),
+        }
+    }
+}
+
 impl Inbox {
     pub(crate) fn new(pipeline: Rc<Pipeline>) -> Inbox {
-        Inbox { pipeline, handing_over: Mutex::new(()) }
+        Inbox { pipeline, lines: RefCell::default(), unfinished: RefCell::default(), handing_over: Mutex::new(()) }
     }
 
-    /// Accepts a one-way message.
+    /// Checks that the sender may make the call of some letters, and that this node has the method of one.
     ///
     /// # Errors
-    /// [`ErrorKind::Busy`] if the inbox has no room for its sender, and the refusals of the pipeline that are known now.
-    pub(crate) fn accept(self: &Rc<Inbox>, call: Call) -> Result<(), CallError> {
-        check_rights(&call)?;
-        self.pipeline.lacks(&call).map_or(Ok(()), Err)?;
-        let (origin, budgets) = (call.context.client(), &self.pipeline.state.budgets);
-        if !budgets.has_room_in_inbox(origin) {
-            return Err(CallError::new(ErrorKind::Busy, "too many messages wait for their actors on this node"));
+    /// The refusals of the pipeline that are known now. What is missing is [`ErrorKind::NoOffer`], which tells it from `comm.post`.
+    pub(crate) fn check(&self, call: &Call, letters: &[Letter]) -> Result<(), CallError> {
+        check_rights(call)?;
+        self.lacks_all(call.clone(), letters).map_or(Ok(()), |why| Err(CallError::new(ErrorKind::NoOffer, why.message)))
+    }
+
+    /// Returns why a call would find no method now, if that is so also with the method of each letter.
+    fn lacks_all(&self, mut call: Call, letters: &[Letter]) -> Option<CallError> {
+        let why = self.pipeline.lacks(&call)?;
+        let lacks = |letter: &Letter| {
+            call.method = letter.method.clone();
+            self.pipeline.lacks(&call).is_some()
+        };
+        letters.iter().all(lacks).then_some(why)
+    }
+
+    fn lacks(&self, message: &Accepted) -> Option<CallError> {
+        self.lacks_all(self.names_of(message), message.letters.as_deref().unwrap_or_default())
+    }
+
+    /// Returns how many messages of an origin have not ended.
+    pub(crate) fn unfinished(&self, origin: Client) -> usize {
+        self.unfinished.borrow().get(&origin).copied().unwrap_or(0)
+    }
+
+    /// Adds what has been accepted. `begin` is awaited once, before it runs or is given up, and its result is kept until it has ended.
+    pub(crate) fn add(self: &Rc<Inbox>, message: Accepted, begin: Option<Begin>, outcome: oneshot::Sender<Reply>) {
+        let permits = self.pipeline.state.budgets.add_to_inbox(message.origin, message.count(), message.bytes);
+        if message.count() > 0 {
+            *self.unfinished.borrow_mut().entry(message.origin).or_default() += message.count();
         }
-        let message = Accepted { bytes: memory_bytes(&call.arguments), call, rumor_of: None, origin };
-        drop(self.add(message, async { Ok(()) }));
-        Ok(())
+        let mut line = (message.sender, message.rumor_of.clone(), message.call.service.clone(), None);
+        let mut queued =
+            Queued { message: Rc::new(message), permits, begin, waits_until: None, outcome: Some(outcome) };
+        if let Some(why) = self.lacks(&queued.message) {
+            // the other methods of the service do not wait for this one
+            line.3 = (why.kind == ErrorKind::UnknownMethod).then(|| queued.message.call.method.clone());
+            self.park(&mut queued, why);
+            // nor does one that is given up wait for those that are not
+            line.3 =
+                line.3.filter(|_| queued.waits_until.is_some()).or(queued.waits_until.is_none().then(Text::default));
+        }
+        let mut lines = self.lines.borrow_mut();
+        if !lines.contains_key(&line) {
+            spawn(self.clone().empty(line.clone()));
+        }
+        lines.entry(line).or_default().push_back(queued);
     }
 
-    /// Adds a message that has been accepted. `begin` is awaited once, before the message runs or is given up. If it fails, the node is
-    /// stopping and leaves the message to its next process. Its result is kept until the message has ended.
-    pub(crate) fn add<T: 'static>(
-        self: &Rc<Inbox>,
-        message: Accepted,
-        begin: impl Future<Output = Result<T, CallError>> + 'static,
-    ) -> oneshot::Receiver<Reply> {
-        let (inbox, (outcome, receiver)) = (self.clone(), oneshot::channel());
-        let permits = self.pipeline.state.budgets.add_to_inbox(message.origin, message.bytes);
-        let mut queued = Queued { message, permits, outcome: Some(outcome) };
-        spawn(async move {
-            let reply = inbox.perform(&mut queued, begin).await;
-            if let Err(why) = &reply {
-                inbox.report(&queued.message, why);
+    /// Lets a rumor wait for its method if there is room for that, and tells its sender that the method is missing.
+    fn park(&self, queued: &mut Queued, why: CallError) {
+        let (state, message) = (&self.pipeline.state, queued.message.clone());
+        let mut wait = Duration::ZERO;
+        if message.rumor_of.is_some() && !self.is_for_others(&message) {
+            match state
+                .budgets
+                .unrouted
+                .take(client_of(Client::NODE, &message.call.service), TASK_BYTES + message.bytes)
+            {
+                Ok(permit) => (queued.permits, wait) = (vec![permit], METHOD_WAIT),
+                // a node that has just started gets all that it has missed at once, and slows its peers instead
+                Err(_) if state.now() < METHOD_WAIT => wait = METHOD_WAIT,
+                Err(_) => {}
             }
-            queued.permits.clear();
-            queued.tell(reply);
-        });
-        receiver
+        }
+        if !wait.is_zero() {
+            self.pipeline.caller.doors().reports.rumor_waits(&message.call, wait);
+        }
+        queued.waits_until = (!wait.is_zero()).then(|| state.clock.after(wait));
+        queued.tell(Err(why));
     }
 
-    async fn perform<T>(&self, queued: &mut Queued, begin: impl Future<Output = Result<T, CallError>>) -> Reply {
-        let (state, mut first_refusal) = (&self.pipeline.state, None);
-        let routed = self.wait_for_method(queued).await;
-        let client = client_of(queued.message.origin, &queued.message.call.service);
-        let mut turn = if routed.is_ok() { Some(state.budgets.performing.turn(client).await) } else { None };
-        let _begun = begin.await?;
-        routed?;
-        loop {
-            let handing_over = self.handing_over.lock().await;
-            let request = Request::one_way(self.call_of(&queued.message), state.clock);
-            let response = self.pipeline.clone().run(Source::Inbox, request);
+    /// Hands the messages of a line to their service, in order.
+    async fn empty(self: Rc<Inbox>, line: Line) {
+        let (turns, mut at_once) = (&self.pipeline.state.budgets.performing, 1);
+        let next = |fits: &mut dyn FnMut(&Queued) -> bool| {
+            let mut lines = self.lines.borrow_mut();
+            let waiting = lines.get_mut(&line).filter(|waiting| waiting.front().is_some_and(&mut *fits))?;
+            waiting.pop_front()
+        };
+        while let Some(mut first) = next(&mut |_| true) {
+            if let Err(why) = self.wait_for_method(&first).await {
+                let begun = OptionFuture::from(first.begin.take()).await.transpose();
+                let why = begun.err().unwrap_or(why);
+                (0..first.message.count()).for_each(|index| self.end(&first.message, index, Err(&why)));
+                continue;
+            }
+            let client = client_of(first.message.origin, &first.message.call.service);
+            first.permits.push(turns.turn(client).await);
+            // all that have their turn are stored by one write
+            let (mut ready, mut turn) = (vec![first], None);
+            while let Some(mut queued) = next(&mut |queued| {
+                turn = (queued.begin.is_some() && self.lacks(&queued.message).is_none())
+                    .then(|| turns.try_turn(client))
+                    .flatten();
+                turn.is_some()
+            }) {
+                queued.permits.extend(turn.take());
+                ready.push(queued);
+            }
+            let begun = join_all(ready.iter_mut().map(|queued| OptionFuture::from(queued.begin.take()))).await;
+            for (mut queued, begun) in ready.into_iter().zip(begun) {
+                match begun.transpose() {
+                    Ok(begun) => self.hand_over(queued, begun, &mut at_once).await,
+                    Err(why) => {
+                        (0..queued.message.count()).for_each(|index| self.end(&queued.message, index, Err(&why)));
+                        queued.tell(Err(why));
+                    }
+                }
+            }
+        }
+        self.lines.borrow_mut().remove(&line);
+    }
+
+    /// Puts the messages into the pipeline, and leaves those that take a while to a task.
+    async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, begun: Option<Vec<Performing>>, at_once: &mut usize) {
+        let (message, mut later) = (queued.message.clone(), FuturesUnordered::new());
+        let (mut next, mut last) = (0, value(Value::Null));
+        while next < message.count() {
+            let (handing_over, began) = (self.handing_over.lock().await, Instant::now());
+            let indices = next..message.count().min(next + *at_once);
+            let started: Vec<Started> = indices.clone().map(|index| self.start(&message, index)).collect();
             yield_now().await;
             drop(handing_over);
-            let why = match response.reply().await {
-                Err(why) if self.may_pass(&queued.message, &why) => why,
-                reply => return reply,
-            };
-            debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
-            if state.clock.since(*first_refusal.get_or_insert_with(Instant::now)) >= RETRY_TIME {
-                return Err(why);
+            (next, *at_once) = (indices.end, if began.elapsed() < QUICK { MOST_AT_ONCE.min(2 * *at_once) } else { 1 });
+            for (index, started) in indices.zip(started) {
+                let is_taken = match started.now() {
+                    Ok(reply) => {
+                        last = if reply.is_ok() { reply } else { Box::pin(self.retry(&message, index, reply)).await };
+                        self.end(&message, index, last.as_ref().map(drop));
+                        last.as_ref().err().is_none_or(|why| why.performed() != Performed::No)
+                    }
+                    Err(reply) => {
+                        let (inbox, message) = (self.clone(), message.clone());
+                        later.push(async move {
+                            let reply = inbox.retry(&message, index, reply.await).await;
+                            inbox.end(&message, index, reply.as_ref().map(drop));
+                            reply
+                        });
+                        true
+                    }
+                };
+                if is_taken && message.letters.is_some() && message.rumor_of.is_some() {
+                    queued.tell(value(Value::Null));
+                }
             }
-            drop(turn.take());
-            state.clock.sleep(RETRY_PAUSE).await;
-            turn = Some(state.budgets.performing.turn(client).await);
         }
+        if later.is_empty() || message.letters.is_some() {
+            // the permits are free when the sender goes on
+            queued.permits.retain(|_| !later.is_empty());
+            queued.tell(last);
+        }
+        if !later.is_empty() {
+            spawn(async move {
+                let (mut last, _begun) = (value(Value::Null), begun);
+                while let Some(reply) = later.next().await {
+                    last = reply;
+                }
+                queued.permits.clear();
+                queued.tell(last);
+            });
+        }
+    }
+
+    fn start(&self, message: &Accepted, index: usize) -> Started {
+        let (pipeline, mut call) = (self.pipeline.clone(), self.names_of(message));
+        (call.arguments, call.context) = (message.call.arguments.clone(), message.call.context.clone());
+        match message.letter(index) {
+            None => Started::Call(pipeline.run(Source::Inbox, Request::one_way(call, self.pipeline.state.clock))),
+            Some(Letter { method, message }) => {
+                let request = Request::one_way(Call { method: method.clone(), ..call }, self.pipeline.state.clock);
+                Started::Letter(pipeline.run_packed(Source::Inbox, request, message.clone()))
+            }
+        }
+    }
+
+    /// Tries a message again for as long as it is refused for the moment.
+    async fn retry(&self, message: &Accepted, index: usize, mut reply: Reply) -> Reply {
+        let (clock, began) = (self.pipeline.state.clock, Instant::now());
+        while let Some(why) =
+            reply.as_ref().err().filter(|why| self.may_pass(message, why) && clock.since(began) < RETRY_TIME)
+        {
+            debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
+            clock.sleep(RETRY_PAUSE).await;
+            reply = match self.start(message, index).now() {
+                Ok(reply) => reply,
+                Err(reply) => reply.await,
+            };
+        }
+        reply
     }
 
     /// Whether the reason of a refusal may pass: the service is full, or the program replaces its actor.
@@ -152,33 +362,24 @@ impl Inbox {
         let is_replaced = || {
             let names = self.names_of(message);
             let offered = self.pipeline.caller.doors().offers.find(&names.service);
-            self.pipeline.lacks(&names).is_some() || offered.is_some_and(|offered| !offered.is_connected())
+            let is_gone = self.pipeline.lacks(&names).is_some_and(|why| why.kind != ErrorKind::UnknownMethod);
+            is_gone || offered.is_some_and(|offered| !offered.is_connected())
         };
         why.is_refused_as(&ErrorKind::Busy) || is_missing(why) && !self.has_ended() && is_replaced()
     }
 
     /// Waits until the node has the method of a message.
-    async fn wait_for_method(&self, queued: &mut Queued) -> Result<(), CallError> {
-        let Some(why) = self.pipeline.lacks(&self.names_of(&queued.message)) else { return Ok(()) };
-        let (state, message) = (&self.pipeline.state, &queued.message);
-        if self.is_for_others(message) {
-            return Err(why);
-        }
-        match state.budgets.unrouted.take(client_of(Client::NODE, &message.call.service), TASK_BYTES + message.bytes) {
-            Ok(permit) => queued.permits = vec![permit],
-            // a node that has just started gets all that it has missed at once, and slows its peers instead
-            Err(_) if state.now() < METHOD_WAIT => {}
-            Err(_) => return Err(why),
-        }
-        self.pipeline.caller.doors().reports.rumor_waits(&queued.message.call, METHOD_WAIT);
-        queued.tell(Err(why));
-        let (added, end) = (self.pipeline.table.borrow().added.clone(), state.clock.after(METHOD_WAIT));
+    async fn wait_for_method(&self, queued: &Queued) -> Result<(), CallError> {
+        let added = self.pipeline.table.borrow().added.clone();
         loop {
             let mut change = pin!(added.notified());
             change.as_mut().enable();
-            let Some(why) = self.pipeline.lacks(&self.names_of(&queued.message)) else { return Ok(()) };
-            if self.has_ended() || timeout_at(end, change).await.is_err() {
-                return Err(why);
+            let Some(why) = self.lacks(&queued.message) else { break Ok(()) };
+            match queued.waits_until {
+                // the method was there when the message came, so the program may be replacing its actor
+                None if queued.outcome.is_some() => break Ok(()),
+                Some(end) if !self.has_ended() && timeout_at(end, change).await.is_ok() => {}
+                _ => break Err(why),
             }
         }
     }
@@ -193,10 +394,6 @@ impl Inbox {
         Call::new(call.gid.clone(), service, call.method.clone(), Vec::new())
     }
 
-    fn call_of(&self, message: &Accepted) -> Call {
-        Call { service: self.names_of(message).service, ..message.call.clone() }
-    }
-
     /// Whether the message is a rumor for members with other tags.
     fn is_for_others(&self, Accepted { call, rumor_of, .. }: &Accepted) -> bool {
         let doors = self.pipeline.caller.doors();
@@ -208,13 +405,23 @@ impl Inbox {
         self.pipeline.caller.doors().offers.is_closed()
     }
 
-    fn report(&self, message: &Accepted, why: &CallError) {
+    /// Notes that a message has ended, and reports it if it has failed.
+    fn end(&self, message: &Accepted, index: usize, outcome: Result<(), &CallError>) {
+        if let btree_map::Entry::Occupied(mut left) = self.unfinished.borrow_mut().entry(message.origin) {
+            *left.get_mut() -= 1;
+            if *left.get() == 0 {
+                left.remove();
+            }
+        }
+        let Err(why) = outcome else { return };
+        let Call { gid, service, method, .. } = &message.call;
+        let name = format!("{gid}.{service}.{}", message.letter(index).map_or(method, |letter| &letter.method));
         let is_skipped = is_missing(why) && self.is_for_others(message);
         // a node that ends reports its messages together
         if is_skipped || message.call.is_protocol() || why.is_refused_as(&ErrorKind::Stopping) || self.has_ended() {
-            return log::debug!(target: "chinwag::messages", cause:% = why; "{} was not performed: {why}", message.call);
+            return log::debug!(target: "chinwag::messages", cause:% = why; "{name} was not performed: {why}");
         }
         let kind = if message.rumor_of.is_some() { MessageKind::Rumor } else { MessageKind::OneWay };
-        self.pipeline.caller.doors().reports.message_failed(kind, &message.call, why);
+        self.pipeline.caller.doors().reports.message_failed(kind, &name, why);
     }
 }

@@ -1,7 +1,7 @@
 //! The path of every call into a node.
 //!
 //! ```text
-//! HTTP, a stream     Source::Server ─┐
+//! HTTP, a link       Source::Server ─┐
 //! a handle           Source::Handle ─┤
 //! another call       Source::Nested ─┼─> authenticate -> admit -> route -> invoke -> refused, or ran with this reply
 //! a rumor, do_send -> inbox: Inbox ──┘   rights.rs      limits/   table.rs  Invoke

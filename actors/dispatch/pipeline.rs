@@ -8,8 +8,9 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind, Performed, Reply},
+    call::{Call, CallError, ErrorKind, Performed},
     identity::Gid,
+    packed::Packed,
     peer,
     value::Text,
 };
@@ -17,14 +18,17 @@ use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
 use super::{
-    rights::check_rights,
+    rights::{check_rights, check_rights_of_packed},
     table::{Kind, Route, Table},
 };
 use crate::{
     cluster::providers::is_offered,
     limits::limiter::Permit,
     outbound::choice::call_one_member,
-    request::{FromPeer, Request, Response, Source},
+    request::{
+        FromPeer, Request, Response, Source,
+        form::{Form, Values},
+    },
     runtime::{
         errors::{crashed, deadline_exceeded, unknown_method},
         time_limit::{TimeLimit, wait},
@@ -56,13 +60,29 @@ enum Routed {
 
 impl Ingress for Pipeline {
     fn run(self: Rc<Pipeline>, source: Source, request: Request) -> Response {
+        match check_rights(&request.call) {
+            Err(why) => refuse(why),
+            Ok(()) if request.call.is_protocol() => self.answer_peer(request),
+            Ok(()) => self.enter(source, request, Values),
+        }
+    }
+
+    fn run_packed(self: Rc<Pipeline>, source: Source, request: Request, message: Packed) -> Response<Packed> {
+        match check_rights_of_packed(&request.call, &message) {
+            Err(why) => refuse(why),
+            Ok(()) => self.enter(source, request, message),
+        }
+    }
+}
+
+impl Pipeline {
+    pub(crate) fn new(state: Rc<NodeState>, caller: Caller, table: Rc<RefCell<Table>>, explain: Explain) -> Pipeline {
+        Pipeline { state, caller, table, explain }
+    }
+
+    /// Admits, routes and invokes a call that its caller may make.
+    fn enter<F: Form>(self: Rc<Pipeline>, source: Source, request: Request, form: F) -> Response<F::Answer> {
         debug_assert_eq!(request.is_one_way, source == Source::Inbox, "{}", request.call);
-        if let Err(why) = check_rights(&request.call) {
-            return refuse(why);
-        }
-        if request.call.is_protocol() {
-            return self.answer_peer(request);
-        }
         let permit = match self.admit(source, &request.call) {
             Ok(permit) => permit,
             Err(why) => return refuse(why),
@@ -72,17 +92,11 @@ impl Ingress for Pipeline {
             log::debug!(target: "chinwag::routes", request:% = id; "{id}: {}", request.call);
         }
         let state = self.state.clone();
-        self.answer(request, move || {
+        self.answer(request, form, move || {
             if let Some(permit) = permit.filter(|_| source == Source::Server) {
                 state.admission.answered(permit);
             }
         })
-    }
-}
-
-impl Pipeline {
-    pub(crate) fn new(state: Rc<NodeState>, caller: Caller, table: Rc<RefCell<Table>>, explain: Explain) -> Pipeline {
-        Pipeline { state, caller, table, explain }
     }
 
     fn admit(&self, source: Source, call: &Call) -> Result<Option<Permit>, CallError> {
@@ -129,44 +143,50 @@ impl Pipeline {
     }
 
     /// Routes and invokes a call that has been admitted, and calls `answered` when it has its reply.
-    fn answer(self: Rc<Pipeline>, request: Request, answered: impl FnOnce() + 'static) -> Response {
+    fn answer<F: Form>(
+        self: Rc<Pipeline>,
+        request: Request,
+        form: F,
+        answered: impl FnOnce() + 'static,
+    ) -> Response<F::Answer> {
         let routed = self.route(&request.call);
         if let Ok(Routed::Unstarted) = routed {
             return Response::Later(Box::pin(async move {
                 self.start_group(request.call.gid.clone()).await?;
                 let routed = self.route(&request.call);
-                self.invoke(routed, request, answered).reply().await
+                self.invoke(routed, request, form, answered).reply().await
             }));
         }
-        self.invoke(routed, request, answered)
+        self.invoke(routed, request, form, answered)
     }
 
     /// Invokes the service of a call, within the call's deadline, and counts the call.
-    fn invoke(
+    fn invoke<F: Form>(
         self: Rc<Pipeline>,
         routed: Result<Routed, CallError>,
         request: Request,
+        form: F,
         answered: impl FnOnce() + 'static,
-    ) -> Response {
+    ) -> Response<F::Answer> {
         let Call { gid, service, method, .. } = &request.call;
         let name = Name(gid.clone(), service.clone(), method.clone());
         let (meter, began, deadline) = (self.meter(&routed, &request.call), request.began, request.deadline());
         let invoked = Instant::now();
         // the code that reads a message or answers it is the application's, and may panic
         let response = catch_unwind(AssertUnwindSafe(|| match routed {
-            Ok(Routed::Here(route, _)) => route.service.invoke(request),
-            Ok(Routed::Member(unknown)) => {
+            Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),
+            Ok(Routed::Member(unknown)) => form.as_values(request, |request| {
                 let caller = self.caller.on_behalf_of(request.origin());
                 Response::Later(Box::pin(call_one_member(caller, request.call, unknown)))
-            }
+            }),
             Ok(Routed::Unstarted) => {
                 refuse(CallError::new(ErrorKind::Busy, format!("the services of {} are starting", name.0)))
             }
             Err(why) => (self.explain)(&name.1).map_or_else(|| refuse(why), |why| Response::Now(Err(why))),
         }));
-        let finish = move |name: &Name, reply: Reply, without_pause: bool| {
+        let finish = move |name: &Name, reply: Result<F::Answer, CallError>, without_pause: bool| {
             let now = Instant::now();
-            meter.count(now - began, reply.is_err());
+            meter.count(now - began, reply.as_ref().map_or(true, F::is_failure));
             if without_pause {
                 self.caller.doors().reports.ran_without_pause(name, now - invoked);
             }
@@ -216,7 +236,7 @@ impl Pipeline {
 }
 
 /// Answers a call that has reached no service.
-fn refuse(why: CallError) -> Response {
+fn refuse<T>(why: CallError) -> Response<T> {
     debug_assert_eq!(why.performed(), Performed::No, "{why}");
     Response::Now(Err(why))
 }

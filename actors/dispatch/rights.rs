@@ -2,6 +2,7 @@
 
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Rights},
+    packed::Packed,
     peer,
     value::Value,
 };
@@ -29,6 +30,19 @@ pub(crate) fn check_rights(call: &Call) -> Result<(), CallError> {
     let why = "its arguments contain code, which this node takes from its own machine alone, or from nobody; --scripts cluster \
                takes it from everybody who may call the node";
     Err(CallError::new(ErrorKind::Forbidden, format!("{call} is refused: {why}")))
+}
+
+/// Does the same for a call whose first argument is a typed message.
+pub(crate) fn check_rights_of_packed(call: &Call, message: &Packed) -> Result<(), CallError> {
+    if call.is_protocol() {
+        return Err(CallError::new(ErrorKind::BadCall, format!("{call} takes no typed message")));
+    }
+    check_rights(call)?;
+    if call.context.rights.has(Rights::CODE) || !(message.may_embed_values() || call.service == "status") {
+        return Ok(());
+    }
+    let value = message.to_value().map_err(|why| CallError::argument(&call.to_string(), 1, "message", why))?;
+    check_rights(&Call { arguments: vec![value], ..call.clone() })
 }
 
 /// Whether an argument contains a function that is not a callback.

@@ -230,7 +230,7 @@ impl Table {
             return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {MAX_SERVICES} services")));
         }
         let methods = offered.methods.iter().map(|method| method.name.clone()).collect();
-        self.insert(&Gid::local(), &name, Kind::Offered, methods, Rc::new(move |request| offered.perform(request)));
+        self.insert(&Gid::local(), &name, Kind::Offered, methods, Rc::new(offered));
         Ok(())
     }
 

@@ -17,7 +17,10 @@ use std::{
     sync::Arc,
 };
 
-use chinwag_protocol::call::{Call, Reply};
+use chinwag_protocol::{
+    call::{Call, Reply},
+    packed::Packed,
+};
 use tokio::sync::oneshot;
 
 use crate::{
@@ -26,7 +29,7 @@ use crate::{
     runtime::{errors::crashed, thread_bound::ThreadBound},
     wiring::{
         doors::Doors,
-        messages::{Cross, Crossed},
+        messages::{Cross, Crossed, DispatchPacked},
     },
 };
 
@@ -82,6 +85,18 @@ impl Crossing {
         }
         // a node that ends may have begun the call
         Response::Later(Box::pin(async move { answered.await.unwrap_or_else(|_| Err(crashed(&"routes"))) }))
+    }
+}
+
+impl Crossing {
+    /// Answers a call from outside whose only argument is a typed message. Such calls reach their actors in the order in which they are made.
+    pub fn dispatch_packed(&self, call: Call, message: Packed) -> Response<Packed> {
+        let doors = &self.0.doors;
+        let request = Request::new(call, doors.clock);
+        match doors.pipeline.get().and_then(ThreadBound::get) {
+            Some(pipeline) => pipeline.run_packed(Source::Server, request, message),
+            None => Response::delivered(doors.routes.deliver(DispatchPacked(Source::Server, request, message))),
+        }
     }
 }
 

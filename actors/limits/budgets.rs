@@ -25,8 +25,6 @@ pub(crate) struct Budgets {
     pub unrouted: Limiter,
     /// The memory of the messages that `do_send` has accepted, by destination.
     pub posted: Limiter,
-    /// Those of them that are under way to other nodes, by node.
-    pub posting: Limiter,
 }
 
 impl Budgets {
@@ -40,7 +38,6 @@ impl Budgets {
             performing: Limiter::new(settings.messages_in_flight.max(1)),
             unrouted: Limiter::new(defaults::UNROUTED_BYTES),
             posted: Limiter::new(defaults::POSTED_BYTES),
-            posting: Limiter::new(defaults::POSTING),
         }
     }
 
@@ -54,9 +51,9 @@ impl Budgets {
         self.messages.has_room(origin) && self.message_bytes.has_room(origin)
     }
 
-    /// Counts a message that the inbox has accepted.
-    pub(crate) fn add_to_inbox(&self, origin: Client, bytes: usize) -> Vec<Permit> {
-        vec![self.messages.charge(origin, 1), self.message_bytes.charge(origin, bytes)]
+    /// Counts messages that the inbox has accepted.
+    pub(crate) fn add_to_inbox(&self, origin: Client, count: usize, bytes: usize) -> Vec<Permit> {
+        vec![self.messages.charge(origin, count), self.message_bytes.charge(origin, bytes)]
     }
 
     /// Whether accepted messages wait for their handlers or for other nodes.
@@ -87,13 +84,13 @@ mod tests {
     fn a_node_takes_so_many_messages_and_bytes() {
         let budgets = Budgets::new(&Settings::default());
         let mut messages: Vec<_> =
-            (0..defaults::MESSAGES).map(|_| budgets.add_to_inbox(Client::origin(7), 10)).collect();
+            (0..defaults::MESSAGES).map(|_| budgets.add_to_inbox(Client::origin(7), 1, 10)).collect();
         assert!(budgets.is_inbox_full());
         messages.pop();
         assert!(!budgets.is_inbox_full());
         messages.clear();
         assert!(budgets.load().iter().all(|(_, fill)| fill.held == 0));
-        let _large = budgets.add_to_inbox(Client::origin(8), defaults::MESSAGE_BYTES);
+        let _large = budgets.add_to_inbox(Client::origin(8), 1, defaults::MESSAGE_BYTES);
         assert!(budgets.is_inbox_full());
     }
 
@@ -101,7 +98,7 @@ mod tests {
     fn one_origin_leaves_room_in_the_queue_to_others() {
         for bytes in [1, 7 << 20, (32 << 20) - 1, 32 << 20] {
             let (budgets, greedy) = (Budgets::new(&Settings::default()), Client::origin(7));
-            let next = || budgets.has_room_in_inbox(greedy).then(|| budgets.add_to_inbox(greedy, bytes));
+            let next = || budgets.has_room_in_inbox(greedy).then(|| budgets.add_to_inbox(greedy, 1, bytes));
             let held: Vec<_> = std::iter::from_fn(next).collect();
             assert!(!budgets.is_inbox_full() && budgets.has_room_in_inbox(Client::origin(8)), "{bytes}");
             drop(held);

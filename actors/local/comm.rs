@@ -3,64 +3,109 @@
 //! | method | answers | error |
 //! |---|---|---|
 //! | `send(args, {node, service, method[, gid]})` | the answer of the called method | its error |
-//! | `accept(args, {service, method[, gid]})` | `null`, once the message is in this node's inbox, where it waits without a deadline | the inbox is full, or the method is unknown |
+//! | `post(letters)` | used between chinwag nodes, see [`posts`](chinwag_protocol::link::posts) | |
 
-use std::rc::Rc;
+use std::{cell::RefCell, rc::Rc, time::Duration};
 
+use bytes::Bytes;
 use chinwag_protocol::{
-    call::{Call, CallError, DEFAULT_DEADLINE},
-    identity::NodeAddr,
+    call::{Call, CallError, DEFAULT_DEADLINE, ErrorKind},
+    identity::{Gid, NodeAddr},
+    link::posts::{Post, Streams},
+    packed::Packed,
     value::Value,
 };
+use rand::RngExt as _;
+use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    dispatch::inbox::Inbox,
+    dispatch::inbox::{Accepted, Inbox},
+    limits::limiter::client_of,
     outbound::lanes::Lanes,
     request::{Invoke, Request, Response, arguments::message_and_remote, value},
+    wiring::state::NodeState,
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 2] = ["accept", "send"];
+pub(crate) const METHODS: [&str; 2] = ["post", "send"];
 
-/// Returns the service.
-pub(crate) fn service(lanes: Rc<Lanes>, inbox: Rc<Inbox>) -> Rc<dyn Invoke> {
-    Rc::new(move |request: Request| {
-        let response = match request.call.method.as_str() {
-            "accept" => read_accept(&request.call)
-                .and_then(|call| inbox.accept(call))
-                .map(|()| Response::Now(value(Value::Null))),
-            _ => read_send(&request)
-                .and_then(|(to, call)| Ok(Response::Later(lanes.send(&to, call.within(request.origin().nested()?))))),
-        };
-        response.unwrap_or_else(|why| Response::Now(Err(why)))
-    })
+/// How often a post looks for room in the inbox.
+const ROOM_PAUSE: Duration = Duration::from_millis(5);
+
+struct Comm {
+    lanes: Rc<Lanes>,
+    posts: Rc<Posts>,
 }
 
-/// Reads the arguments of `comm.accept(args, remote)`.
-fn read_accept(accept: &Call) -> Result<Call, CallError> {
-    let (arguments, remote) = message_and_remote("comm.accept", &accept.arguments)?;
-    if remote.node.is_some() {
-        return Err(CallError::argument(
-            "comm.accept",
-            2,
-            "remote",
-            "a node accepts messages for itself, and the remote names a node",
-        ));
+/// Receives one-way messages.
+struct Posts {
+    state: Rc<NodeState>,
+    inbox: Rc<Inbox>,
+    streams: RefCell<Streams>,
+}
+
+/// Returns the service.
+pub(crate) fn service(state: Rc<NodeState>, lanes: Rc<Lanes>, inbox: Rc<Inbox>) -> Rc<dyn Invoke> {
+    Rc::new(Comm { lanes, posts: Rc::new(Posts { state, inbox, streams: RefCell::default() }) })
+}
+
+impl Invoke for Comm {
+    fn invoke(&self, request: Request) -> Response {
+        if request.call.method == "post" {
+            let blob = request.call.arguments.first().and_then(Packed::blob_of_value);
+            let receiving = self.posts.clone().receive(request, blob);
+            return Response::Later(Box::pin(async move { value(Value::from(receiving.await?)) }));
+        }
+        let sent = read_send(&request)
+            .and_then(|(to, call)| Ok(self.lanes.send(&to, call.within(request.origin().nested()?))));
+        sent.map_or_else(|why| Response::Now(Err(why)), Response::Later)
     }
-    let call = Call::new(remote.gid, remote.service, remote.method, arguments);
-    if call.is_protocol() {
-        return Err(CallError::argument(
-            "comm.accept",
-            2,
-            "remote",
-            "the requests of gossip and membership need an answer",
-        ));
+
+    fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
+        if request.call.method != "post" {
+            return request.with_value(&message, |request| self.invoke(request));
+        }
+        let receiving = self.posts.clone().receive(request, message.as_blob());
+        Response::Later(Box::pin(async move { Packed::of_result(&receiving.await?) }))
     }
-    // The message has the depth that a call would have. Only one for `comm` itself is deeper, so that a chain of them ends.
-    let mut context =
-        if call.service == "comm" { accept.context.nested(DEFAULT_DEADLINE)? } else { accept.context.clone() };
-    context.time_left = DEFAULT_DEADLINE;
-    Ok(call.within(context))
+}
+
+impl Posts {
+    /// Answers with the id of the post's stream once its letters are with their actor.
+    async fn receive(self: Rc<Posts>, request: Request, blob: Option<Bytes>) -> Result<u32, CallError> {
+        let post = blob.and_then(|blob| Post::read(&blob).ok());
+        let mut post = post.ok_or_else(|| CallError::argument("comm.post", 1, "letters", "they are malformed"))?;
+        let Some(stream) = post.stream else {
+            // a process with the seed of its predecessor draws other ids
+            let draw = || self.state.chance(|chance| chance.random::<u32>()) ^ self.state.incarnation as u32;
+            return Ok(self.streams.borrow_mut().open(draw));
+        };
+        // The messages have the depth that a call would have. Only those for `comm` itself are deeper, so that a chain of them ends.
+        let context = &request.call.context;
+        let mut context = if post.actor == "comm" { context.nested(DEFAULT_DEADLINE)? } else { context.clone() };
+        context.time_left = DEFAULT_DEADLINE;
+        let origin = client_of(context.client(), &post.actor);
+        // the sender learns in time that this node lives, and sends the post again
+        let (end, busy) = (self.state.clock.after(request.call.context.time_left / 2), || {
+            CallError::new(ErrorKind::Busy, "earlier messages wait for the actor")
+        });
+        while !self.state.budgets.has_room_in_inbox(origin) {
+            if Instant::now() >= end {
+                return Err(busy());
+            }
+            self.state.clock.sleep(ROOM_PAUSE).await;
+        }
+        let method = post.letters.first().map(|letter| letter.method.clone()).unwrap_or_default();
+        let call = Call::new(Gid::local(), post.actor.clone(), method, Vec::new()).within(context);
+        self.inbox.check(&call, &post.letters)?;
+        if !self.streams.borrow_mut().take(&mut post) {
+            return Err(CallError::new(ErrorKind::Stale, "this node does not know the stream of these messages"));
+        }
+        let (outcome, handed) = tokio::sync::oneshot::channel();
+        self.inbox.add(Accepted::new(call, Some(post.letters), origin, (stream.into(), None)), None, outcome);
+        // what becomes of each message is reported here
+        timeout_at(end, handed).await.map(|_| stream).map_err(|_| busy())
+    }
 }
 
 /// Reads the arguments of `comm.send(args, remote)`.

@@ -263,8 +263,10 @@ impl Handler<Close> for Lifecycle {
     type Result = ();
 
     fn handle(&mut self, _: Close, _: &mut Context<Lifecycle>) {
-        // a node with a folder for its state has said what becomes of its rumors
-        if self.state.budgets.has_messages() && self.state.saving.is_none() && self.node.is_stopping() {
+        // a node with a folder for its state has said what becomes of its rumors, but not of other messages
+        let loses =
+            self.state.budgets.posted.held() > 0 || self.state.saving.is_none() && self.state.budgets.has_messages();
+        if loses && self.node.is_stopping() {
             log::warn!(target: "chinwag::messages", "this node ends while rumors or one-way messages wait, which are not performed");
         }
         self.table.borrow_mut().clear();

@@ -64,15 +64,16 @@ use crate::{
     request::{Invoke, Request, Response},
     runtime::{
         clock::Clock,
-        errors::unknown_method,
         supervise::{Deliver as _, StartOnDemand, Supervised},
+        thread_bound::ThreadBound,
     },
     service::Scope,
     telemetry::reports::Reports,
     wiring::{
         caller::Caller,
-        doors::{Doors, FindComm, MembershipDoor, RoutesDoor},
+        doors::{Doors, MembershipDoor, RoutesDoor, Threads},
         messages::StartService,
+        outboxes::Outboxes,
         state::{Given, NodeState, Returning},
     },
 };
@@ -135,10 +136,12 @@ pub fn start(environment: Environment) -> NodeHandle {
         pipeline: OnceLock::new(),
         comm: Arc::new(comm.clone()),
 
-        comm_here: environment.transports.map(|transports| -> FindComm {
-            let here = CommHere { node: thread::current().id(), transports, lanes: (&state.settings).into() };
-            Box::new(move |doors| here.find(doors))
+        comm_here: environment.transports.map(|transports| -> Box<dyn Threads> {
+            Box::new(CommHere { node: thread::current().id(), transports, lanes: (&state.settings).into() })
         }),
+        egress: OnceLock::new(),
+        outboxes: Outboxes::default(),
+        started: state.started,
         groups: Arc::new(groups.clone()),
         gossip: Arc::new(gossip.clone()),
 
@@ -171,6 +174,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     ));
     let inbox = Rc::new(Inbox::new(pipeline.clone()));
     let lanes = Rc::new(Lanes::new(state.transport.clone(), (&state.settings).into(), caller.clone()));
+    doors.egress.get_or_init(|| ThreadBound::new(lanes.clone()));
     let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
     state.scripts.attach(Rc::new(functions.clone()));
     let sources = LoadSources {
@@ -196,16 +200,12 @@ pub fn start(environment: Environment) -> NodeHandle {
     };
     add("routes", &routes::METHODS, Rc::new(methods.clone()));
     add("groups", &groups::METHODS, through_mailbox(&groups, start_groups));
-    add("comm", &comm::METHODS, comm::service(lanes, inbox.clone()));
+    add("comm", &comm::METHODS, comm::service(state.clone(), lanes, inbox.clone()));
     add("status", &status::METHODS, through_mailbox(&status, start_status));
-    // the pipeline passes these requests on before it looks into the table, so this route only lists them
+    // the pipeline passes the requests of peers on before it looks into the table, so only `progress` takes this route
     let mut gossip_methods = gossip::METHODS.to_vec();
     gossip_methods.extend(membership_state.iter().flat_map(|_| membership::wire::METHODS));
-    add(
-        "gossip",
-        &gossip_methods,
-        Rc::new(|request: Request| Response::Now(Err(unknown_method("gossip", &request.call.method)))),
-    );
+    add("gossip", &gossip_methods, through_mailbox(&gossip, Rc::new(|| {})));
 
     let owner = TableOwner(methods);
     routes.start(move || Routes::new(owner.methods(), starters.clone()));

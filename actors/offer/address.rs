@@ -3,7 +3,7 @@
 //! ```text
 //! the actor is offered by    send(message)
 //! this node                  -> the actor's mailbox; nothing is serialized
-//! another node               -> comm -> PUT /local/inventory/reserve there -> the actor's mailbox
+//! another node               -> packed once -> a link -> the pipeline there -> the actor's mailbox
 //! ```
 //!
 //! An address that arrives in a message belongs to the node that the message arrived at: calls go out from there. The node says
@@ -21,31 +21,30 @@ use std::{
 
 use actix::{Message, prelude::RecipientRequest};
 use chinwag_protocol::{
-    call::{Call, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed, Remote, result_from_reply},
+    call::{Call, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed, Remote},
     identity::{Gid, NodeAddr},
+    packed::{Packed, read_result},
     value::{Text, Value},
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use tokio::{runtime::Handle, time::Instant};
 
-use super::receiver::{LocalAddress, RemoteMessage, Scoped, Sent, has_stopped};
+use super::receiver::{LocalAddress, RemoteMessage, Scoped, Sent};
 use crate::{
     cluster::{
         offered::Offered,
         providers::{is_unlisted, offer_key},
     },
     handle::NodeHandle,
-    limits::limiter::{Permit, client_of},
-    outbound::posting::{post, reserve},
-    request::Origin,
+    limits::limiter::client_of,
+    outbound::typed,
     runtime::{
         errors::{crashed, deadline_exceeded},
         supervise::Delivery,
         time_limit::{TimeLimit, wait},
     },
     service::Scope,
-    telemetry::reports::MessageKind,
-    wiring::{caller::Caller, doors::Doors},
+    wiring::{caller::Caller, doors::Doors, outboxes::Target},
 };
 
 /// How often a node is asked whether it still has an actor that was not offered under a name. A guess.
@@ -86,31 +85,30 @@ const MAX_UNANSWERED: u32 = 3;
 pub struct RemoteRecipient<M: RemoteMessage> {
     /// Makes the calls. `None` if the address was read outside of a message, so that no node is known.
     caller: Option<Caller>,
-    to: Arc<Destination>,
+    pub(super) to: Arc<Destination>,
     /// The actor, if this node offers it.
     local: OnceLock<Arc<Local<M>>>,
 }
 
 /// Where an address leads.
 #[derive(Debug)]
-struct Destination {
-    node: NodeAddr,
-    service: Text,
-    method: Text,
+pub(super) struct Destination {
+    pub(super) target: Arc<Target>,
+    pub(super) method: Text,
     /// Whether the node of the actor has said that the actor is gone, or is gone itself.
     gone: AtomicBool,
 }
 
 impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{} of {}", self.service, self.method, self.node)
+        write!(f, "{}.{} of {}", self.service(), self.method, self.node())
     }
 }
 
 /// An actor of this node.
-struct Local<M: RemoteMessage> {
-    offered: Arc<Offered>,
-    address: Arc<LocalAddress<M>>,
+pub(super) struct Local<M: RemoteMessage> {
+    pub(super) offered: Arc<Offered>,
+    pub(super) address: Arc<LocalAddress<M>>,
 }
 
 impl<M: RemoteMessage> Clone for RemoteRecipient<M> {
@@ -128,8 +126,8 @@ impl<M: RemoteMessage> fmt::Debug for RemoteRecipient<M> {
 /// Two addresses are equal if they lead to the same method of the same actor.
 impl<M: RemoteMessage> PartialEq for RemoteRecipient<M> {
     fn eq(&self, other: &RemoteRecipient<M>) -> bool {
-        let name = |of: &RemoteRecipient<M>| (of.to.service.clone(), of.to.method.clone());
-        self.to.node.is_same_node(&other.to.node) && name(self) == name(other)
+        let name = |of: &RemoteRecipient<M>| (of.to.service().clone(), of.to.method.clone());
+        self.to.node().is_same_node(other.to.node()) && name(self) == name(other)
     }
 }
 
@@ -137,13 +135,7 @@ impl<M: RemoteMessage> Eq for RemoteRecipient<M> {}
 
 impl<M: RemoteMessage> RemoteRecipient<M> {
     pub(crate) fn new(caller: Caller, node: NodeAddr, service: Text, method: Text) -> RemoteRecipient<M> {
-        // the other keys of a node's configuration are of no use to a call
-        let node = node.bare();
-        RemoteRecipient {
-            caller: Some(caller),
-            to: Arc::new(Destination { node, service, method, gone: AtomicBool::new(false) }),
-            local: OnceLock::new(),
-        }
+        RemoteRecipient { caller: Some(caller), to: Destination::new(&node, service, method), local: OnceLock::new() }
     }
 
     /// The node that the actor is on.
@@ -157,7 +149,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # Ok(()) });
     /// ```
     pub fn node(&self) -> &NodeAddr {
-        &self.to.node
+        self.to.node()
     }
 
     /// Returns the same address, bound to this node, which then makes its calls. An address that arrived in a message is bound
@@ -184,7 +176,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     pub fn through(&self, node: impl AsRef<NodeHandle>) -> RemoteRecipient<M> {
         // whether the actor is gone is for each node to find out
         let (to, caller) = (&self.to, node.as_ref().caller().clone());
-        RemoteRecipient::new(caller, to.node.clone(), to.service.clone(), to.method.clone())
+        RemoteRecipient::new(caller, to.node().clone(), to.service().clone(), to.method.clone())
     }
 
     /// Returns the same address, whose messages have this much time. Default: 5 s, or what the handle has that made the address.
@@ -204,7 +196,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         RemoteRecipient { caller, to: self.to.clone(), local: self.local.clone() }
     }
 
-    fn caller(&self) -> Result<&Caller, CallError> {
+    pub(super) fn caller(&self) -> Result<&Caller, CallError> {
         let read_outside = || {
             let message = format!("{} was read outside of a message; `through` says which node calls it", self.to);
             CallError::new(ErrorKind::Unsupported, message)
@@ -213,16 +205,16 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     }
 
     /// Returns the actor if the node of the caller offers it.
-    fn local(&self, caller: &Caller) -> Option<&Local<M>> {
+    pub(super) fn local(&self, caller: &Caller) -> Option<&Local<M>> {
         // an actor that does not answer is noticed by a timer, and only a thread with a runtime has timers
         Handle::try_current().ok()?;
         if let Some(local) = self.local.get() {
             return Some(local);
         }
-        if !self.to.node.is_same_node(&caller.doors().me) {
+        if !self.to.node().is_same_node(&caller.doors().me) {
             return None;
         }
-        let offered = caller.doors().offers.find(&self.to.service)?;
+        let offered = caller.doors().offers.find(self.to.service())?;
         let method = offered.methods.iter().find(|method| method.name == self.to.method)?;
         // an actor that is offered with another type of message gets it as a value
         let address = method.local.clone().downcast::<LocalAddress<M>>().ok()?;
@@ -230,11 +222,14 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     }
 
     /// Returns the same address, which has yet to find the actor.
-    fn anew(&self) -> RemoteRecipient<M> {
+    pub(super) fn anew(&self) -> RemoteRecipient<M> {
         RemoteRecipient { caller: self.caller.clone(), to: self.to.clone(), local: OnceLock::new() }
     }
 
-    /// Sends a message, and waits for the result. The future does not borrow the address. Dropping it can take the message back.
+    /// Sends a message now, and returns the future of its result. The future does not borrow the address. Dropping it can take the
+    /// message back.
+    ///
+    /// The messages that one thread sends to an actor, in any way, enter its mailbox in the order in which they were sent.
     ///
     /// # Errors
     /// [`CallError::performed`] says whether the message may have been performed:
@@ -259,7 +254,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # Ok(()) });
     /// ```
     pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
-        self.finish(self.begin(message))
+        self.finish(self.begin(message, |_| ()))
     }
 
     /// Sends a message that another member could take. A message that leaves this node is kept in `serialized`, which is sent if there is
@@ -267,19 +262,21 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     pub(super) fn send_or_again(
         &self,
         message: Option<M>,
-        serialized: &mut Option<Vec<Value>>,
+        serialized: &mut Option<Packed>,
     ) -> Option<impl Future<Output = Result<M::Result, CallError>> + Send + use<M>> {
         let begun = match message {
-            Some(message) => self.begin(message),
-            None => {
-                let call = Call::new(Gid::local(), self.to.service.clone(), self.to.method.clone(), serialized.take()?);
-                self.caller().map(|caller| Begun::Remote(Box::new((caller.clone(), call))))
-            }
+            Some(message) => self.begin(message, |packed| *serialized = Some(packed.clone())),
+            None => self.begin_packed(serialized.clone()?),
         };
-        if let Ok(Begun::Remote(remote)) = &begun {
-            *serialized = Some(remote.1.arguments.clone());
-        }
         Some(self.finish(begun))
+    }
+
+    /// Sends a message that is packed already, through the pipeline even if the actor is one of this node.
+    pub(super) fn send_packed(
+        &self,
+        message: Packed,
+    ) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
+        self.finish(self.begin_packed(message))
     }
 
     /// Waits for the result of a message.
@@ -294,22 +291,30 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
                     to.wait(limit, stopwatch, request).await?.map_err(|_| crashed(&to))
                 }
                 Begun::Waiting(result) => result.await,
-                Begun::Remote(remote) => {
-                    let (caller, call) = *remote;
-                    let reply = Box::pin(caller.call_on(&to.node, call)).await;
-                    reading(&caller, || result_from_reply(reply)).map_err(|error| to.explain(error))
-                }
             }
         }
     }
 
-    fn begin(&self, message: M) -> Result<Begun<M>, CallError> {
+    fn begin_packed(&self, message: Packed) -> Result<Begun<M>, CallError> {
+        let (caller, to) = (self.caller()?.clone(), self.to.clone());
+        caller.refuse_new_work()?;
+        let (service, method, context) = (to.service().clone(), to.method.clone(), caller.context()?);
+        let call = Call { gid: Gid::local(), service, method, arguments: Vec::new(), context };
+        let reply = typed::send(caller.doors(), &to.target, call, message);
+        Ok(Begun::Waiting(Box::pin(async move {
+            let reply = reply.await;
+            reading(&caller, || read_result(reply)).map_err(|error| to.explain(error))
+        })))
+    }
+
+    /// Sends a message, and shows it to `packed` if it leaves this node.
+    fn begin(&self, message: M, packed: impl FnOnce(&Packed)) -> Result<Begun<M>, CallError> {
         let caller = self.caller()?;
         let Some(local) = self.local(caller) else {
-            return Ok(Begun::Remote(Box::new((caller.clone(), self.call(&message)?))));
+            return self.begin_packed(self.to.pack(&message).inspect(packed)?);
         };
         if local.offered.is_withdrawn() {
-            return self.anew().begin(message);
+            return self.anew().begin(message, packed);
         }
         caller.refuse_new_work()?;
         let stopwatch = Stopwatch::start(caller.doors());
@@ -336,77 +341,6 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         Box::pin(async move { to.wait(limit, stopwatch, sent.result(&*to)).await? })
     }
 
-    fn call(&self, message: &M) -> Result<Call, CallError> {
-        let refused = |why| CallError::argument(&format!("{}.{}", self.to.service, self.to.method), 1, "message", why);
-        let value = Value::from_serialize(message).map_err(refused)?;
-        Ok(Call::new(Gid::local(), self.to.service.clone(), self.to.method.clone(), vec![value]))
-    }
-
-    /// Sends a message and waits for nothing. It has no deadline, and waits for the actor for as long as that lives. A result is
-    /// ignored. A message that is lost with its node or cannot be performed is logged and counted. Messages can overtake each other.
-    ///
-    /// # Errors
-    /// [`ErrorKind::Busy`] if too many messages wait for this actor or its node, [`ErrorKind::NoOffer`] if the address led to an actor of
-    /// this node that has stopped, and [`ErrorKind::Stopping`]. The message was not performed.
-    ///
-    /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
-    /// # run(async |node, shop| {
-    /// node.recipient::<Restock>(node.addr(), "inventory", "restock").do_send(Restock { count: 2 })?;
-    /// # Ok(()) });
-    /// ```
-    pub fn do_send(&self, message: M) -> Result<(), CallError> {
-        let caller = self.caller()?;
-        caller.refuse_new_work()?;
-        if self.has_stopped_here(caller) {
-            return Err(has_stopped(&self.to));
-        }
-        let context = caller.one_way_context()?;
-        let local = match self.local(caller) {
-            Some(local) if local.offered.is_withdrawn() => return self.anew().do_send(message),
-            Some(local) => local,
-            None => return post(caller, self.to.node.clone(), self.call(&message)?.within(context)),
-        };
-        // the message is not serialized, so what it points to is not counted
-        let doors = caller.doors();
-        let permit = reserve(doors, client_of(Client::NODE, &self.to.service), size_of::<M>())?;
-        match &*local.address {
-            LocalAddress::Plain(receiver) => self.watch(doors, receiver.send(message), permit),
-            LocalAddress::Scoped(receiver, gid) => {
-                let node = NodeHandle::new(doors.clone()).on_behalf_of(Origin::one_way(context, doors.clock));
-                self.watch(doors, receiver.send(Scoped { scope: Scope::new(node, gid.clone()), message }), permit)
-            }
-        }
-    }
-
-    /// Keeps a one-way message in the mailbox of an actor of this node, and its permit, until the actor has handled it.
-    fn watch<S>(&self, doors: &Arc<Doors>, sent: Sent<S>, permit: Permit) -> Result<(), CallError>
-    where
-        S: Message<Result = M::Result> + Send + 'static,
-    {
-        let (node, to, stopwatch) = (doors.clone(), self.to.clone(), Stopwatch::start(doors));
-        doors.post(Box::pin(async move {
-            let (waited, _permit) = (wait(None, sent.result(&*to)).await, permit);
-            if let Some(stopwatch) = stopwatch.filter(|_| waited.without_pause) {
-                stopwatch.stop(&to);
-            }
-            if let Some(Err(why)) = waited.result {
-                node.reports.message_failed(MessageKind::OneWay, &to, &why);
-            }
-        }))
-    }
-
-    /// Returns whether this node has offered the actor, and no longer has one of its name that runs.
-    fn has_stopped_here(&self, caller: &Caller) -> bool {
-        let Some(local) = self.local(caller) else { return false };
-        if !local.offered.is_withdrawn() {
-            return !local.offered.is_connected();
-        }
-        // the next actor of the name may take another type of message, which it then gets as a value
-        !caller.doors().offers.find(&self.to.service).is_some_and(|offered| offered.is_connected())
-    }
-
     /// Returns whether the actor runs, as far as this node knows. An actor that was not offered under a name counts as running until
     /// its node answers a message with the opposite, or [`closed`](RemoteRecipient::closed) has found out.
     ///
@@ -425,7 +359,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         match self.local(caller) {
             Some(local) if local.offered.is_withdrawn() => self.anew().connected(),
             Some(local) => local.offered.is_connected(),
-            None if is_unlisted(&self.to.service) => !self.to.gone.load(Ordering::Relaxed),
+            None if is_unlisted(self.to.service()) => !self.to.gone.load(Ordering::Relaxed),
             None => self.is_listed(caller),
         }
     }
@@ -433,8 +367,8 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// Returns whether the node of the actor is a member and says that it offers the actor.
     fn is_listed(&self, caller: &Caller) -> bool {
         let known = caller.doors().facts.known();
-        let member = known.members.get(&self.to.node.key());
-        member.is_some_and(|member| member.entries.contains_key(offer_key(&self.to.service).as_str()))
+        let member = known.members.get(&self.to.node().key());
+        member.is_some_and(|member| member.entries.contains_key(offer_key(self.to.service()).as_str()))
     }
 
     /// Waits until the actor has stopped or is no longer offered, or its node is gone. The membership decides whether a member is gone;
@@ -511,15 +445,15 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// holds if this node cannot tell now.
     async fn is_on_a_member(&self, caller: &Caller, before: bool) -> bool {
         let is_watched = caller.doors().membership.is_some();
-        is_watched && caller.members(&Gid::all()).await.map_or(before, |all| all.contains(&self.to.node.key()))
+        is_watched && caller.members(&Gid::all()).await.map_or(before, |all| all.contains(&self.to.node().key()))
     }
 
     /// Asks the node whether it has the actor. Returns `None` if it does not answer, because it may still have it.
     async fn ask_whether_it_runs(&self, caller: &Caller) -> Option<bool> {
         // how long calls of the application may take says nothing of the node
         let caller = caller.on_its_own().with_deadline(DEFAULT_DEADLINE);
-        let call = Call::new(Gid::local(), "routes", "get", vec![Value::from(self.to.service.as_str())]);
-        let runs = match caller.call_on(&self.to.node, call).await {
+        let call = Call::new(Gid::local(), "routes", "get", vec![Value::from(self.to.service().as_str())]);
+        let runs = match caller.call_on(self.to.node(), call).await {
             Err(why) if why.is_refusal() => false,
             Err(why) => match why.kind {
                 ErrorKind::UnknownService | ErrorKind::Stopping => false,
@@ -541,26 +475,52 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
 enum Begun<M: RemoteMessage> {
     /// It is in the mailbox of an actor of this node.
     Here(RecipientRequest<M>, TimeLimit, Option<Stopwatch>),
-    /// The same, for an actor that may be replaced or gets more than the message.
+    /// It is for another node, or for an actor that may be replaced or gets more than the message.
     Waiting(Delivery<M::Result>),
-    Remote(Box<(Caller, Call)>),
 }
 
 /// Times a message that does not pass the pipeline, in case its handler blocks the node's thread.
-struct Stopwatch(Arc<Doors>, Instant);
+pub(super) struct Stopwatch(Arc<Doors>, Instant);
 
 impl Stopwatch {
     /// Returns `None` on other threads, which cannot tell whether that of the node is idle.
-    fn start(doors: &Arc<Doors>) -> Option<Stopwatch> {
+    pub(super) fn start(doors: &Arc<Doors>) -> Option<Stopwatch> {
         doors.is_own_thread().then(|| Stopwatch(doors.clone(), Instant::now()))
     }
 
-    fn stop(self, handler: &Destination) {
+    pub(super) fn stop(self, handler: &Destination) {
         self.0.reports.ran_without_pause(handler, self.1.elapsed());
     }
 }
 
 impl Destination {
+    fn new(node: &NodeAddr, service: Text, method: Text) -> Arc<Destination> {
+        // the other keys of a node's configuration are of no use to a call
+        Arc::new(Destination {
+            target: Arc::new(Target::new(node.bare(), service)),
+            method,
+            gone: AtomicBool::new(false),
+        })
+    }
+
+    fn node(&self) -> &NodeAddr {
+        &self.target.node
+    }
+
+    pub(super) fn service(&self) -> &Text {
+        &self.target.key.actor
+    }
+
+    /// The node as a client of the budget of one-way messages.
+    pub(super) fn client(&self) -> Client {
+        client_of(Client::origin(self.node().port().into()), self.node().ip())
+    }
+
+    pub(super) fn pack<M: Serialize>(&self, message: &M) -> Result<Packed, CallError> {
+        Packed::new(message)
+            .map_err(|why| CallError::argument(&format!("{}.{}", self.service(), self.method), 1, "message", why))
+    }
+
     /// Waits for the answer of an actor of this node.
     async fn wait<T>(
         &self,
@@ -607,8 +567,10 @@ pub(crate) fn reading<T>(caller: &Caller, read: impl FnOnce() -> T) -> T {
 
 impl<M: RemoteMessage> Serialize for RemoteRecipient<M> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Destination { node, service, method, .. } = &*self.to;
-        Remote::new(service.clone(), method.clone()).on(node.clone()).to_value().serialize(serializer)
+        Remote::new(self.to.service().clone(), self.to.method.clone())
+            .on(self.to.node().clone())
+            .to_value()
+            .serialize(serializer)
     }
 }
 
@@ -618,8 +580,10 @@ impl<'de, M: RemoteMessage> Deserialize<'de> for RemoteRecipient<M> {
             Remote::from_value(&<Value as Deserialize>::deserialize(deserializer)?).map_err(D::Error::custom)?;
         let Some(node) = remote.node else { return Err(D::Error::custom("the address of an actor has no node")) };
         let caller = READING.with_borrow(Clone::clone);
-        let gone = AtomicBool::new(false);
-        let to = Destination { node, service: remote.service, method: remote.method, gone };
-        Ok(RemoteRecipient { caller, to: Arc::new(to), local: OnceLock::new() })
+        Ok(RemoteRecipient {
+            caller,
+            to: Destination::new(&node, remote.service, remote.method),
+            local: OnceLock::new(),
+        })
     }
 }

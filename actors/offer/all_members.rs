@@ -2,19 +2,15 @@
 
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
-use chinwag_protocol::{
-    call::{Call, CallError, GroupReply, result_from_reply},
-    identity::Gid,
-};
+use chinwag_protocol::call::{CallError, GroupReply};
 use futures_util::{StreamExt as _, stream};
 
 use super::{
-    address::reading,
-    group::{GroupActor, to_value},
+    address::RemoteRecipient,
+    group::{GroupActor, pack},
     receiver::RemoteMessage,
 };
 use crate::{
-    cluster::providers::Provider,
     handle::Answers,
     outbound::{
         choice::{Offerer, without_membership},
@@ -100,15 +96,13 @@ impl<M: RemoteMessage> AllMembers<M> {
         if offering.members.is_empty() {
             return Err(offering.no_offer());
         }
-        let message = to_value(&message)?;
-        let send_to = |member: &Offerer<_>| {
-            let Provider { sid, node, service, .. } = member.provider.clone();
-            let call = Call::new(Gid::local(), service, actor.method.clone(), vec![message.clone()]);
-            let (caller, under_way) = (actor.caller.clone(), member.count_call());
+        let message = pack(&message)?;
+        let send_to = |member: &Offerer<RemoteRecipient<M>>| {
+            let (sid, address, message) = (member.provider.sid.clone(), member.address.clone(), message.clone());
+            let under_way = member.count_call();
             async move {
                 let _under_way = under_way;
-                let reply = caller.call_on(&node, call).await;
-                (sid, reading(&caller, || result_from_reply(reply)))
+                (sid, address.send_packed(message).await)
             }
         };
         let sending: Vec<_> = offering.members.iter().map(send_to).collect();

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     cluster::{
         offered::{Method, Offered},
-        providers::{name_in, offer_key},
+        providers::{BUNDLES, name_in, offer_key},
     },
     handle::NodeHandle,
     runtime::supervise::Supervised,
@@ -472,7 +472,11 @@ impl AnyOffer {
         let (methods, name) = (Value::from(methods.collect::<Vec<Value>>()), service.clone());
         doors.lifecycle.deliver(AddOffer(Box::new(move || (self.start)(&scope, &name)))).await??;
         doors.watch_offers();
-        let stated = doors.set_fact(&offer_key(&service), Some(methods)).await;
+        // both facts leave together
+        let stated = match doors.facts.set(doors.me.key(), BUNDLES, Some(true.into())) {
+            Ok(_) => doors.set_fact(&offer_key(&service), Some(methods)).await,
+            Err(why) => Err(why),
+        };
         if stated.is_err() {
             doors.lifecycle.deliver(RemoveOffer(service)).await?;
         }

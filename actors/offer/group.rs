@@ -7,14 +7,16 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, GroupReply, Performed, Remote},
-    identity::{Gid, NodeAddr, Sid},
+    call::{CallError, ErrorKind, GroupReply, Remote},
+    identity::{Gid, NodeAddr},
+    link::posts::Letter,
+    packed::Packed,
     routing::hash_key,
     rumor::Urgency,
-    value::{Text, Value},
+    value::{ConversionError, Text, Value},
 };
 use serde::Serialize;
-use tokio::{sync::watch, time::timeout_at};
+use tokio::{sync::watch, task::unconstrained, time::timeout_at};
 
 use super::{address::RemoteRecipient, receiver::RemoteMessage};
 use crate::{
@@ -23,7 +25,10 @@ use crate::{
         providers::{OwnNames, Provider},
     },
     handle::Group,
-    outbound::choice::{Choice, Offerer, Offering, Retry},
+    outbound::{
+        bundling::{check_first_peers, spread},
+        choice::{Choice, Offerer, Offering, Retry},
+    },
     request::options,
     wiring::{caller::Caller, messages::Broadcast},
 };
@@ -73,6 +78,8 @@ pub(super) struct Shared<M: RemoteMessage> {
     /// The tags that a member must have.
     with: Vec<(Text, Value)>,
     known: Mutex<Option<Known<M>>>,
+    /// Held until a rumor is in its outbox, so that none overtakes one that waits for the members to be read.
+    turn: tokio::sync::Mutex<()>,
 }
 
 /// The members that offer the actor, and how to notice that there may be others.
@@ -156,6 +163,7 @@ impl<M: RemoteMessage> GroupActor<M> {
             method: method.clone(),
             with,
             known: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
         }))
     }
 
@@ -218,11 +226,14 @@ impl<M: RemoteMessage> GroupActor<M> {
     }
 
     /// Spreads a message by gossip. Every living member that offers the actor performs it exactly once, however long the actor is
-    /// busy, or logs and counts why it cannot. Returns once the first members have it.
+    /// busy, or reports a [gap](crate::local::membership::Event::Gap). The messages of one node reach each actor in the order of these calls.
+    ///
+    /// Returns once a first member has the message. It waits, without a deadline, while a member that makes progress is too far behind.
+    /// Messages that wait at the same time travel together, so send many at once for throughput.
     ///
     /// # Errors
     /// The message is not sent after [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownMethod`] if nobody has the
-    /// method, [`ErrorKind::Busy`] and [`ErrorKind::UnknownGroup`]. [`ErrorKind::Partial`] means that it spreads, but that all of the
+    /// method, and [`ErrorKind::UnknownGroup`]. [`ErrorKind::Partial`] means that it spreads, but that all of the
     /// first members refuse it, for example because they cannot read it.
     ///
     /// ```
@@ -234,8 +245,19 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// # Ok(()) });
     /// ```
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
-        self.0.offering().await?.check_method()?;
-        let message = to_value(&message)?;
+        let turn = unconstrained(self.0.turn.lock()).await;
+        let offering = self.0.offering().await?;
+        offering.check_method()?;
+        self.0.caller.refuse_new_work()?;
+        if offering.takes_bundles(self.0.caller.doors()) {
+            let letter = Letter { method: self.0.method.clone(), message: pack(&message)? };
+            let options = options::arguments(Value::Null, &self.0.with).into_iter().nth(1);
+            let spreading = spread(&self.0.caller, (self.0.gid()?, &self.0.name), letter, options).await?;
+            drop(turn);
+            return spreading.await;
+        }
+        // nodes of earlier releases take each message as a rumor of its own, and as a value
+        let message = Value::from_serialize(&message).map_err(unsendable)?;
         let broadcast = Broadcast {
             gid: self.0.gid()?.clone(),
             arguments: Value::from(options::arguments(message, &self.0.with)),
@@ -245,9 +267,10 @@ impl<M: RemoteMessage> GroupActor<M> {
             urgency: Urgency::Normal,
             replay: false,
         };
-        self.0.caller.refuse_new_work()?;
         let doors = self.0.caller.doors();
-        let replies = GroupReply::try_from(doors.gossip.deliver(broadcast).await??)?;
+        let spreading = doors.gossip.deliver(broadcast);
+        drop(turn);
+        let replies = GroupReply::try_from(spreading.await??)?;
         // the rumor has left, so the members are read only if they are needed
         if replies.errors.is_empty() {
             return Ok(());
@@ -312,32 +335,12 @@ impl<M: RemoteMessage> GroupActor<M> {
     }
 }
 
-/// Checks that the first peers of a rumor have not all refused it. This node counts only if it has none.
-fn check_first_peers(mut replies: GroupReply, own: Option<&Sid>) -> Result<(), CallError> {
-    let has_peers = replies.errors.keys().chain(replies.values.keys()).any(|sid| Some(sid) != own);
-    let counts = |sid: &Sid| !has_peers || Some(sid) != own;
-    // a member that is full gets the rumor later, and one that lacks the actor or the tags is not meant
-    let refuses = |sid: &Sid| {
-        replies.errors.get(sid).is_some_and(|why| {
-            why.is_answer()
-                && why.performed() == Performed::No
-                && !matches!(why.kind, ErrorKind::Busy | ErrorKind::UnknownService | ErrorKind::NoOffer)
-        })
-    };
-    if !replies.errors.keys().chain(replies.values.keys()).filter(|sid| counts(sid)).all(refuses) {
-        return Ok(());
-    }
-    let why = replies.errors.iter().find(|(sid, _)| counts(sid)).map(|(_, why)| why.to_string()).unwrap_or_default();
-    replies.values.clear();
-    replies.require(1).map(drop).map_err(|mut partial| {
-        partial.message = format!("all members that got the rumor first have refused it: {why}");
-        partial
-    })
+pub(super) fn pack<M: Serialize>(message: &M) -> Result<Packed, CallError> {
+    Packed::new(message).map_err(unsendable)
 }
 
-pub(super) fn to_value<M: Serialize>(message: &M) -> Result<Value, CallError> {
-    let refused = |why| CallError::new(ErrorKind::BadArgument, format!("the message: {why}"));
-    Value::from_serialize(message).map_err(refused)
+fn unsendable(why: ConversionError) -> CallError {
+    CallError::new(ErrorKind::BadArgument, format!("the message: {why}"))
 }
 
 /// One member for each message. Returned by [`GroupActor::any`] and [`GroupActor::by_key`].
@@ -422,6 +425,7 @@ impl Group {
             method: method.into(),
             with: Vec::new(),
             known: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
         }))
     }
 }

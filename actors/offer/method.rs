@@ -6,11 +6,7 @@ use std::{
 };
 
 use actix::Message;
-use chinwag_protocol::{
-    call::{CallError, reply_from_result},
-    identity::Gid,
-    value::Text,
-};
+use chinwag_protocol::{call::CallError, identity::Gid, value::Text};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
@@ -18,10 +14,10 @@ use super::{
     receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent},
 };
 use crate::{
-    cluster::offered::{Method, Place},
+    cluster::offered::{Method, Perform, Place},
     handle::NodeHandle,
     outbound::choice::check_tags,
-    request::{Request, Response},
+    request::{Request, Response, form::Form},
     runtime::errors::stopping,
     service::Scope,
     wiring::{caller::Caller, doors::Doors},
@@ -63,10 +59,19 @@ pub(crate) fn scoped<M: RemoteMessage>(
 
 fn create<M: RemoteMessage>(service: &Text, method: &Text, address: LocalAddress<M>, node: Weak<Doors>) -> Method {
     let (address, name) = (Arc::new(address), Name { service: service.clone(), method: method.clone() });
-    let local = address.clone();
-    let perform = move |request: Request, place: Place| {
+    Method {
+        name: method.clone(),
+        perform: perform(address.clone(), name.clone(), node.clone()),
+        perform_packed: perform(address.clone(), name, node),
+        schema: None,
+        local: address,
+    }
+}
+
+fn perform<M: RemoteMessage, F: Form>(address: Arc<LocalAddress<M>>, name: Name, node: Weak<Doors>) -> Perform<F> {
+    Box::new(move |request: Request, form: F, place: Place| {
         let Some(doors) = node.upgrade() else { return Response::Now(Err(stopping(&name))) };
-        let message = match read::<M>(&doors, &name, &request) {
+        let message = match read::<M>(&doors, &name, &request, form) {
             Ok(message) => message,
             Err(refused) => {
                 place.refused();
@@ -74,26 +79,28 @@ fn create<M: RemoteMessage>(service: &Text, method: &Text, address: LocalAddress
             }
         };
         match &*address {
-            LocalAddress::Plain(receiver) => answer(receiver.send(message), name.clone(), place),
+            LocalAddress::Plain(receiver) => answer::<_, F>(receiver.send(message), name.clone(), place),
             LocalAddress::Scoped(receiver, gid) => {
                 let scope = Scope::new(NodeHandle::new(doors).on_behalf_of(request.origin()), gid.clone());
-                answer(receiver.send(Scoped { scope, message }), name.clone(), place)
+                answer::<_, F>(receiver.send(Scoped { scope, message }), name.clone(), place)
             }
         }
-    };
-    Method { name: method.clone(), perform: Box::new(perform), schema: None, local }
+    })
 }
 
 /// Reads the message of a call, unless the call is for members with other tags.
-fn read<M: DeserializeOwned>(doors: &Arc<Doors>, name: &Name, request: &Request) -> Result<M, CallError> {
-    let arguments = &request.call.arguments;
-    check_tags(doors, name, arguments.get(1))?;
-    let message = arguments.first().cloned().unwrap_or_default();
-    let message = reading(&Caller::new(doors.clone()), || message.deserialize());
+fn read<M: DeserializeOwned>(
+    doors: &Arc<Doors>,
+    name: &Name,
+    request: &Request,
+    form: impl Form,
+) -> Result<M, CallError> {
+    check_tags(doors, name, request.call.arguments.get(1))?;
+    let message = reading(&Caller::new(doors.clone()), || form.read(&request.call));
     message.map_err(|why| CallError::argument(&name.to_string(), 1, "message", why))
 }
 
-fn answer<M>(sent: Sent<M>, name: Name, place: Place) -> Response
+fn answer<M, F: Form>(sent: Sent<M>, name: Name, place: Place) -> Response<F::Answer>
 where
     M: Message + Send + 'static,
     M::Result: Serialize + DeserializeOwned + Send,
@@ -101,6 +108,6 @@ where
     Response::Later(Box::pin(async move {
         let result = sent.result(&name).await;
         place.answered();
-        reply_from_result(&result?)
+        F::answer(&result?)
     }))
 }

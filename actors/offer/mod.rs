@@ -30,6 +30,7 @@ mod group;
 mod idempotent;
 mod keeper;
 mod method;
+mod one_way;
 mod receiver;
 mod singleton;
 

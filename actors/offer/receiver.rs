@@ -201,7 +201,9 @@ impl<M: Message<Result: Send> + Send + 'static> Receiver<M> {
     pub(crate) fn send(&self, message: M) -> Sent<M> {
         match &self.0 {
             Kind::Fixed(recipient) if !recipient.connected() => Sent::Stopped,
-            Kind::Fixed(recipient) => Sent::Fixed(recipient.send(message)),
+            // An address whose mailbox is full keeps a message until its future is polled, and later ones overtake it. A new clone has a
+            // place of its own.
+            Kind::Fixed(recipient) => Sent::Fixed(recipient.clone().send(message)),
             Kind::Replaced(actor) => Sent::Replaced(actor.deliver(message)),
         }
     }

@@ -29,7 +29,7 @@ use tokio::{
 };
 
 use crate::{
-    cluster::providers::{Provider, has_tags, providers},
+    cluster::providers::{BUNDLES, Provider, has_tags, providers},
     request::options::Options,
     runtime::errors::unknown_method,
     telemetry::reports::is_missing,
@@ -38,6 +38,9 @@ use crate::{
 
 /// The most members that get one message. A guess: nodes that are restarted one after another are rarely more than two at a time.
 const MAX_TRIES: u32 = 3;
+
+/// How long a node that starts may take to learn what the members offer. A guess: it takes less than half a second.
+const FACTS_TIME: Duration = Duration::from_secs(2);
 
 /// How one of several members is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +84,9 @@ pub(crate) struct Offering<A> {
     name: Text,
     method: Text,
     is_filtered: bool,
+    /// Whether all members that offer the actor perform bundles, and whether this node knows no facts of some member.
+    takes_bundles: bool,
+    has_silent_members: bool,
 }
 
 /// A member that offers an actor.
@@ -125,7 +131,13 @@ impl<A> Offering<A> {
             calls: doors.offers.calls_on(provider.key),
             provider,
         };
-        let members = providers(&doors.facts.known(), &group, &gid, &name, with).into_iter().map(offerer).collect();
+        let known = doors.facts.known();
+        let members: Vec<_> = providers(&known, &group, &gid, &name, with).into_iter().map(offerer).collect();
+        let facts = |key| known.members.get(key).map(|member| &member.entries).filter(|entries| !entries.is_empty());
+        let takes_bundles =
+            members.iter().all(|member| facts(&member.provider.key).is_some_and(|facts| facts.contains_key(BUNDLES)));
+        let has_silent_members =
+            group.iter().any(|(_, member)| facts(&member.nid).is_none() && !member.node.is_same_node(&doors.me));
         let unknown = match doors.membership {
             Some(_) => Vec::new(),
             None => group
@@ -134,7 +146,23 @@ impl<A> Offering<A> {
                 .map(|(sid, _)| sid.clone())
                 .collect(),
         };
-        Ok(Offering { members, unknown, gid, name, method, is_filtered: !with.is_empty() })
+        Ok(Offering {
+            members,
+            unknown,
+            gid,
+            name,
+            method,
+            is_filtered: !with.is_empty(),
+            takes_bundles,
+            has_silent_members,
+        })
+    }
+
+    /// Whether every member that may offer the actor performs bundles. A node that has just started may lack the facts of some.
+    pub(crate) fn takes_bundles(&self, doors: &Doors) -> bool {
+        self.takes_bundles
+            && self.unknown.is_empty()
+            && !(self.has_silent_members && doors.clock.since(doors.started) < FACTS_TIME)
     }
 
     /// Checks that a member offers the actor, and one of them the method.

@@ -1,4 +1,5 @@
-//! The actor that makes calls on other nodes. All outgoing calls pass through it; the requests of gossip and membership do not.
+//! The actor that makes calls on other nodes. All outgoing calls with values pass through it, typed ones through `typed.rs`;
+//! the requests of gossip and membership do not.
 //!
 //! A call on this node itself goes to its route table and uses no socket. Each peer has a *lane*: a bounded number of calls
 //! under way, and a bounded queue of calls that wait. Past both bounds the caller gets `Busy`, so a slow peer delays no calls
@@ -7,7 +8,7 @@
 
 use std::{
     cell::{Cell, RefCell},
-    collections::{BTreeMap, btree_map},
+    collections::{BTreeMap, VecDeque},
     rc::Rc,
     sync::atomic::Ordering,
     time::Duration,
@@ -16,7 +17,6 @@ use std::{
 use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Reply},
-    host,
     identity::NodeAddr,
     swim::Input,
     value::Text,
@@ -25,13 +25,15 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{
     limits::limiter::{Limiter, Permit},
-    platform::transport::Transport,
+    platform::transport::{Replier, Transport, Typed},
     request::{ReplyFuture, Response, Source, ready},
     runtime::clock::Clock,
     settings::Settings,
     wiring::{
         caller::Caller,
+        doors::Doors,
         messages::{Inputs, SendCall},
+        outboxes::{Key, Mark},
     },
 };
 
@@ -43,24 +45,12 @@ pub(crate) struct Comm(Rc<Lanes>);
 
 /// Makes calls on other nodes.
 pub(crate) struct Lanes {
-    transport: Rc<dyn Transport>,
-    bounds: LaneBounds,
-    caller: Caller,
-    lanes: RefCell<BTreeMap<Peer, Rc<Lane>>>,
+    pub(super) transport: Rc<dyn Transport>,
+    pub(super) bounds: LaneBounds,
+    pub(super) caller: Caller,
+    /// A lane for the calls with values on each peer, and one for the typed messages to each of its actors.
+    pub(super) lanes: RefCell<BTreeMap<Key, Rc<Lane>>>,
     last_sweep: Cell<Instant>,
-}
-
-/// A node, identified by the canonical form of its address. Unlike the node's key, this needs no hashing.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Peer {
-    port: u16,
-    host: Text,
-}
-
-impl From<&NodeAddr> for Peer {
-    fn from(node: &NodeAddr) -> Peer {
-        Peer { port: node.port(), host: host::canonical(node.ip()).into() }
-    }
 }
 
 /// How many calls on one peer there can be.
@@ -76,12 +66,27 @@ impl From<&Settings> for LaneBounds {
     }
 }
 
-/// The calls on one peer.
-struct Lane {
+/// The calls on one peer, or on one actor of it.
+pub(super) struct Lane {
     /// The places of the calls under way.
-    under_way: Limiter,
+    pub under_way: Limiter,
     /// The calls that wait for such a place.
-    waiting: Limiter,
+    pub waiting: Limiter,
+    /// The typed messages among those, in order.
+    pub queue: RefCell<VecDeque<Queued>>,
+    /// Whether a task empties the queue.
+    pub is_pumped: Cell<bool>,
+    /// Whether a typed message was sent since the last flush.
+    pub needs_flush: Cell<bool>,
+}
+
+/// A typed message that waits in a lane.
+pub(super) struct Queued {
+    /// It leaves after this.
+    pub after: Option<Mark>,
+    /// The message, its deadline and its place in the queue, or `None` for a flush.
+    pub message: Option<(Typed, Instant, Permit)>,
+    pub replier: Replier,
 }
 
 impl Comm {
@@ -111,38 +116,49 @@ impl Lanes {
             let doors = self.caller.doors().clone();
             return Box::pin(async move { doors.dispatch(Source::Nested, call).await });
         }
-        self.drop_unused_lanes();
-        let LaneBounds { under_way, waiting } = self.bounds;
-        let new_lane = || Rc::new(Lane { under_way: Limiter::new(under_way.max(1)), waiting: Limiter::new(waiting) });
-        let lane = match self.lanes.borrow_mut().entry(Peer::from(to)) {
-            btree_map::Entry::Occupied(lane) => lane.get().clone(),
-            btree_map::Entry::Vacant(vacant) => {
-                // An address from the wire has been checked already, but one from this program has not.
-                if let Err(why) = to.check() {
-                    return ready(Err(CallError::argument("comm.send", 2, "remote", why)));
-                }
-                vacant.insert(new_lane()).clone()
-            }
+        let lane = match self.lane(to, &Key::of_node(to, Text::default())) {
+            Ok(lane) => lane,
+            Err(why) => return ready(Err(why)),
         };
         let (to, transport, doors) = (to.clone(), self.transport.clone(), self.caller.doors().clone());
         Box::pin(async move {
             let reply = lane.make_call(&to, call, doors.clock, |to, call| transport.call(to, call)).await;
-            // An answer is a sign of life of a node that no member has heard from yet.
-            let answered = reply.as_ref().err().is_none_or(CallError::is_answer);
-            if answered && doors.unheard.load(Ordering::Relaxed) {
-                // A node with membership off returns an error, which is ignored.
-                let _ = doors.ask_membership(Inputs::of([Input::Answered(to.key())])).await;
-            }
+            note_answer(&doors, &to, &reply).await;
             reply
         })
+    }
+
+    /// Returns a lane to a peer.
+    pub(super) fn lane(&self, to: &NodeAddr, key: &Key) -> Result<Rc<Lane>, CallError> {
+        if let Some(lane) = self.lanes.borrow().get(key) {
+            return Ok(lane.clone());
+        }
+        // An address from the wire has been checked already, but one from this program has not.
+        to.check().map_err(|why| CallError::argument("comm.send", 2, "remote", why))?;
+        self.drop_unused_lanes();
+        let (under_way, waiting) = (Limiter::new(self.bounds.under_way.max(1)), Limiter::new(self.bounds.waiting));
+        let (queue, is_pumped, needs_flush) = Default::default();
+        let lane = Rc::new(Lane { under_way, waiting, queue, is_pumped, needs_flush });
+        self.lanes.borrow_mut().insert(key.clone(), lane.clone());
+        Ok(lane)
     }
 
     /// Drops unused lanes from time to time.
     fn drop_unused_lanes(&self) {
         if self.last_sweep.get().elapsed() > LANE_IDLE {
             self.last_sweep.set(Instant::now());
-            self.lanes.borrow_mut().retain(|_, lane| Rc::strong_count(lane) > 1);
+            self.lanes
+                .borrow_mut()
+                .retain(|_, lane| Rc::strong_count(lane) > 1 || lane.is_pumped.get() || lane.under_way.held() > 0);
         }
+    }
+}
+
+/// Tells the membership of an answer, which is a sign of life of a node that no member has heard from yet.
+pub(super) async fn note_answer<T>(doors: &Doors, from: &NodeAddr, reply: &Result<T, CallError>) {
+    if doors.unheard.load(Ordering::Relaxed) && reply.as_ref().err().is_none_or(CallError::is_answer) {
+        // A node with membership off returns an error, which is ignored.
+        let _ = Box::pin(doors.ask_membership(Inputs::of([Input::Answered(from.key())]))).await;
     }
 }
 

@@ -1,7 +1,9 @@
 //! Calls on other nodes.
 
+pub(crate) mod bundling;
 pub(crate) mod choice;
 pub(crate) mod fan_out;
 pub(crate) mod lanes;
 pub(crate) mod posting;
 pub(crate) mod threads;
+pub(crate) mod typed;

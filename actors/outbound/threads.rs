@@ -10,18 +10,27 @@
 
 use std::{
     cell::RefCell,
-    rc::Rc,
-    sync::{Arc, OnceLock, Weak},
+    collections::BTreeMap,
+    rc::{self, Rc},
+    sync::{Arc, Weak},
     thread::{self, ThreadId},
 };
 
 use actix::{Actor, Arbiter, Recipient};
 use tokio::runtime::{Handle, Id};
 
-use super::lanes::{Comm, LaneBounds, Lanes};
+use super::{
+    lanes::{Comm, LaneBounds, Lanes},
+    typed::flush_on_node,
+};
 use crate::{
     platform::transport::MakeTransport,
-    wiring::{caller::Caller, doors::Doors, messages::SendCall},
+    wiring::{
+        caller::Caller,
+        doors::{Doors, Egress, Threads},
+        messages::SendCall,
+        outboxes::{Key, Target},
+    },
 };
 
 /// What other threads need to make the calls of a node.
@@ -35,45 +44,73 @@ pub(crate) struct CommHere {
 struct Here {
     node: Weak<Doors>,
     comm: Recipient<SendCall>,
-    /// The runtime that runs the actor, once it does. The thread may have left it since.
-    runtime: Arc<OnceLock<Id>>,
+    /// The runtime that runs the actor, and the actor's lanes, once it runs. The thread may have left that runtime since.
+    running: Option<(Id, rc::Weak<Lanes>)>,
+    /// The actors that have got messages through the node's thread until then.
+    crossed: BTreeMap<Key, Arc<Target>>,
 }
+
+/// The most actors that are remembered so. The actor of `comm` starts as soon as the thread's runtime gets a turn.
+const MOST_CROSSED: usize = 4_096;
 
 thread_local! {
     static HERE: RefCell<Vec<Here>> = const { RefCell::new(Vec::new()) };
 }
 
+impl Threads for CommHere {
+    fn comm(&self, doors: &Arc<Doors>) -> Option<Recipient<SendCall>> {
+        self.find(doors, |here, lanes| lanes.map(|_| here.comm.clone()))
+    }
+
+    fn egress(&self, doors: &Arc<Doors>, target: &Arc<Target>) -> Option<Rc<dyn Egress>> {
+        self.find(doors, |here, lanes| {
+            if here.running.is_none() && here.crossed.len() < MOST_CROSSED {
+                here.crossed.entry(target.key.clone()).or_insert_with(|| target.clone());
+            }
+            Some(lanes? as Rc<dyn Egress>)
+        })
+    }
+}
+
 impl CommHere {
-    /// Returns the actor of `comm` on this thread. `None` if calls go through the node's thread.
-    pub(crate) fn find(&self, doors: &Arc<Doors>) -> Option<Recipient<SendCall>> {
+    /// Looks at the actor of `comm` on this thread, and at its lanes if they can be used now. Starts the actor if there is none.
+    fn find<T>(&self, doors: &Arc<Doors>, look: impl FnOnce(&mut Here, Option<Rc<Lanes>>) -> Option<T>) -> Option<T> {
         if thread::current().id() == self.node {
             return None;
         }
         let runtime = Handle::try_current().ok()?.id();
         HERE.with_borrow_mut(|here| {
-            let is_of_node = |here: &Here| Weak::as_ptr(&here.node) == Arc::as_ptr(doors);
-            if let Some(found) = here.iter().find(|here| is_of_node(here) && here.comm.connected()) {
-                return (found.runtime.get() == Some(&runtime)).then(|| found.comm.clone());
+            let is_of_node = |here: &Here| Weak::as_ptr(&here.node) == Arc::as_ptr(doors) && here.comm.connected();
+            if let Some(found) = here.iter_mut().find(|here| is_of_node(here)) {
+                let lanes =
+                    found.running.as_ref().filter(|(of, _)| *of == runtime).and_then(|(_, lanes)| lanes.upgrade());
+                return look(found, lanes);
             }
             here.retain(|here| {
                 here.comm.connected() && here.node.upgrade().is_some_and(|node| !node.offers.is_closed())
             });
             here.push(self.start(doors)?);
-            // the actor has yet to start
-            None
+            look(here.last_mut()?, None)
         })
     }
 
     fn start(&self, doors: &Arc<Doors>) -> Option<Here> {
-        let (node, transports, lanes) = (Arc::downgrade(doors), self.transports.clone(), self.lanes);
-        let runtime = Arc::new(OnceLock::new());
-        let (started, caller) = (runtime.clone(), Caller::new(doors.clone()));
+        let (node, transports, bounds) = (doors.clone(), self.transports.clone(), self.lanes);
         let comm = Comm::start_in_arbiter(&Arbiter::try_current()?, move |context| {
             context.set_mailbox_capacity(0);
-            // an error means that there is no runtime, and then no calls come here
-            let _ = Handle::try_current().map(|handle| started.set(handle.id()));
-            Comm::new(Rc::new(Lanes::new(transports(), lanes, caller)))
+            let lanes = Rc::new(Lanes::new(transports(), bounds, Caller::new(node.clone())));
+            let crossed = HERE.with_borrow_mut(|here| {
+                let here = here
+                    .iter_mut()
+                    .find(|here| Weak::as_ptr(&here.node) == Arc::as_ptr(&node) && here.running.is_none())?;
+                here.running = Some((Handle::try_current().ok()?.id(), Rc::downgrade(&lanes)));
+                Some(std::mem::take(&mut here.crossed))
+            });
+            for target in crossed.into_iter().flat_map(BTreeMap::into_values) {
+                lanes.wait_for(&target, flush_on_node(&node, target.clone()));
+            }
+            Comm::new(lanes)
         });
-        Some(Here { node, comm: comm.recipient(), runtime })
+        Some(Here { node: Arc::downgrade(doors), comm: comm.recipient(), running: None, crossed: BTreeMap::new() })
     }
 }

@@ -5,11 +5,18 @@
 
 use std::{pin::Pin, rc::Rc, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, ErrorKind, Reply},
     identity::NodeAddr,
+    link::Lane,
+    packed::Packed,
     peer,
 };
+use futures_util::FutureExt as _;
+use tokio::sync::oneshot;
+
+use crate::{limits::limiter::Permit, runtime::task::spawn};
 
 /// What a [`Transport`] answers later, on the thread of its node.
 pub type TransportFuture<T> = Pin<Box<dyn Future<Output = T>>>;
@@ -52,6 +59,22 @@ pub trait Transport {
         self.call(to, call)
     }
 
+    /// Sends a typed message. A transport with [links](crate::link) keeps the order in which it is given those of one lane. Any other
+    /// makes a call with the message as a value.
+    fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
+        typed.send_as_value(replier, |call| self.call(to, call));
+    }
+
+    /// Returns whether [`send`](Transport::send) starts no task for this peer now, so that it can be called outside a local task set.
+    fn is_linked(&self, _to: &NodeAddr) -> bool {
+        false
+    }
+
+    /// Replies once the peer has begun with the messages that were sent in this lane.
+    fn flush(&self, _to: &NodeAddr, _lane: Lane, replier: Replier) {
+        replier.reply(Ok(Bytes::new()));
+    }
+
     /// Makes a request of gossip or membership, as the call that carries it. A transport between nodes of one process can
     /// hand over the request itself.
     fn ask(&self, to: &NodeAddr, request: peer::Outgoing, time_left: Duration) -> TransportFuture<peer::Reply> {
@@ -71,6 +94,65 @@ pub trait Transport {
     fn resolve(&self, host: &str, port: u16) -> TransportFuture<Result<Vec<NodeAddr>, CallError>> {
         let node = NodeAddr::new(host, port);
         Box::pin(async move { Ok(vec![node]) })
+    }
+}
+
+/// A call whose only argument is a typed message.
+#[derive(Debug)]
+pub struct Typed {
+    /// The call, without arguments.
+    pub call: Call,
+    /// The message.
+    pub message: Packed,
+    /// The lane of the actor that the message is for.
+    pub lane: Lane,
+}
+
+impl Typed {
+    /// Makes the call with the message as a value, and packs the answer.
+    pub fn send_as_value(self, mut replier: Replier, make: impl FnOnce(Call) -> TransportFuture<Reply>) {
+        let Typed { mut call, message, .. } = self;
+        match message.to_value() {
+            Ok(value) => call.arguments = vec![value],
+            Err(why) => return replier.reply(Err(CallError::argument(&call.to_string(), 1, "message", why))),
+        }
+        let reply = make(call);
+        spawn(async move {
+            tokio::select! {
+                biased;
+                reply = reply => replier.reply(reply.and_then(Packed::of_answer).map(Bytes::from)),
+                () = replier.sender.closed() => {}
+            }
+        });
+    }
+}
+
+/// Takes the answer to a call whose arguments and answer are bytes.
+#[derive(Debug)]
+pub struct Replier {
+    sender: oneshot::Sender<Result<Bytes, CallError>>,
+    /// The place of the call among those under way.
+    pub(crate) permit: Option<Permit>,
+}
+
+impl Replier {
+    /// Returns a replier, and the future of its answer.
+    pub fn new() -> (Replier, impl Future<Output = Result<Bytes, CallError>> + Send + Unpin + use<>) {
+        let (sender, answer) = oneshot::channel();
+        let ended = |_| CallError::new(ErrorKind::Stopping, "this node has stopped before the answer arrived");
+        (Replier { sender, permit: None }, answer.map(move |answer| answer.map_err(ended)?))
+    }
+
+    /// Passes the answer on.
+    pub fn reply(self, answer: Result<Bytes, CallError>) {
+        drop(self.permit);
+        // an error means that the caller no longer waits
+        let _ = self.sender.send(answer);
+    }
+
+    /// Returns whether the caller no longer waits.
+    pub fn is_gone(&self) -> bool {
+        self.sender.is_closed()
     }
 }
 

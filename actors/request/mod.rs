@@ -1,6 +1,7 @@
 //! The message that every service's actor handles: a call, and the time by which it must be answered.
 
 pub(crate) mod arguments;
+pub(crate) mod form;
 pub(crate) mod options;
 pub mod script;
 pub(crate) mod span;
@@ -20,9 +21,11 @@ use actix::{
 };
 use chinwag_protocol::{
     call::{Answer, Call, CallContext, CallError, Client, ErrorKind, MAX_DEADLINE, Reply, Rights},
+    packed::Packed,
     peer,
     value::Value,
 };
+use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
 use crate::runtime::{clock::Clock, supervise::Delivery};
@@ -106,6 +109,22 @@ impl<T: 'static> Response<T> {
         }
     }
 
+    /// Returns the answer if it is there after one poll, or else its future.
+    pub(crate) fn now(self) -> Result<Result<T, CallError>, ResponseFuture<Result<T, CallError>>> {
+        match self {
+            Response::Now(reply) => Ok(reply),
+            Response::Later(mut reply) => (&mut reply).now_or_never().ok_or(reply),
+        }
+    }
+
+    /// Converts the answer or the error once it is there.
+    pub fn map<U>(self, convert: impl FnOnce(Result<T, CallError>) -> Result<U, CallError> + 'static) -> Response<U> {
+        match self {
+            Response::Now(reply) => Response::Now(convert(reply)),
+            Response::Later(reply) => Response::Later(Box::pin(reply.map(convert))),
+        }
+    }
+
     /// The answer of an actor to a message in its mailbox.
     pub(crate) fn delivered(delivery: Delivery<Result<T, CallError>>) -> Response<T> {
         Response::Later(Box::pin(async move { delivery.await? }))
@@ -169,6 +188,16 @@ impl Request {
         Request { is_one_way: true, ..Request::new(call, clock) }
     }
 
+    /// Makes a message the first argument, lets `invoke` answer the call, and packs the answer.
+    pub(crate) fn with_value(mut self, message: &Packed, invoke: impl FnOnce(Request) -> Response) -> Response<Packed> {
+        match (message.to_value(), self.call.arguments.first_mut()) {
+            (Ok(value), Some(first)) => *first = value,
+            (Ok(value), None) => self.call.arguments.push(value),
+            (Err(why), _) => return Response::Now(Err(CallError::argument(&self.call.to_string(), 1, "message", why))),
+        }
+        invoke(self).map(|reply| reply.and_then(Packed::of_answer))
+    }
+
     /// The time at which the caller stops waiting, if there is one.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         (!self.is_one_way).then(|| self.began + self.clock.to_real(self.call.context.time_left.min(MAX_DEADLINE)))
@@ -188,6 +217,11 @@ impl Request {
 pub(crate) trait Invoke {
     /// Begins to answer a call, on the node's thread.
     fn invoke(&self, request: Request) -> Response;
+
+    /// The same for a call whose first argument is a typed message. A service that takes values gets it as one.
+    fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
+        request.with_value(&message, |request| self.invoke(request))
+    }
 }
 
 impl<F: Fn(Request) -> Response> Invoke for F {

@@ -41,7 +41,7 @@ impl Span {
     }
 
     /// Runs a method in the span.
-    pub(crate) fn around(self, method: impl FnOnce() -> Response) -> Response {
+    pub(crate) fn around<T: 'static>(self, method: impl FnOnce() -> Response<T>) -> Response<T> {
         use tracing::Instrument as _;
 
         match self.span.in_scope(method) {
@@ -59,7 +59,7 @@ impl Span {
         Span {}
     }
 
-    pub(crate) fn around(self, method: impl FnOnce() -> Response) -> Response {
+    pub(crate) fn around<T: 'static>(self, method: impl FnOnce() -> Response<T>) -> Response<T> {
         method()
     }
 }

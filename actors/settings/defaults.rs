@@ -12,6 +12,8 @@ pub(crate) const CALLS_WAITING_FOR_A_PEER: usize = 4_096;
 pub(crate) const BYTES_OF_A_SERVICE: usize = 8 << 20;
 pub(crate) const BYTES_OF_SERVICES: usize = 64 << 20;
 
+pub(crate) const STALL_TIME: std::time::Duration = std::time::Duration::from_secs(10);
+
 // Rumors and one-way messages.
 
 /// The number of messages in the inbox from which on the node accepts no more.
@@ -25,8 +27,7 @@ pub(crate) const MOST_MESSAGE_BYTES: usize = 160 << 20;
 pub(crate) const UNROUTED_BYTES: usize = 64 << 20;
 /// The memory of the messages that `do_send` has accepted and not yet delivered.
 pub(crate) const POSTED_BYTES: usize = 64 << 20;
-/// How many of them are under way to other nodes. One peer gets half of them, which leaves room for calls in its lane.
-pub(crate) const POSTING: usize = CALLS_TO_A_PEER;
+
 /// What a timer or a waiting message is charged beside its own memory: about the size of its task.
 pub(crate) const TASK_BYTES: usize = 4 << 10;
 /// The memory of the results that are kept for reference nodes. A result that does not fit is dropped.

@@ -5,7 +5,7 @@ mod membership;
 
 use std::time::Duration;
 
-use chinwag_protocol::call::Rights;
+use chinwag_protocol::{call::Rights, rumor::GossipConfig};
 
 pub use self::membership::{MembershipSettings, Seed};
 use crate::scripts::ScriptSettings;
@@ -34,6 +34,16 @@ pub struct Settings {
     /// The number of messages of gossip that are performed at a time. The calls of other nodes and programs do not count, and do not
     /// wait for them. Range: from 1. Default: 1,024, a guess.
     pub messages_in_flight: usize,
+    /// How many rumors of a group the node retains for members that lack them, unless the group says `retainedCount`. An origin waits
+    /// when a member is half of this behind. Default 4,096.
+    pub retained_rumors: usize,
+    /// How many bytes of memory they may take. Default 32 MiB.
+    pub retained_bytes: usize,
+    /// For how long it retains them, unless the group says `retainedAge`. Default 10 minutes.
+    pub retained_age: Duration,
+    /// How long the rumors of this node wait for a member that makes no progress. The member is then left behind, and reports a gap if it
+    /// misses some. Default 10 s.
+    pub stall_time: Duration,
     /// The longest time that a caller from outside can set for a call; a longer one is shortened. A call that waits for something
     /// that never happens keeps its place among the calls under way for this long. Range: up to 10 minutes. Default: 60 s, a
     /// guess.
@@ -81,10 +91,15 @@ impl Settings {
 
 impl Default for Settings {
     fn default() -> Settings {
+        let gossip = GossipConfig::default();
         Settings {
             calls_in_flight: defaults::CALLS,
             relayed_calls_in_flight: defaults::RELAYED_CALLS,
             messages_in_flight: defaults::PERFORMING,
+            retained_rumors: gossip.retained_count,
+            retained_bytes: gossip.retained_bytes,
+            retained_age: gossip.retained_age,
+            stall_time: defaults::STALL_TIME,
             longest_deadline: Duration::from_secs(60),
             children: defaults::CHILDREN,
             connections: defaults::CONNECTIONS,

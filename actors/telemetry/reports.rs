@@ -60,6 +60,20 @@ impl Reports {
         }
     }
 
+    /// Counts and logs rumors that this node can no longer get.
+    pub(crate) fn rumors_missed(&self, gid: &dyn fmt::Display, origin: &dyn fmt::Display, count: u64) {
+        *self
+            .failures
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry((MessageKind::Rumor, "gap"))
+            .or_default() += count;
+        log::warn!(
+            target: "chinwag::messages", sid:% = origin;
+            "this node has missed {count} rumors of {origin} in {gid}, which no member retains any more"
+        );
+    }
+
     /// Logs that a rumor waits for a method which the node does not have.
     pub(crate) fn rumor_waits(&self, method: &dyn fmt::Display, time: Duration) {
         if let Some(method) = self.due("waits", method) {

@@ -89,6 +89,11 @@ impl Caller {
         self.origin.as_ref().map(Origin::context)
     }
 
+    /// What the calls may do.
+    pub(crate) fn rights(&self) -> Rights {
+        self.served().map_or(self.sender.rights, |served| served.rights)
+    }
+
     /// The client to which the calls are charged.
     pub(crate) fn client(&self) -> Client {
         self.served().map_or(Client::NODE, CallContext::client)
@@ -120,7 +125,7 @@ impl Caller {
     /// Hands a call that has its context to `comm`: to the actor of this thread if it has one, or else to that of the node.
     pub(crate) async fn send(&self, to: &NodeAddr, call: Call) -> Reply {
         let message = SendCall { to: to.clone(), call };
-        match self.doors.comm_here.as_ref().and_then(|find| find(&self.doors)) {
+        match self.doors.comm_here.as_ref().and_then(|threads| threads.comm(&self.doors)) {
             Some(comm) => comm.send(message).await.map_err(|_| crashed(&"comm"))?,
             None => self.doors.comm.deliver(message).await?,
         }
@@ -199,7 +204,8 @@ impl Caller {
         context
     }
 
-    fn context(&self) -> Result<CallContext, CallError> {
+    /// Returns the context of a call that is made now.
+    pub(crate) fn context(&self) -> Result<CallContext, CallError> {
         match &self.origin {
             None => Ok(self.new_context()),
             Some(origin) => {

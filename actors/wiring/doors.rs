@@ -14,15 +14,20 @@ use actix::{Message, Recipient};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, Rights},
     identity::{Nid, NodeAddr},
+    packed::Packed,
     peer,
     value::Value,
 };
-use tokio::sync::{mpsc, watch};
+use tokio::{
+    sync::{mpsc, watch},
+    time::Instant,
+};
 
 use super::messages::Dispatch;
 use crate::{
     cluster::{facts::Facts, offered::Offers},
     limits::budgets::Budgets,
+    platform::transport::{Replier, Typed},
     request::{FromPeer, Request, Response, Source},
     runtime::{
         clock::Clock,
@@ -31,11 +36,14 @@ use crate::{
         thread_bound::ThreadBound,
     },
     telemetry::reports::Reports,
-    wiring::messages::{
-        AddCallback, AddOffer, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs, Drain, Enroll, Enter,
-        Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts, Keep, Meet, Members, Merge,
-        NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, ScriptsIdle, SendCall, SetFanout, StartService, Stop,
-        Subscribe, Unreachable,
+    wiring::{
+        messages::{
+            AddCallback, AddOffer, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs, DispatchPacked,
+            Drain, Enroll, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts,
+            Keep, Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, ScriptsIdle,
+            SendCall, SetFanout, StartService, Stop, Subscribe, Unreachable,
+        },
+        outboxes::{Mark, Outboxes, Target},
     },
 };
 
@@ -50,7 +58,7 @@ macro_rules! door {
 
 door! {
     /// The route table: every call enters the node through it.
-    RoutesDoor: Dispatch, Cross, StartService, Apply, NameAndChance, AddCallback, Evaluate, InterruptScripts, ScriptsIdle
+    RoutesDoor: Dispatch, DispatchPacked, Cross, StartService, Apply, NameAndChance, AddCallback, Evaluate, InterruptScripts, ScriptsIdle
 }
 door! {
     /// The service `comm`, which calls other nodes.
@@ -62,7 +70,7 @@ door! {
 }
 door! {
     /// The gossip of all groups.
-    GossipDoor: FromPeer, Broadcast, Enter, Differs, Deleted, SetFanout
+    GossipDoor: Request, FromPeer, Broadcast, Enter, Differs, Deleted, SetFanout
 }
 door! {
     /// The membership: which nodes are alive.
@@ -77,10 +85,28 @@ door! {
 pub(crate) trait Ingress {
     /// Authenticates, admits, routes and invokes a call.
     fn run(self: Rc<Self>, source: Source, request: Request) -> Response;
+
+    /// The same for a call whose first argument is a typed message.
+    fn run_packed(self: Rc<Self>, source: Source, request: Request, message: Packed) -> Response<Packed>;
 }
 
-/// Finds the actor of `comm` on the thread that asks.
-pub(crate) type FindComm = Box<dyn Fn(&Arc<Doors>) -> Option<Recipient<SendCall>> + Send + Sync>;
+/// The queues of one thread for typed messages to other nodes. Each actor gets its messages in the order of these calls.
+pub(crate) trait Egress {
+    /// Sends a message once `after` has passed.
+    fn send(self: Rc<Self>, target: &Arc<Target>, after: Option<Mark>, typed: Typed, replier: Replier);
+
+    /// Returns what passes once the actor has the messages that are under way to it from here, if there are any.
+    fn flush(self: Rc<Self>, target: &Arc<Target>) -> Option<Mark>;
+}
+
+/// Finds what calls other nodes on the thread that asks, if that is not the node's.
+pub(crate) trait Threads: Send + Sync {
+    /// Returns the thread's actor of `comm`.
+    fn comm(&self, doors: &Arc<Doors>) -> Option<Recipient<SendCall>>;
+
+    /// Returns the thread's queues. Without them, a message to the target goes through the node's thread.
+    fn egress(&self, doors: &Arc<Doors>, target: &Arc<Target>) -> Option<Rc<dyn Egress>>;
+}
 
 /// Reports that the map of groups may have changed. It takes no memory until somebody subscribes.
 #[derive(Default)]
@@ -110,7 +136,12 @@ pub(crate) struct Doors {
     pub pipeline: OnceLock<ThreadBound<dyn Ingress>>,
     pub comm: Arc<dyn CommDoor>,
     /// Finds the actor of `comm` on the thread that asks, if calls on other nodes do not go through the node's thread.
-    pub comm_here: Option<FindComm>,
+    pub comm_here: Option<Box<dyn Threads>>,
+    /// The queues of the node's own thread.
+    pub egress: OnceLock<ThreadBound<dyn Egress>>,
+    /// The one-way messages and typed rumors that have yet to leave.
+    pub outboxes: Outboxes,
+    pub started: Instant,
     pub groups: Arc<dyn GroupsDoor>,
     pub gossip: Arc<dyn GossipDoor>,
     /// `None` on a node that does not take part in membership.

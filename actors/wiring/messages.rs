@@ -17,6 +17,7 @@ use chinwag_protocol::{
     call::{Call, CallError, Client, Remote, Reply},
     group::{Entry, Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
+    packed::Packed,
     peer,
     rumor::Urgency,
     swim::Input,
@@ -260,6 +261,11 @@ pub(crate) enum Change {
 #[derive(Debug, Message)]
 #[rtype(result = "Vec<(oneshot::Sender<Reply>, Reply)>")]
 pub(crate) struct Cross(pub Vec<Crossed>);
+
+/// Puts a call whose first argument is a typed message into the pipeline.
+#[derive(Debug, Message)]
+#[rtype(result = "Result<Packed, CallError>")]
+pub(crate) struct DispatchPacked(pub Source, pub Request, pub Packed);
 
 /// A call that crosses, and where its answer goes.
 #[derive(Debug)]

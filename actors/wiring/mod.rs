@@ -3,4 +3,5 @@
 pub(crate) mod caller;
 pub(crate) mod doors;
 pub(crate) mod messages;
+pub(crate) mod outboxes;
 pub(crate) mod state;

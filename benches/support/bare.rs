@@ -42,6 +42,8 @@ pub fn role(arguments: &[String]) -> Option<ExitCode> {
         "node" => node(Node::builder()),
         "worked" => node(Node::builder().service(work())),
         "signed" => node(Node::builder().secret(SECRET)),
+        "member" => super::work::chinwag::member(rest),
+        "subscriber" => super::work::nats::subscriber(rest),
         "mounted" => application(false),
         "worker" => application(true),
         other => panic!("no role {other}"),
@@ -49,7 +51,7 @@ pub fn role(arguments: &[String]) -> Option<ExitCode> {
     Some(ExitCode::SUCCESS)
 }
 
-fn announce(address: SocketAddr) {
+pub fn announce(address: SocketAddr) {
     let mut stdout = std::io::stdout();
     let _ = writeln!(stdout, "{address}").and_then(|()| stdout.flush());
 }
@@ -135,9 +137,14 @@ pub struct Role {
 impl Role {
     /// Starts the process without waiting.
     pub fn start(role: &str, bytes: usize) -> Role {
+        Role::start_with(role, &[&bytes.to_string()])
+    }
+
+    /// Does the same for a role with arguments of its own.
+    pub fn start_with(role: &str, arguments: &[&str]) -> Role {
         let program = std::env::current_exe().expect("this program");
         let mut command = Command::new(program);
-        command.args([ROLE, role, &bytes.to_string()]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.args([ROLE, role]).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("it starts");
         let said = BufReader::new(child.stdout.take().expect("its stdout"));
         Role { child: child.into(), said }

@@ -15,6 +15,7 @@ pub mod proc;
 pub mod program;
 pub mod reference;
 pub mod spawned_group;
+pub mod work;
 
 use std::{fmt::Display, ops::RangeInclusive, process::ExitCode, str::FromStr};
 

@@ -154,3 +154,51 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
         None
     })
 }
+
+/// Finds two messages of one sender to one service that a node has performed in another order than they were sent in.
+pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let posts =
+            history.sent.iter().filter(|sent| sent.how == Sending::Post).map(|sent| (&sent.told, Sending::Post));
+        let sent = history.told.iter().map(|told| (told, Sending::Gossip)).chain(posts).enumerate();
+        let sent: BTreeMap<&str, _> = sent
+            .map(|(place, (told, how))| {
+                (told.message.as_str(), (place, (told.node, told.life, told.service, how == Sending::Post)))
+            })
+            .collect();
+        (0..net.len()).find_map(|node| {
+            let mut last = BTreeMap::new();
+            net.heard(node).into_iter().find_map(|heard| {
+                let (place, sender) = *sent.get(&*heard.message)?;
+                let (before, earlier) = last.insert((heard.life, sender), (place, heard.message.clone()))?;
+                (before > place)
+                    .then(|| format!("node {node} has heard {:?} after {:?}", shown(&heard.message), shown(&earlier)))
+            })
+        })
+    })
+}
+
+/// Finds a node that has reported more missed rumors than it has missed.
+pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    Box::pin(async move {
+        for node in (0..net.len()).filter(|node| net.is_up(*node)) {
+            let metrics =
+                net.node(node).status().get("metrics").await.and_then(|metrics| Ok(metrics.deserialize::<Metrics>()?));
+            let failures = metrics.map(|metrics| metrics.message_failures).unwrap_or_default();
+            let reported: u64 = failures.iter().filter(|of| of.reason == "gap").map(|of| of.count).sum();
+            let heard: BTreeSet<_> = net
+                .heard(node)
+                .into_iter()
+                .filter(|heard| heard.life == net.life(node))
+                .map(|heard| heard.message)
+                .collect();
+            let unperformed = history.sent.iter().filter(|sent| sent.how == Sending::Gossip).count();
+            let missed =
+                history.told.iter().filter(|told| !heard.contains(told.message.as_str())).count() + unperformed;
+            if reported > missed as u64 {
+                return Some(format!("node {node} has reported a gap of {reported} rumors, and has missed {missed}"));
+            }
+        }
+        None
+    })
+}

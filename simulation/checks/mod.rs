@@ -7,19 +7,20 @@ mod messages;
 #[cfg(test)]
 mod tests;
 
+use groups::{joins, mixed_clusters, puts, views};
+use load::{exceeded_limits, unfinished_changes, unfinished_work, unsent_requests};
+use messages::{duplicates, false_gaps, missing_messages, overtaken_messages, unperformed_own_messages};
 use serde::Serialize;
-
-pub(super) use messages::PADDING;
 
 use super::{
     Net,
     history::History,
     scenario::{Action, Scenario},
 };
+
+pub(super) use messages::PADDING;
+
 pub(super) use future::CheckFuture;
-use groups::{joins, mixed_clusters, puts, views};
-use load::{exceeded_limits, unfinished_changes, unfinished_work, unsent_requests};
-use messages::{duplicates, missing_messages, unperformed_own_messages};
 
 /// A check that failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -78,7 +79,23 @@ impl std::fmt::Debug for Check {
 /// The name of the check that no actor and no task panics, even if the panic is caught. It applies to every scenario.
 pub(super) const NO_PANICS: &str = "nothing panics";
 
-/// All checks of the network, beside that nothing panics.
+/// The checks of order and gaps. They are apart, because the length of [`CHECKS`] is part of its type.
+pub const ORDER_CHECKS: [Check; 2] = [
+    Check {
+        name: "messages keep the order of their sender",
+        applies: |scenario| !scenario.has_lies(),
+        is_final: true,
+        find: overtaken_messages,
+    },
+    Check {
+        name: "only missed rumors are reported as gaps",
+        applies: |scenario| !scenario.has_lies(),
+        is_final: true,
+        find: false_gaps,
+    },
+];
+
+/// The checks of the network, beside [`ORDER_CHECKS`] and that nothing panics.
 pub const CHECKS: [Check; 11] = [
     Check {
         name: "no node performs a message twice that it remembers",

@@ -35,7 +35,7 @@ fn a_message_that_its_sender_never_performed_is_found() {
     let found = Simulation::new(1).run(|net| async move {
         let told = |message: &str, node, life| {
             let mut history = History::new(2, &[], false, BTreeSet::new());
-            history.told.push(Told { message: message.to_owned(), node, life, at: Duration::ZERO });
+            history.told.push(Told { service: "record", message: message.to_owned(), node, life, at: Duration::ZERO });
             history
         };
         net.tell(0, "news");

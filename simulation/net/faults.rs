@@ -196,6 +196,14 @@ impl Net {
         self.0.network.links.borrow_mut().entry((from, to)).or_default().cut = true;
     }
 
+    /// Breaks the links of a node, in the middle of whatever they carry. There are none without a
+    /// [bandwidth](crate::Simulation::bandwidth).
+    pub fn break_links(&self, index: usize) {
+        self.slot(index, |_| ());
+        self.0.network.event(format_args!("break {index}"));
+        self.0.network.break_links(index);
+    }
+
     /// Ends every partition and every cut.
     pub fn heal(&self) {
         self.0.network.event("heal");

@@ -103,6 +103,7 @@ impl Scenario {
             latency,
             loss,
             duplication,
+            bandwidth: None,
             watch,
             early,
             demands,
@@ -337,6 +338,7 @@ mod tests {
             overlay: Overlay::Line,
             loss: 0.1,
             duplication: 0.1,
+            bandwidth: None,
             clocks: vec![Skew { rate: 1.1, ..Skew::none(6) }],
             disks: vec![Disk::new(5, Latency::Constant(40))],
             events: vec![

@@ -118,6 +118,8 @@ enum Phase {
     Reading,
     /// A call is under way.
     Answering,
+    /// It has become a link between nodes, and carries no more requests.
+    Upgraded,
 }
 
 /// What the socket of a connection and the requests that arrive over it share. It is in the connection's own data.
@@ -131,7 +133,7 @@ pub(crate) struct Link {
     /// Whether there is more to read than the server was given.
     is_behind: Cell<bool>,
     is_closed: Cell<bool>,
-    /// Whether calls of a stream are under way, while more of them may arrive.
+    /// Whether calls of a link between nodes are under way, while more of them may arrive.
     is_busy: Cell<bool>,
     /// Wakes the task of the connection.
     waker: RefCell<Option<Waker>>,
@@ -178,7 +180,12 @@ impl Asking {
         self.0.phase.set(Phase::Answering);
     }
 
-    /// Notes whether calls of a stream are under way.
+    /// Notes that the connection has become a link between nodes.
+    pub(super) fn upgrade(&self) {
+        self.0.phase.set(Phase::Upgraded);
+    }
+
+    /// Notes whether calls of that link are under way.
     pub(super) fn set_busy(&self, is_busy: bool) {
         self.0.is_busy.set(is_busy);
     }
@@ -268,6 +275,9 @@ impl<T: AsyncRead + Unpin> AsyncRead for Accepted<T> {
         if phase == Phase::Answering || this.unread.is_some() {
             this.heads = 0;
             return this.read_ahead(task);
+        }
+        if phase == Phase::Upgraded && this.ahead.is_empty() {
+            return Pin::new(&mut this.io).poll_read(task, buffer);
         }
         let most = if phase == Phase::Reading { HEADS_IN_BODY } else { HEADS };
         if this.heads >= most {

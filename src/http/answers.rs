@@ -45,6 +45,12 @@ pub(super) struct AnswerBytes {
     charge: Option<Charge>,
 }
 
+impl From<Bytes> for AnswerBytes {
+    fn from(whole: Bytes) -> AnswerBytes {
+        AnswerBytes { bytes: whole.into(), charge: None }
+    }
+}
+
 impl AnswerBytes {
     /// Reads the body of a response, whose head may have announced its length.
     pub(super) async fn read(
@@ -73,7 +79,7 @@ impl AnswerBytes {
     }
 
     /// Adds the next part.
-    pub(super) fn push(&mut self, part: &[u8], from: &NodeAddr, bounds: &PeerBounds) -> Result<(), CallError> {
+    fn push(&mut self, part: &[u8], from: &NodeAddr, bounds: &PeerBounds) -> Result<(), CallError> {
         let length = self.bytes.len() + part.len();
         check_length(length, from, bounds)?;
         if length > LARGE {
@@ -85,7 +91,7 @@ impl AnswerBytes {
     }
 
     /// Whether other answers needed the room, so that this one has to be dropped. The task is woken when that happens.
-    pub(super) fn has_given_way(&self, task: &mut Context<'_>) -> bool {
+    fn has_given_way(&self, task: &mut Context<'_>) -> bool {
         self.charge.as_ref().is_some_and(|charge| charge.poll_gone(task).is_ready())
     }
 

@@ -247,6 +247,8 @@ where
         let connecting = self.0.call(to);
         Box::pin(async move {
             let (stream, connected) = connecting.await?.replace_io(());
+            // a request must not wait until the one before it is acknowledged
+            stream.tcp().set_nodelay(true).map_err(ConnectError::Io)?;
             let state = Rc::new(State { identity: stream.identity(), ..State::default() });
             Ok(connected.replace_io(Socket { stream, state }).1)
         })

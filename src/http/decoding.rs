@@ -1,7 +1,7 @@
 //! Which messages are decoded on the thread of the node, and which on another one.
 
 use chinwag_protocol::{
-    value::{Value, memory_bytes},
+    value::Value,
     wire::{DecodeError, Limits, Reason},
 };
 
@@ -9,16 +9,11 @@ use super::response::LARGE;
 
 /// Returns the limits within which a short message is decoded on the thread of the node. Holes of arrays and shared values let a hundred
 /// bytes stand for a million values, which take as long as a large message.
-pub(super) fn limits_of_short(length: usize, limits: &Limits) -> Limits {
+fn limits_of_short(length: usize, limits: &Limits) -> Limits {
     let mut short = limits.clone();
     // the decoder counts the values of a message with references twice, and the steps of the references
     short.values = limits.values.min(4 * (LARGE / size_of::<Value>() + length));
     short
-}
-
-/// Whether arguments whose text has this length are short, and within [`limits_of_short`].
-pub(super) fn are_short(arguments: &[Value], length: usize) -> bool {
-    length <= LARGE && memory_bytes(arguments) <= LARGE + length * size_of::<Value>()
 }
 
 /// Decodes a message if that is fast. Returns `None` if it is work for another thread.

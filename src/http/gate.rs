@@ -244,7 +244,7 @@ impl Gate {
         }
     }
 
-    /// Returns the rights with which a message of a call stream arrives.
+    /// Returns the rights with which a batch of a link arrives.
     ///
     /// # Errors
     /// [`ErrorKind::Unauthorized`] if no key that the node knows has signed the message, and the node requires one.

@@ -19,11 +19,11 @@ use chinwag_protocol::{
 
 use super::{
     events::EVENTS,
+    link::CALLS,
     request::Head,
     response::refuse,
     server::{Answer, Served, answer_call, answer_other},
     state::ServerState,
-    stream::CALLS,
 };
 use crate::tls::Tls;
 

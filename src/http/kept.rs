@@ -45,8 +45,13 @@ pub(crate) struct Connection {
     identity: Option<Identity>,
     /// The address at which a plain connection arrived, on a node that has bound every address.
     dialled: Option<IpAddr>,
+    keeper: Rc<Keeper>,
+}
+
+/// The peer that keeps a connection open, if one does. Dropping this reports the end of the connection.
+pub(super) struct Keeper {
     report: Arc<Report>,
-    keeper: RefCell<Option<(NodeHandle, NodeAddr)>>,
+    peer: RefCell<Option<(NodeHandle, NodeAddr)>>,
 }
 
 impl Connection {
@@ -57,7 +62,12 @@ impl Connection {
         identity: Option<Identity>,
         dialled: Option<IpAddr>,
     ) -> Connection {
-        Connection { link, identity, dialled, report: report.clone(), keeper: RefCell::default() }
+        Connection {
+            link,
+            identity,
+            dialled,
+            keeper: Rc::new(Keeper { report: report.clone(), peer: RefCell::default() }),
+        }
     }
 
     /// Begins with a request whose body has yet to arrive.
@@ -74,15 +84,26 @@ impl Connection {
         self.dialled
     }
 
-    /// Records that a peer keeps the connection open. A connection has one keeper, the last peer that said so.
-    pub(super) fn keep_for(&self, node: &NodeHandle, peer: NodeAddr) {
-        *self.keeper.borrow_mut() = Some((node.clone(), peer));
+    pub(super) fn keeper(&self) -> &Rc<Keeper> {
+        &self.keeper
     }
 }
 
-impl Drop for Connection {
+impl Keeper {
+    /// Notes that the peer closes the connection on purpose.
+    pub(super) fn forget(&self) {
+        self.peer.take();
+    }
+
+    /// Records that a peer keeps the connection open. A connection has one keeper, the last peer that said so.
+    pub(super) fn keep_for(&self, node: &NodeHandle, peer: NodeAddr) {
+        *self.peer.borrow_mut() = Some((node.clone(), peer));
+    }
+}
+
+impl Drop for Keeper {
     fn drop(&mut self) {
-        if let Some((node, peer)) = self.keeper.take()
+        if let Some((node, peer)) = self.peer.take()
             && !node.is_stopping()
         {
             (self.report.0)(&node, peer);

@@ -116,6 +116,8 @@ where
         let http = http.finish(server::service(serve()));
         fn_service(move |socket: TcpStream| {
             let peer: Option<SocketAddr> = socket.peer_addr().ok();
+            // an answer must not wait until the one before it is acknowledged; a socket that has failed says so when it is read
+            let _ = socket.set_nodelay(true);
             let (opening, links) = (open(socket), links.clone());
             async move {
                 let stream = opening.await.map_err(DispatchError::Io)?;

@@ -14,20 +14,21 @@ pub(crate) mod hosted;
 pub(crate) mod hosts;
 pub(crate) mod identity;
 pub(crate) mod kept;
+mod link;
 pub(crate) mod listen;
 #[cfg(feature = "metrics")]
 mod metrics;
-mod pool;
+
 pub(crate) mod reading;
 mod remote_events;
 mod request;
+mod requests;
 mod response;
 pub mod server;
 mod signer;
 mod slow;
 pub(crate) mod state;
 mod stated;
-mod stream;
 
 use actix_web::http::header::{HeaderName, HeaderValue};
 use chinwag_protocol::call::{CallError, ErrorKind};

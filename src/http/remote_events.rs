@@ -18,9 +18,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     THIS_VERSION, VERSION,
-    client::{HttpTransport, refused, unreachable},
+    client::HttpTransport,
     connection::Exchange,
     events::EVENTS,
+    requests::{refused, unreachable},
     signer,
 };
 

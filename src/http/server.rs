@@ -4,7 +4,7 @@
 //! PUT /GID/SERVICE/METHOD   [argument, …]  -> 200  [error, value]
 //! PUT /SERVICE/METHOD                      -> the same on `local`
 //! GET /local/membership/events             -> 200  server-sent events, see `events.rs`
-//! GET /local/comm/calls                    -> 101  a stream of calls, see `stream/`
+//! GET /local/comm/calls                    -> 101  a link of another node, see `link/`
 //! GET /healthz, GET /readyz                -> 200  or 503, see `health.rs`
 //! GET /metrics                             -> 200  figures for monitoring, see `metrics/`
 //! GET /                                    -> 200  a page for browsers, see `dashboard/`
@@ -54,13 +54,13 @@ use super::{
     hosts::from_browser,
     identity::check_sender,
     kept::{Connection, keeper},
+    link::{self, CALLS},
     reading::{self, Asked, call_of, read},
     request::Head,
     response::{perform, refuse, respond},
     slow::Charge,
     state::{ServerState, UnderWay},
     stated::Stated,
-    stream::{self, CALLS},
 };
 
 #[allow(deprecated, reason = "programs still use them")]
@@ -232,7 +232,7 @@ impl Performed<'_> {
     /// Answers the request of the call.
     pub(super) fn respond(self, reply: Reply, request: Head<'_>, served: &Served) -> HttpResponse {
         if let Some((peer, connection)) = self.keeper.filter(|_| reply.is_ok()).zip(request.connection()) {
-            connection.keep_for(&served.node, peer);
+            connection.keeper().keep_for(&served.node, peer);
         }
         respond(StatusCode::OK, reply, self.form, self.large, &served.state.limits)
     }
@@ -291,7 +291,7 @@ pub(super) async fn answer_other(
     let path = request.path().strip_prefix(prefix).filter(|_| request.method() == Method::GET);
     if path == Some(CALLS) {
         return match state.gate.check_signature(request, &stated, prefix) {
-            Ok(_) => stream::open(request, body, node, &served.crossing, state, asking),
+            Ok(_) => link::open(request, body, node, &served.crossing, state, asking),
             Err(refused) => refuse_unauthorized(refused, body, state).await,
         };
     }

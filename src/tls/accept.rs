@@ -91,6 +91,11 @@ impl Tls {
         Some(Rc::new(Peer::new(certificate.clone(), self.uri().cloned())))
     }
 
+    /// Returns the socket of a connection to an application's server, if that has TLS.
+    pub(crate) fn socket_of_any<'a>(&self, connection: &'a dyn Any) -> Option<&'a TcpStream> {
+        Some(connection.downcast_ref::<actix_tls::accept::rustls_0_23::TlsStream<TcpStream>>()?.get_ref().0)
+    }
+
     /// Returns the program at the other end of a connection to an application's server, which may have asked for other
     /// certificates than this node, or for none.
     pub(crate) fn identity_of_any(&self, connection: &dyn Any) -> Option<Identity> {

@@ -220,100 +220,31 @@ fn a_connection_is_not_used_after_the_time_that_its_server_states() {
 }
 
 #[test]
-fn a_peer_that_takes_no_stream_is_called_by_http() {
+fn a_node_that_takes_no_link_is_asked_once_and_called_by_requests() {
     run(async {
-        let (there, serving) = server(vec![vec![Action::Answers(""); 8], vec![Action::Answers("")]]);
-        let transport = HttpTransport::new(Limits::default()).streams_after(1);
+        let (there, serving) = server(vec![vec![Action::Answers("Chinwag-Version: 2\r\n"); 8], vec![QUIET]]);
+        let transport = HttpTransport::new(Limits::default());
         for _ in 0..8 {
             assert_eq!(transport.call(&there, call("status", "get")).await, seven());
         }
         let requests = join(serving).await;
         assert_eq!(requests[8], (1, "/local/comm/calls".to_owned()));
-        assert!(!transport.has_stream_to(&there));
-    });
-}
-
-/// A server that answers one call and then waits for the end of its connection.
-fn one_call() -> (NodeAddr, JoinHandle<usize>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let there = NodeAddr::new("127.0.0.1", listener.local_addr().unwrap().port());
-    let serving = std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        request(&mut stream, false);
-        answer(&mut stream, "");
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.read(&mut [0; 16]).unwrap()
-    });
-    (there, serving)
-}
-
-#[test]
-fn a_kept_connection_outlives_the_pool() {
-    run(async {
-        let transport = HttpTransport::new(Limits::default()).pool_life(Duration::from_millis(50));
-        // both calls use one connection
-        let (there, keeping) = server(vec![vec![QUIET, QUIET]]);
-        assert_eq!(transport.call_kept(&there, call("gossip", "ping")).await, seven());
-        // meanwhile an ordinary connection opens and closes
-        let (other, serving) = one_call();
-        assert_eq!(transport.call(&other, call("gossip", "ping")).await, seven());
-        assert_eq!(join(serving).await, 0);
-        assert_eq!(transport.call_kept(&there, call("gossip", "ping")).await, seven());
-        assert_eq!(join(keeping).await.len(), 2);
+        assert!(!transport.has_link_to(&there));
     });
 }
 
 #[test]
-fn a_kept_connection_ends_when_it_is_not_used() {
+fn a_probe_opens_a_link_only_if_it_is_kept_and_an_unused_link_closes() {
     run(async {
-        let transport = HttpTransport::new(Limits::default()).kept_life(Duration::from_millis(50));
-        for _ in 0..2 {
-            let (there, serving) = one_call();
-            assert_eq!(transport.call_kept(&there, call("gossip", "ping")).await, seven());
-            assert_eq!(join(serving).await, 0);
+        let node = Node::builder().port(0).start().await.unwrap();
+        let transport = HttpTransport::new(Limits::default()).kept_life(Duration::from_millis(500));
+        for _ in 0..5 {
+            transport.call(node.addr(), call("gossip", "ping")).await.unwrap();
         }
-    });
-}
-
-#[test]
-fn a_call_on_a_kept_connection_delays_no_other() {
-    run(async {
-        let (there, serving) = server(vec![vec![QUIET]]);
-        let transport = HttpTransport::new(Limits::default());
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let slow = NodeAddr::new("127.0.0.1", listener.local_addr().unwrap().port());
-        let (first, second) = tokio::join!(transport.call_kept(&slow, call("gossip", "ping")), async {
-            let quick = transport.call_kept(&there, call("gossip", "ping")).await;
-            // two connections to the slow peer, of which the first is answered last
-            let serving = std::thread::spawn(move || {
-                let (mut first, _) = listener.accept().unwrap();
-                let (mut second, _) = listener.accept().unwrap();
-                for stream in [&mut second, &mut first] {
-                    request(stream, false);
-                    answer(stream, "");
-                }
-            });
-            let second = transport.call_kept(&slow, call("gossip", "ping")).await;
-            join(serving).await;
-            (quick, second)
-        });
-        assert_eq!((first, second.0, second.1), (seven(), seven(), seven()));
-        join(serving).await;
-    });
-}
-
-#[test]
-fn the_number_of_kept_connections_is_limited() {
-    run(async {
-        let transport = HttpTransport::new(Limits::default());
-        let mut first = None;
-        for _ in 0..=HttpTransport::MOST_KEPT {
-            let (there, serving) = one_call();
-            assert_eq!(transport.call_kept(&there, call("gossip", "ping")).await, seven());
-            first.get_or_insert(serving);
-        }
-        // the least recently used connection was closed
-        assert_eq!(join(first.unwrap()).await, 0);
+        assert!(!transport.is_linked(node.addr()));
+        transport.call_kept(node.addr(), call("gossip", "ping")).await.unwrap();
+        assert!(transport.is_linked(node.addr()));
+        until("the link has closed", async || !transport.is_linked(node.addr())).await;
     });
 }
 

@@ -6,7 +6,9 @@ mod blocking;
 mod conformance;
 mod connections;
 mod hostile_members;
+mod links;
 mod membership;
+mod messages;
 mod metrics;
 mod mount;
 mod offers;
@@ -16,7 +18,10 @@ mod services;
 mod shipping;
 mod sizes;
 mod store;
-mod streams;
+
+#[path = "../support/sink.rs"]
+#[allow(dead_code, unreachable_pub, reason = "each suite uses a part")]
+mod sink;
 #[path = "../support/mod.rs"]
 mod support;
 mod tls;

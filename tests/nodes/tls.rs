@@ -212,9 +212,9 @@ fn certificates_of_tools_and_readers_give_fewer_rights() {
             ("spiffe://kitchen/sa/chinwag-reader", [true, false, false]),
         ] {
             let files = authority.signs("client", &[uri]);
-            let streaming = transport(&files).streams_after(0);
+            let streaming = transport(&files);
             let is_open =
-                async || streaming.call(node.addr(), sid()).await.is_ok() && streaming.has_stream_to(node.addr());
+                async || streaming.call(node.addr(), sid()).await.is_ok() && streaming.has_link_to(node.addr());
             until("a stream is open", is_open).await;
             for client in [transport(&files), streaming] {
                 for (call, allowed) in

@@ -18,10 +18,14 @@ mod forming;
 mod gossip;
 mod joining;
 mod limits;
+mod order;
 mod partitions;
 mod resting;
 mod simulate;
 mod simulator;
 mod singleton;
+#[path = "../support/sink.rs"]
+#[allow(dead_code, unreachable_pub, reason = "each suite uses a part")]
+mod sink;
 #[path = "../support/mod.rs"]
 mod support;

@@ -77,7 +77,7 @@ impl Gossip {
         let shared = self.shared.clone();
         let mut groups = shared.groups.borrow_mut();
         if !groups.contains_key(gid) {
-            let (options, lives) = (Options::read(&entry.config)?, self.liveness.lives());
+            let (options, lives) = (Options::of_node(&entry.config, &self.state.settings)?, self.liveness.lives());
             let mut group = self.shared.create_group(gid, &self.state, options, lives);
             group.input(&entry, &self.state, Input::Start, &mut outputs);
             if !group.has_entered() {
@@ -87,7 +87,7 @@ impl Gossip {
         }
         let Some(group) = groups.get_mut(gid) else { return Err(left_group()) };
         let retained = group.retained_bytes();
-        group.configure(&entry)?;
+        group.configure(&entry, &self.state.settings)?;
         group.set_full(self.state.budgets.is_inbox_full() || shared.is_full.get());
         if std::mem::take(&mut group.stopped) {
             group.input(&entry, &self.state, Input::Start, &mut outputs);
@@ -105,6 +105,7 @@ impl Gossip {
             self.state.touch();
         }
         let performed = self.carry_out(gid, group, &entry, outputs, context);
+        self.release(gid, group, &entry, context);
         if group.retained_bytes() > retained || shared.is_full.get() {
             shared.is_full.set(bound_retained(&mut groups));
         }
@@ -119,6 +120,9 @@ impl Gossip {
         for gid in gids {
             // A group that is put again under this name is another group, which this node did not found.
             self.state.founded.borrow_mut().retain(|founded| founded != gid);
+            if let Some(group) = self.shared.groups.borrow_mut().get_mut(gid) {
+                self.release_all(gid, group);
+            }
             for timer in self.shared.delete_group(gid, &self.state) {
                 context.cancel_future(timer);
             }
@@ -206,6 +210,7 @@ impl Actor for Gossip {
             for timer in timers {
                 *group.timer(timer) = None;
             }
+            group.flow.timer = None;
             groups.push((gid.clone(), group.instance));
         }
         for (gid, instance) in groups {

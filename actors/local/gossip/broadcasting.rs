@@ -2,7 +2,7 @@
 
 use actix::{Context, Handler, ResponseFuture};
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, GroupReply, Reply},
+    call::{CallError, ErrorKind, GroupReply, Remote, Reply},
     identity::{Gid, Sid},
     peer::{self, Shared},
     rumor::Manner,
@@ -19,20 +19,31 @@ use super::{
     pending::BroadcastReplies,
     performing::to_call,
 };
-use crate::{dispatch::rights::check_rights, request::ready, wiring::messages::Broadcast};
+use crate::{
+    dispatch::rights::check_rights,
+    request::{ReplyFuture, ready},
+    wiring::messages::Broadcast,
+};
 
 impl Handler<Broadcast> for Gossip {
     type Result = ResponseFuture<Reply>;
 
     fn handle(&mut self, message: Broadcast, context: &mut Context<Gossip>) -> ResponseFuture<Reply> {
+        let Remote { gid, service, method, .. } = &message.remote;
+        let is_news = gid.is_local() && service == "gossip" && method != "bundle";
+        if is_news { self.start(message, context) } else { self.start_in_turn(message, context) }
+    }
+}
+
+impl Gossip {
+    /// Starts a rumor now, and returns the future of the replies.
+    pub(super) fn start(&mut self, message: Broadcast, context: &mut Context<Gossip>) -> ReplyFuture {
         match self.broadcast(message, context) {
             Ok(replies) => Box::pin(async move { Ok(replies.await?.into()) }),
             Err(error) => ready(Err(error)),
         }
     }
-}
 
-impl Gossip {
     fn broadcast(
         &mut self,
         message: Broadcast,
@@ -40,22 +51,24 @@ impl Gossip {
     ) -> Result<impl Future<Output = Result<GroupReply, CallError>> + use<>, CallError> {
         let Broadcast { gid, arguments, remote, origin, urgency, replay } = message;
         let rights = origin.sender().rights;
-        let message = Shared::new(peer::Message::new(arguments, remote).with_rights(rights));
-        let call = to_call(&message, rights)?;
+        let message = peer::Message::new(arguments, remote).with_rights(rights);
+        let (call, letters) = to_call(&message, rights)?;
         // Otherwise every member would reject an invalid name, or a call that the sender may not make.
         call.check_names()?;
         check_rights(&call)?;
         let own_sid = self.state.groups.borrow().get(&gid)?.sid_of(&self.state.nid).cloned();
-        let (sent, manner) = (message.clone(), Manner { urgency, replay });
-        let ((id, replies), _) =
-            self.drive(&gid, context, |group, entry, state, out| group.broadcast(entry, state, sent, manner, out))?;
+        let (((id, replies), message), _) = self.drive(&gid, context, |group, entry, state, out| {
+            let place = (!message.is_news()).then(|| group.next_place(state.now())).flatten();
+            let message = Shared::new(message.at(place));
+            Ok((group.broadcast(entry, state, message.clone(), Manner { urgency, replay }, out)?, message))
+        })?;
         if let Some(hearing) = Hearing::started(&gid, &id, &message, urgency, self.state.now()) {
             self.shared.heard.borrow_mut().note(hearing, Way::Started);
         }
-        let own_outcome = own_sid.map(|sid| (sid, self.perform_own(&gid, &message, call)));
+        let own_outcome = own_sid.map(|sid| (sid, self.perform_own(&gid, &message, call, letters)));
         // The reply is sent an eighth early, so that the caller gets it before its own deadline.
         let left = origin.time_left();
-        Ok(collect_replies(gid, replies, own_outcome, self.state.clock.after(left - left / 8)))
+        Ok(collect_replies(gid, replies, own_outcome, message.is_bundle(), self.state.clock.after(left - left / 8)))
     }
 }
 
@@ -68,6 +81,7 @@ async fn collect_replies(
     gid: Gid,
     broadcast: BroadcastReplies,
     own_outcome: Option<(Sid, oneshot::Receiver<Reply>)>,
+    is_bundle: bool,
     deadline: Instant,
 ) -> Result<GroupReply, CallError> {
     let own = async {
@@ -75,7 +89,9 @@ async fn collect_replies(
         let outcome = timeout_at(deadline, outcome).await.ok().and_then(Result::ok);
         Some((sid, outcome.unwrap_or_else(|| Err(not_finished()))))
     };
-    let (own, settled) = futures_util::join!(own, timeout_at(deadline, broadcast.settled));
+    let settled = timeout_at(deadline, broadcast.settled).await;
+    // the sender of a bundle waits for one member, which is this node only if it has no peers
+    let own = if is_bundle && *broadcast.replies.borrow() != GroupReply::default() { None } else { own.await };
     let mut replies = broadcast.replies.take();
     if matches!(settled, Ok(Err(_))) && replies == GroupReply::default() {
         let message = format!("the group {gid} was deleted before any of its members answered");

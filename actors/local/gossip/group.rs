@@ -16,15 +16,16 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     life::LifeLimits,
     peer::{Method, Shared},
-    rumor::{self, Answer, BroadcastError, Context, Input, Manner, Output, Request, Timer, View},
+    rumor::{self, Answer, BroadcastError, Context, Input, Manner, Output, Place, Request, Step, Timer, View},
 };
 use tokio::sync::oneshot;
 
 use super::{
+    flow::{Flow, NewRumor},
     options::{FanoutOption, Options},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
 };
-use crate::{limits::load::Fill, local::membership::KnownLives, wiring::state::NodeState};
+use crate::{limits::load::Fill, local::membership::KnownLives, settings::Settings, wiring::state::NodeState};
 
 type RumorId = rumor::Id<Nid>;
 
@@ -49,6 +50,7 @@ pub(crate) struct GroupGossip {
     external_senders: BTreeMap<Nid, NodeAddr>,
     /// The broadcasts whose senders wait, by the life and the sequence of the rumor.
     broadcasts: BTreeMap<(u64, u64), PendingBroadcast>,
+    pub(super) flow: Flow,
     /// Resolved when this node has entered the group.
     entry_waiters: Vec<oneshot::Sender<()>>,
     /// Distinguishes this state machine from all others that the node has created.
@@ -68,6 +70,8 @@ struct GroupView<'a> {
     lives: &'a KnownLives,
     limits: LifeLimits,
     state: &'a NodeState,
+    flow: &'a Flow,
+    config: &'a rumor::GossipConfig,
 }
 
 /// Returns the client to which the node `me` charges a rumor. Reference nodes do not identify themselves, and anybody can make up
@@ -112,7 +116,8 @@ impl View<Nid> for GroupView<'_> {
     }
 
     fn is_over_share(&self, id: &RumorId) -> bool {
-        !self.state.budgets.has_room_in_inbox(origin(id, self.group, self.state.nid))
+        self.flow.order.refuses(id, self.config)
+            || !self.state.budgets.has_room_in_inbox(origin(id, self.group, self.state.nid))
     }
 }
 
@@ -133,6 +138,7 @@ impl GroupGossip {
             reference_nodes: BTreeSet::new(),
             external_senders: BTreeMap::new(),
             broadcasts: BTreeMap::new(),
+            flow: Flow::default(),
             entry_waiters: Vec::new(),
             instance,
             timers: [None, None, None],
@@ -143,7 +149,7 @@ impl GroupGossip {
 
     /// Takes the state machine and the running timers of a group that was deleted.
     pub(super) fn into_machine_and_timers(self) -> (rumor::Gossip<Nid, Shared>, Vec<SpawnHandle>) {
-        (self.machine, self.timers.into_iter().flatten().collect())
+        (self.machine, self.timers.into_iter().flatten().chain(self.flow.timer.map(|(timer, _)| timer)).collect())
     }
 
     /// Records what this node has seen in the group.
@@ -225,6 +231,40 @@ impl GroupGossip {
         self.machine.release(bytes);
     }
 
+    pub(super) fn config(&self) -> Arc<rumor::GossipConfig> {
+        self.options.config.clone()
+    }
+
+    pub(super) fn is_reference(&self, peer: &Nid) -> bool {
+        self.reference_nodes.contains(peer)
+    }
+
+    /// Returns the place of the next rumor of this node, unless the group limits how far rumors travel, so that members miss some.
+    pub(super) fn next_place(&mut self, now: Duration) -> Option<Place> {
+        let (config, window) = (&self.options.config, &self.flow.own.get_or_insert_default().window);
+        config.hop_limit.is_none().then(|| window.place(now, self.machine.incarnation(), config))
+    }
+
+    /// Returns the next step for the rumors of an origin that wait for their order.
+    pub(super) fn next_in_order(&mut self, origin: Nid, now: Duration) -> Option<Step<NewRumor>> {
+        self.flow.order.next(now, origin, &self.options.config, |id| self.machine.knows(id))
+    }
+
+    pub(super) fn knows(&self, id: &RumorId) -> bool {
+        self.machine.knows(id)
+    }
+
+    /// Asks the origin of a rumor for it. Returns whether this node lacks the rumor.
+    pub(super) fn seek(
+        &mut self,
+        entry: &Entry,
+        state: &NodeState,
+        id: &RumorId,
+        out: &mut Vec<Output<Nid, Shared>>,
+    ) -> bool {
+        self.with_machine(entry, state, |machine, context| machine.seek(context, id, out))
+    }
+
     pub(super) fn has_entered(&self) -> bool {
         self.machine.has_entered()
     }
@@ -246,9 +286,9 @@ impl GroupGossip {
     }
 
     /// Applies the group's configuration if it has changed.
-    pub(super) fn configure(&mut self, entry: &Entry) -> Result<(), CallError> {
+    pub(super) fn configure(&mut self, entry: &Entry, settings: &Settings) -> Result<(), CallError> {
         if !Arc::ptr_eq(&self.config, &entry.config) {
-            self.options = Options::read(&entry.config)?;
+            self.options = Options::of_node(&entry.config, settings)?;
             self.machine.configure(self.options.config.clone());
             self.config = entry.config.clone();
             self.computed_fanout = None;
@@ -297,7 +337,15 @@ impl GroupGossip {
         let fanout = self.fanout(members);
         let (reference_nodes, lives) = (&self.reference_nodes, &self.lives);
         let limits = lives.limits(state.now());
-        let view = GroupView { group: &entry.members, reference_nodes, lives, limits, state };
+        let view = GroupView {
+            group: &entry.members,
+            reference_nodes,
+            lives,
+            limits,
+            state,
+            flow: &self.flow,
+            config: &self.options.config,
+        };
         state.chance(|chance| {
             let mut context = Context { now: state.now(), view: &view, fanout, chance };
             act(&mut self.machine, &mut context)
@@ -337,14 +385,17 @@ impl GroupGossip {
         manner: Manner,
         out: &mut Vec<Output<Nid, Shared>>,
     ) -> Result<(RumorId, BroadcastReplies), CallError> {
-        let size = message.size()?;
+        let (size, place, (_, _, count)) = (message.size()?, message.place(), message.calls());
+        let (broadcast, replies) = PendingBroadcast::new(message.is_bundle());
         let started = self
             .with_machine(entry, state, |machine, context| machine.broadcast_as(manner, context, message, size, out));
         let busy = |why: BroadcastError| CallError::new(ErrorKind::Busy, why.to_string());
-        let (broadcast, replies) = PendingBroadcast::new();
         let id = started.map_err(busy)?;
         if let RumorId::Numbered { incarnation, sequence, .. } = id {
             self.broadcasts.insert((incarnation, sequence), broadcast);
+            if let Some((own, place)) = self.flow.own.as_mut().zip(place) {
+                own.window.started(state.now(), (place, sequence), count, size.memory);
+            }
         }
         Ok((id, replies))
     }
@@ -418,7 +469,7 @@ impl GroupGossip {
     }
 
     /// Returns how full each bounded collection is.
-    pub(crate) fn load(&self, members: usize) -> [(&'static str, Fill); 16] {
+    pub(crate) fn load(&self, members: usize) -> [(&'static str, Fill); 17] {
         let (load, config) = (self.machine.load(), &*self.options.config);
         // The machine sends a rumor to all of its peers at once, which can exceed the bound on requests.
         let peers = self.fanout(members).max(config.offers.max(config.pushes).saturating_add(2));
@@ -437,6 +488,7 @@ impl GroupGossip {
             ("gossip.wanted", Fill::new(load.wanted, config.wanted.max(1))),
             ("gossip.doubted", Fill::new(load.doubted, config.wanted.max(1))),
             ("gossip.queued", Fill::new(load.queued, config.queue_count.max(1))),
+            ("gossip.heldBack", Fill::new(self.flow.order.waiting(), 2 * config.queue_count.max(1) + config.origins)),
             ("gossip.queuedBytes", Fill::new(load.queued_bytes, 2 * largest)),
             ("gossip.requests", Fill::new(load.requests, requests)),
             ("gossip.ownInFlight", Fill::new(load.own_in_flight, config.own_in_flight.max(1))),

@@ -34,6 +34,8 @@ pub(crate) struct Hearing {
     pub again: u32,
     /// The service and the method that it calls.
     pub calls: [Text; 2],
+    /// How many messages it carries.
+    count: u64,
 }
 
 impl Hearing {
@@ -52,19 +54,17 @@ impl Hearing {
         urgency: Urgency,
         at: Duration,
     ) -> Option<Hearing> {
-        let remote = &message.remote;
+        let (service, method, count) = message.calls();
         is_remembered(message, urgency).then(|| {
-            let (gid, id, calls) = (gid.clone(), id.clone(), [remote.service.clone(), remote.method.clone()]);
-            Hearing { gid, id, from: None, hop: 0, at, age: Duration::ZERO, again: 0, calls }
+            let (gid, id, calls) = (gid.clone(), id.clone(), [service.into(), method.into()]);
+            Hearing { gid, id, from: None, hop: 0, at, age: Duration::ZERO, again: 0, calls, count }
         })
     }
 }
 
 /// Whether this is a message of an application, and not news of membership.
 fn is_remembered(message: &Shared, urgency: Urgency) -> bool {
-    let remote = &message.remote;
-    let is_news = urgency.is_calm() || (remote.gid.is_local() && remote.service == "gossip");
-    !is_news
+    !urgency.is_calm() && !message.is_news()
 }
 
 /// How a message came.
@@ -101,7 +101,7 @@ impl Heard {
             Way::Repeated => &mut self.repeated,
             Way::Pulled => &mut self.pulled,
         };
-        *count += 1;
+        *count += hearing.count;
         if matches!(way, Way::Received | Way::Pulled) {
             self.ages.count(hearing.age);
         }
@@ -121,7 +121,7 @@ impl Heard {
         if let rumor::Request::Push(rumor) = request
             && is_remembered(&rumor.message, rumor.urgency)
         {
-            self.sent += 1;
+            self.sent += rumor.message.calls().2;
         }
     }
 

@@ -4,6 +4,7 @@
 //! | method | answers | error |
 //! |---|---|---|
 //! | `recv({message, remote, mid, gid, …})` | the answer of the performed method | already received |
+//! | `progress` | used between chinwag nodes, see `pacing.rs` | |
 //! | `offer`, `pull`, `compare`, `enter` | used between chinwag nodes, see [`peer`](chinwag_protocol::peer) | |
 //!
 //! ```text
@@ -37,10 +38,13 @@ mod broadcasting;
 mod deleted_groups;
 mod entering;
 mod fanout;
+mod flow;
 mod group;
 mod heard;
 mod options;
+mod ordering;
 mod outcomes;
+mod pacing;
 mod pending;
 mod performing;
 mod receiving;

@@ -8,7 +8,7 @@
 //! | `hopLimit` | how many times a rumor is relayed, at least 1 | no limit |
 //! | `eagerBytes` | payloads up to this size are pushed where larger ones are offered | 1,024 |
 //! | `replay` | whether newcomers perform every rumor that is still retained, not only those sent after they entered | `false` |
-//! | `retainedCount`, `retainedAge` | how many rumors are retained for peers that lack them, and for how many milliseconds | 4,096, 600,000 |
+//! | `retainedCount`, `retainedAge` | how many rumors are retained for peers that lack them, and for how many milliseconds | as the node's settings say |
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,6 +19,8 @@ use chinwag_protocol::{
     rumor::GossipConfig,
     value::{Function, Value},
 };
+
+use crate::settings::Settings;
 
 /// The gossip options in a group's configuration.
 #[derive(Clone, Debug)]
@@ -47,7 +49,18 @@ impl Options {
     /// # Errors
     /// [`ErrorKind::BadArgument`], with the key and the expected value.
     pub(crate) fn read(group: &GroupConfig) -> Result<Options, CallError> {
+        Options::over(group, GossipConfig::default())
+    }
+
+    /// Does the same on a node whose settings say how much is retained.
+    pub(crate) fn of_node(group: &GroupConfig, settings: &Settings) -> Result<Options, CallError> {
         let mut config = GossipConfig::default();
+        (config.retained_count, config.retained_bytes) = (settings.retained_rumors.max(1), settings.retained_bytes);
+        config.retained_age = settings.retained_age.max(config.tick);
+        Options::over(group, config)
+    }
+
+    fn over(group: &GroupConfig, mut config: GossipConfig) -> Result<Options, CallError> {
         if let Some(tick) = number(group, "tick", 1.0, 86_400_000.0)? {
             config.tick = Duration::from_secs_f64(tick / 1_000.0);
         }

@@ -11,7 +11,7 @@ use chinwag_protocol::{
     call::GroupReply,
     identity::{Gid, Nid, Sid},
     peer::{self, Method},
-    rumor::{Answer, Token},
+    rumor::{Answer, Id, Token},
     value::Value,
 };
 use futures_util::future::LocalBoxFuture;
@@ -28,6 +28,8 @@ pub(crate) struct SentRequest {
     pub method: Method,
     /// Set if the request pushes one of this node's own rumors whose sender waits for replies.
     pub own_push: Option<OwnPush>,
+    /// Set if the request asks an origin for the rumor that its later ones wait for.
+    pub missing: Option<Box<Id<Nid>>>,
 }
 
 /// A request that has not been answered yet. It resolves when the peer answers or the request fails.
@@ -65,6 +67,8 @@ pub(super) struct PendingBroadcast(Rc<Shared>);
 struct Shared {
     replies: Rc<RefCell<GroupReply>>,
     settle: Cell<Option<oneshot::Sender<()>>>,
+    /// Whether the first peer that takes the rumor settles it.
+    needs_one: bool,
 }
 
 /// The sender's end of a [`PendingBroadcast`].
@@ -76,10 +80,10 @@ pub(super) struct BroadcastReplies {
 }
 
 impl PendingBroadcast {
-    pub(super) fn new() -> (PendingBroadcast, BroadcastReplies) {
+    pub(super) fn new(needs_one: bool) -> (PendingBroadcast, BroadcastReplies) {
         let replies = Rc::new(RefCell::new(GroupReply::default()));
         let (settle, settled) = oneshot::channel();
-        let shared = Shared { replies: replies.clone(), settle: Cell::new(Some(settle)) };
+        let shared = Shared { replies: replies.clone(), settle: Cell::new(Some(settle)), needs_one };
         (PendingBroadcast(Rc::new(shared)), BroadcastReplies { replies, settled })
     }
 
@@ -93,7 +97,11 @@ impl PendingBroadcast {
 
     /// The same broadcast under another rumor id. Replies to the former pushes still count, but only the new id settles it.
     pub(super) fn reissue(&self) -> PendingBroadcast {
-        let shared = Shared { replies: self.0.replies.clone(), settle: Cell::new(self.0.settle.take()) };
+        let shared = Shared {
+            replies: self.0.replies.clone(),
+            settle: Cell::new(self.0.settle.take()),
+            needs_one: self.0.needs_one,
+        };
         PendingBroadcast(Rc::new(shared))
     }
 
@@ -123,6 +131,9 @@ impl OwnPush {
                 _ => Err(error.clone()),
             },
         };
+        if reply.is_ok() && self.broadcast.0.needs_one {
+            self.broadcast.settle();
+        }
         self.broadcast.0.replies.borrow_mut().record(sid, reply.map(Into::into));
     }
 }

@@ -4,79 +4,95 @@
 //! rumor from a peer. If it crashes later, the next process counts the rumor as skipped, and does not perform it again.
 
 use chinwag_protocol::{
-    call::{Call, CallError, Client, Reply, Rights},
-    identity::{Gid, Nid},
-    peer::{Message, Method},
-    rumor, value,
+    PeerId as _,
+    call::{Call, CallError, Client, ErrorKind, Reply, Rights},
+    identity::Gid,
+    link::posts::Letter,
+    peer::{Bundle, Message, Method},
+    rumor,
+    value::Value,
 };
 use tokio::sync::oneshot;
 
-use super::{actor::Gossip, group::GroupGossip, outcomes::PendingOutcome};
+use super::{actor::Gossip, flow::NewRumor, group::GroupGossip, outcomes::PendingOutcome};
 use crate::{
-    dispatch::inbox::Accepted,
-    persistence::saving::Performing,
+    dispatch::inbox::{Accepted, Begin},
     request::{Source, arguments},
     runtime::errors::stopping,
     telemetry::reports::MessageKind,
 };
 
 impl Gossip {
-    /// Performs a message of another node.
-    pub(super) fn perform_received(
-        &self,
-        origin: Client,
-        (gid, group): (&Gid, &mut GroupGossip),
-        id: &rumor::Id<Nid>,
-        message: &Message,
-    ) -> oneshot::Receiver<Reply> {
-        let call = match to_call(message, self.state.settings.rumors) {
-            Ok(call) => call,
+    /// Performs a rumor of another node.
+    pub(super) fn perform_received(&self, origin: Client, (gid, group): (&Gid, &mut GroupGossip), rumor: NewRumor) {
+        let NewRumor { id, message, outcome } = rumor;
+        let (call, letters) = match to_call(&message, self.state.settings.rumors) {
+            Ok(calls) => calls,
             Err(why) => {
-                let name = format_args!("{}.{}", message.remote.service, message.remote.method);
-                self.caller.doors().reports.message_failed(MessageKind::Rumor, &name, &why);
-                return refused(why);
+                group.reserve(&id);
+                return self.refuse(&message, why, outcome);
             }
         };
         // news of membership can be performed twice, and need not be stored first
         let saving = self.state.saving.clone().filter(|saving| !call.is_protocol() || saving.is_frozen());
-        let Some(saving) = saving else { return self.perform(origin, gid, message, call, None) };
-        group.postpone(id);
-        if saving.is_frozen() {
-            // it is never stored as seen, so it is left to the next process
-            return self.perform(origin, gid, message, call, None);
+        let admitted = self.caller.doors().check_admits(Source::Handle, &call);
+        let accepted = accepted(origin, (id.origin().map_or(0, |origin| origin.bits()), gid), &message, call, letters);
+        if saving.is_some() {
+            group.postpone(&id);
         }
-        saving.postpone();
-        let (shared, of, id) = (self.shared.clone(), gid.clone(), id.clone());
-        self.inbox.add(accepted(origin, gid, message, call), async move {
-            let performing = shared.reserve(&of, &id, &saving).ok_or_else(|| stopping(&"this message"))?;
-            saving.saved().await;
-            Ok(performing)
-        })
+        // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still performed.
+        match (saving.filter(|saving| !saving.is_frozen()), admitted) {
+            (Some(saving), _) => {
+                saving.postpone();
+                let (shared, gid, count) = (self.shared.clone(), gid.clone(), accepted.count());
+                let begin = async move {
+                    let mut performing =
+                        vec![shared.reserve(&gid, &id, &saving).ok_or_else(|| stopping(&"this message"))?];
+                    performing.resize_with(count, || saving.perform());
+                    saving.saved().await;
+                    Ok(performing)
+                };
+                self.inbox.add(accepted, Some(Box::pin(begin)), outcome);
+            }
+            (None, Ok(())) => self.inbox.add(accepted, None, outcome),
+            (None, Err(why)) => drop(outcome.send(Err(why))),
+        }
     }
 
     /// Performs a message that this node has sent, which makes this call.
-    pub(super) fn perform_own(&self, gid: &Gid, message: &Message, call: Call) -> oneshot::Receiver<Reply> {
-        let counted = self.state.saving.as_ref().filter(|_| !call.is_protocol()).map(|saving| {
-            // the rumor may wait for its actor, so its count goes to the disk at once
-            drop(saving.saved());
-            saving.perform()
-        });
-        self.perform(Client::NODE, gid, message, call, counted)
-    }
-
-    /// Performs a message that is not stored first, unless the node is stopping now. Earlier messages are still performed then.
-    fn perform(
+    pub(super) fn perform_own(
         &self,
-        origin: Client,
         gid: &Gid,
         message: &Message,
         call: Call,
-        counted: Option<Performing>,
+        letters: Option<Vec<Letter>>,
     ) -> oneshot::Receiver<Reply> {
-        match self.caller.doors().check_admits(Source::Handle, &call) {
-            Ok(()) => self.inbox.add(accepted(origin, gid, message, call), std::future::ready(Ok(counted))),
-            Err(why) => refused(why),
+        let (outcome, receiver) = oneshot::channel();
+        if let Err(why) = self.caller.doors().check_admits(Source::Handle, &call) {
+            drop(outcome.send(Err(why)));
+        } else if !call.is_protocol() && !self.state.budgets.has_room_in_inbox(Client::NODE) {
+            let why = "the actors of this node have made no progress with its own rumors";
+            self.refuse(message, CallError::new(ErrorKind::Busy, why), outcome);
+        } else {
+            let saving = self.state.saving.as_ref().filter(|_| !call.is_protocol());
+            let accepted = accepted(Client::NODE, (self.state.nid.bits(), gid), message, call, letters);
+            let begin = saving.map(|saving| -> Begin {
+                // the rumor may wait for its actor, so its count goes to the disk at once
+                drop(saving.saved());
+                Box::pin(std::future::ready(Ok((0..accepted.count()).map(|_| saving.perform()).collect())))
+            });
+            self.inbox.add(accepted, begin, outcome);
         }
+        receiver
+    }
+
+    /// Reports a rumor that does not reach the inbox.
+    fn refuse(&self, message: &Message, why: CallError, outcome: oneshot::Sender<Reply>) {
+        let (service, method, count) = message.calls();
+        (0..count).for_each(|_| {
+            self.caller.doors().reports.message_failed(MessageKind::Rumor, &format_args!("{service}.{method}"), &why)
+        });
+        drop(outcome.send(Err(why)));
     }
 
     /// Keeps the outcomes of messages from reference nodes, until the sender's own request asks for them.
@@ -89,25 +105,31 @@ impl Gossip {
     }
 }
 
-/// Returns the outcome of a rumor that does not reach the inbox.
-fn refused(why: CallError) -> oneshot::Receiver<Reply> {
-    let (outcome, receiver) = oneshot::channel();
-    drop(outcome.send(Err(why)));
-    receiver
-}
-
 /// Returns a rumor as the inbox takes it. Its call can take more memory than its message, because the arguments share nothing.
-fn accepted(origin: Client, gid: &Gid, message: &Message, call: Call) -> Accepted {
-    let bytes = message.memory_bytes().max(value::memory_bytes(&call.arguments));
-    Accepted { call, rumor_of: Some(gid.clone()), origin, bytes }
+fn accepted(
+    origin: Client,
+    (sender, gid): (u64, &Gid),
+    message: &Message,
+    call: Call,
+    letters: Option<Vec<Letter>>,
+) -> Accepted {
+    let mut accepted = Accepted::new(call, letters, origin, (sender, Some(gid.clone())));
+    accepted.bytes = accepted.bytes.max(message.memory_bytes());
+    accepted
 }
 
-/// Returns the call that performs a message on this node, with these rights at the most.
-pub(super) fn to_call(message: &Message, rights: Rights) -> Result<Call, CallError> {
-    let arguments = arguments::elements("gossip.send", &message.arguments)?;
-    let mut call = Call::new(message.remote.gid.clone(), &*message.remote.service, &*message.remote.method, arguments);
+/// Returns the call that performs a message on this node, with these rights at the most, and the letters if it is a bundle.
+pub(super) fn to_call(message: &Message, rights: Rights) -> Result<(Call, Option<Vec<Letter>>), CallError> {
+    let (arguments, letters) = match Bundle::read(message).transpose()? {
+        Some(Bundle { letters, options, .. }) => {
+            (options.map(|options| vec![Value::Undefined, options]).unwrap_or_default(), Some(letters))
+        }
+        None => (arguments::elements("gossip.send", &message.arguments)?, None),
+    };
+    let (service, method, _) = message.calls();
+    let mut call = Call::new(message.remote.gid.clone(), service, method, arguments);
     // Rumors carry the news of membership. They make no other requests of the protocols, because nobody could check their sender.
-    let is_news = call.is_protocol() && Method::of_name(&call.method).is_none();
+    let is_news = letters.is_none() && call.is_protocol() && Method::of_name(&call.method).is_none();
     call.context.rights = rights.and(message.rights).and(if is_news { Rights::ALL } else { Rights::TOOL });
-    Ok(call)
+    Ok((call, letters))
 }

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 5] = ["compare", "enter", "offer", "pull", "recv"];
+pub(crate) const METHODS: [&str; 6] = ["compare", "enter", "offer", "progress", "pull", "recv"];
 
 impl Gossip {
     fn receive(

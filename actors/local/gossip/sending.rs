@@ -13,11 +13,14 @@ use chinwag_protocol::{
     rumor::{self, Input, Output},
 };
 use futures_util::Stream as _;
+use tokio::sync::oneshot;
 
 use super::{
     actor::{Gossip, left_group},
-    group::{GroupGossip, origin},
+    flow::NewRumor,
+    group::GroupGossip,
     heard::{Hearing, Way},
+    ordering::{asks_for_missing, denies},
     outcomes::PendingOutcome,
     pending::{PendingRequest, SentRequest},
     writer::Writer,
@@ -42,8 +45,8 @@ impl Gossip {
                 // A node that sends to a group from outside obtains the rumors of others too, and does not perform them.
                 Output::Perform { .. } if !group.addressed && !entry.members.contains(&self.state.nid) => {}
                 Output::Perform { id, message } => {
-                    let origin = origin(&id, &entry.members, self.state.nid);
-                    let outcome = self.perform_received(origin, (gid, group), &id, &message);
+                    let (tell, outcome) = oneshot::channel();
+                    self.arrived(gid, group, entry, NewRumor { id: id.clone(), message, outcome: tell });
                     performed.push(PendingOutcome { id, outcome });
                 }
                 Output::Send { token, to, request } => {
@@ -52,6 +55,7 @@ impl Gossip {
                     let address = entry.members.by_nid(&to).map(|member| member.node.clone());
                     let address = address.or_else(|| group.external_address(&to));
                     let address = address.or_else(|| self.origin_address(to, &request));
+                    let missing = asks_for_missing(&mut group.flow, to, &request);
                     let message = writer.message(gid, request, own_push.is_none());
                     let method = message.request().method();
                     let reply = match address {
@@ -59,7 +63,7 @@ impl Gossip {
                         None => Box::pin(std::future::ready(Err(left_group()))),
                     };
                     let (gid, instance) = (gid.clone(), group.instance);
-                    let sent = SentRequest { gid, instance, token, to, method, own_push };
+                    let sent = SentRequest { gid, instance, token, to, method, own_push, missing };
                     self.shared.requests.borrow_mut().push(PendingRequest::new(sent, reply));
                     self.wake();
                 }
@@ -104,7 +108,7 @@ impl Gossip {
 
     /// Handles a request that a peer has answered, or that has failed.
     fn complete(&mut self, (sent, reply): (SentRequest, peer::Reply), context: &mut Context<Gossip>) {
-        let SentRequest { gid, instance, token, to, method, own_push } = sent;
+        let SentRequest { gid, instance, token, to, method, own_push, missing } = sent;
         self.liveness.reply_received(to, &reply);
         if let Err(why) = &reply {
             log::debug!(
@@ -124,6 +128,9 @@ impl Gossip {
             hearings.for_each(|hearing| self.shared.heard.borrow_mut().note(hearing, Way::Pulled));
         }
         let handled = self.drive(&gid, context, |group, entry, state, out| {
+            if let Some(id) = missing.filter(|id| denies(&reply, id)) {
+                group.flow.order.denied(&id);
+            }
             // A node of the previous version knows every method but `enter`, so a failed `enter` proves nothing.
             let conclusive = !matches!(method, Method::Recv | Method::Enter);
             if conclusive && matches!(&reply, Err(error) if error.lacks_method()) {

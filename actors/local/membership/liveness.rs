@@ -15,7 +15,10 @@ use chinwag_protocol::{
 };
 
 use super::{state::SharedMembership, wire};
-use crate::wiring::{doors::Doors, messages::Inputs, state::NodeState};
+use crate::{
+    cluster::events::Event,
+    wiring::{doors::Doors, messages::Inputs, state::NodeState},
+};
 
 /// What membership knows of the lives of nodes, for gossip, whose messages are numbered by life.
 pub(crate) struct KnownLives(Option<SharedMembership>);
@@ -52,6 +55,13 @@ impl LivenessObserver {
     pub(crate) fn statement(&self) -> Statement {
         let membership = self.membership.as_ref().and_then(|membership| membership.try_borrow().ok());
         membership.map(|membership| Statement { view: 0, ..membership.swim.statement() }).unwrap_or_default()
+    }
+
+    /// Tells the subscribers of an event of gossip.
+    pub(crate) fn notify(&self, event: Event) {
+        if let Some(membership) = self.membership.as_ref().and_then(|membership| membership.try_borrow().ok()) {
+            membership.notify(event);
+        }
     }
 
     /// Returns what membership knows of the lives of nodes.

@@ -26,6 +26,7 @@ use actix::{Actor, AsyncContext, Context, Handler, ResponseFuture};
 use chinwag_protocol::{
     call::{Answer, CallError},
     durable::Service,
+    packed::Packed,
 };
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 use tokio::time::Instant;
@@ -39,8 +40,8 @@ use crate::{
     wiring::{
         doors::Ingress as _,
         messages::{
-            AddCallback, Apply, Cross, Crossed, Dispatch, Evaluate, InterruptScripts, Lasting, NameAndChance,
-            ScriptsIdle, StartService,
+            AddCallback, Apply, Cross, Crossed, Dispatch, DispatchPacked, Evaluate, InterruptScripts, Lasting,
+            NameAndChance, ScriptsIdle, StartService,
         },
     },
 };
@@ -103,6 +104,18 @@ impl Handler<Dispatch> for Routes {
 
     fn handle(&mut self, Dispatch(source, request): Dispatch, _: &mut Context<Routes>) -> Response {
         self.routes.pipeline.clone().run(source, request)
+    }
+}
+
+impl Handler<DispatchPacked> for Routes {
+    type Result = Response<Packed>;
+
+    fn handle(
+        &mut self,
+        DispatchPacked(source, request, message): DispatchPacked,
+        _: &mut Context<Routes>,
+    ) -> Response<Packed> {
+        self.routes.pipeline.clone().run_packed(source, request, message)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Call streams: one connection that carries many calls of a node on another.
+//! Links: one connection that carries many calls of a node on another.
 
 use std::{
     sync::{
@@ -8,9 +8,10 @@ use std::{
     time::Duration,
 };
 
+use actix_http::ws::Item;
 use awc::{
     error::WsClientError,
-    ws::{Frame, Message},
+    ws::{CloseCode, Frame, Message},
 };
 use chinwag::{
     Answer, Builder, Call, CallError, ErrorKind, Gid, HttpTransport, Limits, Node, NodeAddr, Remote, Service, Settings,
@@ -21,12 +22,11 @@ use chinwag::{
         call::{CallContext, Reply},
     },
 };
-use chinwag_protocol::stream;
+use chinwag_protocol::link::{CallerEnd, Parcel};
 use futures_util::{
     SinkExt as _, StreamExt as _,
     future::{Either, join_all},
 };
-
 use tokio::sync::Notify;
 
 use crate::support::*;
@@ -68,12 +68,12 @@ fn call(method: &str, argument: impl Into<Value>) -> Call {
     Call::new(Gid::local(), "echo", method, vec![argument.into()]).within(CallContext::new(PATIENCE))
 }
 
-/// Runs a test with a node and a transport that has a stream to it.
-fn streaming(builder: Builder, ring: Option<Keyring>, test: impl AsyncFnOnce(HttpTransport, Node, Arc<AtomicUsize>)) {
+/// Runs a test with a node and a transport that has a link to it.
+fn linked(builder: Builder, ring: Option<Keyring>, test: impl AsyncFnOnce(HttpTransport, Node, Arc<AtomicUsize>)) {
     actix_web::rt::System::new().block_on(async {
         let under_way = Arc::default();
         let node = builder.port(0).service(echo(&under_way)).start().await.unwrap();
-        let transport = HttpTransport::new(Limits::default()).streams_after(0);
+        let transport = HttpTransport::new(Limits::default());
         let transport = match ring {
             Some(ring) => transport.signed(ring),
             None => transport,
@@ -83,11 +83,11 @@ fn streaming(builder: Builder, ring: Option<Keyring>, test: impl AsyncFnOnce(Htt
     });
 }
 
-/// Makes calls until there is a stream.
+/// Makes calls until there is a link.
 async fn open(transport: &HttpTransport, to: &NodeAddr) {
-    until("a stream is open", async || {
+    until("a link is open", async || {
         transport.call(to, call("say", 1)).await.unwrap();
-        transport.has_stream_to(to)
+        transport.has_link_to(to)
     })
     .await;
 }
@@ -100,16 +100,16 @@ fn value(reply: Reply) -> Value {
 }
 
 #[test]
-fn a_stream_keeps_the_contract_of_transports() {
-    streaming(Node::builder(), None, async |transport, node, _| {
+fn a_link_keeps_the_contract_of_transports() {
+    linked(Node::builder(), None, async |transport, node, _| {
         contract::holds(&transport, node.addr(), &NodeAddr::new("127.0.0.1", 1)).await;
-        assert!(transport.has_stream_to(node.addr()));
+        assert!(transport.has_link_to(node.addr()));
     });
 }
 
 #[test]
 fn many_calls_share_one_connection() {
-    streaming(Node::builder(), None, async |transport, node, under_way| {
+    linked(Node::builder(), None, async |transport, node, under_way| {
         let before = connections(&node).await;
         let slow = join_all((0..200).map(|n| transport.call(node.addr(), call("never", n))));
         let test = async {
@@ -121,7 +121,7 @@ fn many_calls_share_one_connection() {
         // the slow calls are given up when the test is over
         futures_util::future::select(std::pin::pin!(slow), std::pin::pin!(test)).await;
         until("the node performs none of them any more", async || under_way.load(Ordering::SeqCst) == 0).await;
-        assert!(transport.has_stream_to(node.addr()));
+        assert!(transport.has_link_to(node.addr()));
     });
 }
 
@@ -136,9 +136,9 @@ fn a_call_that_is_not_answered_in_time_ends_no_other() {
             Ok::<_, CallError>(value)
         }
     });
-    streaming(Node::builder().service(patient), None, async |transport, node, _| {
+    linked(Node::builder().service(patient), None, async |transport, node, _| {
         let brief = call("never", 1).within(CallContext::new(Duration::from_millis(100)));
-        // nothing arrives before the time of the first call is over, so the stream may be dead
+        // nothing arrives before the time of the first call is over, so the link may be dead
         let late = async {
             let late = transport.call(node.addr(), brief).await;
             given_up.notify_one();
@@ -160,7 +160,7 @@ async fn connections(node: &Node) -> f64 {
 
 #[test]
 fn a_long_answer_arrives_in_parts_between_which_others_arrive() {
-    streaming(Node::builder(), None, async |transport, node, _| {
+    linked(Node::builder(), None, async |transport, node, _| {
         let long = transport.call(node.addr(), call("long", 5_000_000));
         let short = join_all((0..50).map(|n| transport.call(node.addr(), call("say", n))));
         let (long, short) = futures_util::join!(long, short);
@@ -168,13 +168,13 @@ fn a_long_answer_arrives_in_parts_between_which_others_arrive() {
         assert!(short.iter().all(Result::is_ok));
         let error = transport.call(node.addr(), call("long", 50_000_000)).await.unwrap_err();
         assert!(error.message.contains("bytes"), "{error}");
-        assert!(transport.has_stream_to(node.addr()));
+        assert!(transport.has_link_to(node.addr()));
     });
 }
 
 #[test]
 fn calls_on_a_node_that_ends_fail_and_its_successor_is_called() {
-    streaming(Node::builder(), None, async |transport, node, under_way| {
+    linked(Node::builder(), None, async |transport, node, under_way| {
         let there = node.addr().clone();
         let pending = transport.call(&there, call("never", 1));
         let ending = async {
@@ -194,51 +194,49 @@ fn calls_on_a_node_that_ends_fail_and_its_successor_is_called() {
 }
 
 #[test]
-fn a_stream_to_a_node_with_a_secret_is_signed() {
+fn a_link_to_a_node_with_a_secret_is_signed() {
     let ring = |secret| Keyring::parse(secret, KeyRole::Cluster).unwrap();
-    streaming(Node::builder().secret(SECRET), Some(ring(SECRET)), async |transport, node, _| {
+    linked(Node::builder().secret(SECRET), Some(ring(SECRET)), async |transport, node, _| {
         contract::holds(&transport, node.addr(), &NodeAddr::new("127.0.0.1", 1)).await;
-        assert!(transport.has_stream_to(node.addr()));
+        assert!(transport.has_link_to(node.addr()));
         for other in [
             HttpTransport::new(Limits::default()),
             HttpTransport::new(Limits::default()).signed(ring("another-secret-of-24-bytes")),
         ] {
-            let other = other.streams_after(0);
             for _ in 0..10 {
                 let error = other.call(node.addr(), call("say", 1)).await.unwrap_err();
                 assert_eq!(error.kind, ErrorKind::Unauthorized, "{error}");
-                assert!(!other.has_stream_to(node.addr()));
+                assert!(!other.has_link_to(node.addr()));
             }
         }
-        let unsigned = raw_stream(&node, "chinwag-calls-3", &[]).await.unwrap_err();
+        let unsigned = raw_link(&node, "chinwag-link-1", &[]).await.unwrap_err();
         assert!(matches!(unsigned, WsClientError::InvalidResponseStatus(status) if status == 401), "{unsigned}");
     });
 }
 
 #[test]
-fn a_stream_that_an_outsider_opens_with_a_recorded_request_ends_at_its_first_call() {
+fn a_link_that_an_outsider_opens_with_a_recorded_request_ends_at_its_first_call() {
     actix_web::rt::System::new().block_on(async {
         let node = Node::builder().port(0).secret(SECRET).start().await.unwrap();
         let (host, path, key) =
             (node.addr().authority(), "/local/comm/calls", Key::new(SECRET, KeyRole::Cluster).unwrap());
         let subject = Subject { method: "GET", host: host.as_bytes(), path, headers: [b""; 4] };
         let recorded = Stamp::sign(&key, Challenge::default(), 1, 0, BodyHasher::hash(b""), &subject).to_text();
-        let request = awc::Client::default().ws(format!("http://{host}{path}")).protocols(["chinwag-calls-3"]);
+        let request = awc::Client::default().ws(format!("http://{host}{path}")).protocols(["chinwag-link-1"]);
         let request =
             request.set_header("host", &*host).set_header("authorization", [b"Chinwag ", &recorded[..]].concat());
         let (_, mut frames) = request.connect().await.unwrap();
-        let unsigned =
-            Messages::new(b"", [0; 16]).sign(None, Duration::ZERO, &stream::write_call(1, &call("say", 1), b"[]"));
+        let unsigned = batch(&call("say", 1), b"[]");
         frames.send(Message::Binary(unsigned.into())).await.unwrap();
         let answers = frames.take_while(|frame| std::future::ready(frame.is_ok())).collect::<Vec<_>>();
-        let answers = tokio::time::timeout(PATIENCE, answers).await.expect("the node closes the stream");
+        let answers = tokio::time::timeout(PATIENCE, answers).await.expect("the node closes the link");
         assert!(format!("{answers:?}").contains("Unauthorized"), "{answers:?}");
     });
 }
 
 #[test]
-fn the_arguments_of_a_stream_are_charged_by_their_memory() {
-    streaming(Node::builder(), None, async |transport, node, _| {
+fn the_arguments_of_a_link_are_charged_by_their_memory() {
+    linked(Node::builder(), None, async |transport, node, _| {
         let holes = |count: usize| {
             let mut holes = chinwag::protocol::value::Array::with_capacity(count + 1);
             (0..count).for_each(|_| holes.push_hole());
@@ -248,15 +246,15 @@ fn the_arguments_of_a_stream_are_charged_by_their_memory() {
         (0..100).for_each(|_| drop(actix_web::rt::spawn(transport.call(node.addr(), call("never", holes(1_000))))));
         until("they are charged", async || node.status().load().await.unwrap()["http.slowBytes"].held > 3_000_000)
             .await;
-        // too many values for a stream, and for the thread of the caller
+        // too many values for a link, and for the thread of the caller
         assert!(transport.call(node.addr(), call("say", holes(100_000))).await.unwrap().into_value() == holes(100_000));
     });
 }
 
 #[test]
-fn a_stream_that_is_led_to_another_node_is_refused() {
+fn a_link_that_is_led_to_another_node_is_refused() {
     let ring = Keyring::parse(SECRET, KeyRole::Cluster).unwrap();
-    streaming(Node::builder().secret(SECRET), Some(ring), async |transport, node, _| {
+    linked(Node::builder().secret(SECRET), Some(ring), async |transport, node, _| {
         let relay = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (relayed, to) = (NodeAddr::new("127.0.0.1", relay.local_addr().unwrap().port()), node.server().address());
         let relaying = actix_web::rt::spawn(async move {
@@ -268,14 +266,14 @@ fn a_stream_that_is_led_to_another_node_is_refused() {
         for _ in 0..50 {
             let error = transport.call(&relayed, call("say", 1)).await.unwrap_err();
             assert!(error.kind == ErrorKind::Unauthorized && error.message.contains("another node"), "{error}");
-            assert!(!transport.has_stream_to(&relayed));
+            assert!(!transport.has_link_to(&relayed));
         }
         relaying.abort();
     });
 }
 
 #[test]
-fn the_calls_of_one_stream_leave_time_for_other_callers() {
+fn the_calls_of_one_link_leave_time_for_other_callers() {
     const CALLS: usize = 500;
     let done = Arc::new(AtomicUsize::new(0));
     let count = done.clone();
@@ -284,7 +282,7 @@ fn the_calls_of_one_stream_leave_time_for_other_callers() {
         count.fetch_add(1, Ordering::SeqCst);
         value
     });
-    streaming(Node::builder().service(busy), None, async |transport, node, _| {
+    linked(Node::builder().service(busy), None, async |transport, node, _| {
         let other = HttpTransport::new(Limits::default());
         let work = |n| Call { service: "busy".into(), ..call("work", Value::from(n as f64)) };
         let all = join_all((0..CALLS).map(|n| transport.call(node.addr(), work(n))));
@@ -302,7 +300,7 @@ fn the_calls_of_one_stream_leave_time_for_other_callers() {
 fn a_client_whose_calls_hang_on_a_peer_leaves_places_to_others() {
     let mut settings = Settings::default();
     settings.calls_to_a_peer = 4;
-    streaming(Node::builder().settings(settings), None, async |transport, node, _| {
+    linked(Node::builder().settings(settings), None, async |transport, node, _| {
         let hanging = Arc::default();
         let peer = Node::builder().port(0).service(echo(&hanging)).start().await.unwrap();
         let through = |method: &str| {
@@ -310,7 +308,7 @@ fn a_client_whose_calls_hang_on_a_peer_leaves_places_to_others() {
             let arguments = vec![vec![Value::from(1)].into(), remote.to_value()];
             Call::new(Gid::local(), "comm", "send", arguments).within(CallContext::new(PATIENCE))
         };
-        // a stream is one client
+        // a link is one client
         let greedy = join_all((0..4).map(|_| transport.call(node.addr(), through("never"))));
         let meanwhile = async {
             until("calls hang", async || hanging.load(Ordering::SeqCst) == 2).await;
@@ -328,7 +326,7 @@ fn a_client_whose_calls_hang_on_a_peer_leaves_places_to_others() {
 }
 
 #[test]
-fn a_mounted_node_takes_streams_under_its_prefix() {
+fn a_mounted_node_takes_links_under_its_prefix() {
     actix_web::rt::System::new().block_on(async {
         let under_way = Arc::default();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -339,47 +337,75 @@ fn a_mounted_node_takes_streams_under_its_prefix() {
         let server = actix_web::HttpServer::new(app).workers(2).disable_signals().listen(listener).unwrap().run();
         let handle = server.handle();
         actix_web::rt::spawn(server);
-        let transport = HttpTransport::new(Limits::default()).streams_after(0);
+        let transport = HttpTransport::new(Limits::default());
         open(&transport, node.addr()).await;
         contract::holds(&transport, node.addr(), &NodeAddr::new("127.0.0.1", 1)).await;
-        assert!(transport.has_stream_to(node.addr()));
+        assert!(transport.has_link_to(node.addr()));
         node.stop().await;
         handle.stop(false).await;
     });
 }
 
-/// Opens a stream without chinwag, and sends these messages. Returns what the node answers until it closes the stream.
-async fn raw_stream(node: &Node, protocol: &str, messages: &[&[u8]]) -> Result<Vec<Frame>, WsClientError> {
+/// Returns an unsigned batch with one call.
+fn batch(call: &Call, body: &'static [u8]) -> Vec<u8> {
+    let mut end = CallerEnd::new(Duration::ZERO, 0);
+    end.call(Duration::ZERO, None, Parcel { call: call.clone(), body: body.into(), is_packed: false }, ());
+    Messages::new(b"", [0; 16]).sign(None, Duration::ZERO, &end.frames.next_batch().unwrap())
+}
+
+#[test]
+fn a_link_takes_fragments_and_answers_ping_and_close() {
+    linked(Node::builder(), None, async |_, node, _| {
+        let url = format!("http://{}/local/comm/calls", node.addr().authority());
+        let (_, mut frames) = awc::Client::default().ws(url).protocols(["chinwag-link-1"]).connect().await.unwrap();
+        let mut first = actix_web::web::Bytes::from(batch(&call("say", 1), br#"["in fragments"]"#));
+        let (last, middle) = (first.split_off(20), first.split_off(3));
+        let [first, middle, last] =
+            [Item::FirstBinary(first), Item::Continue(middle), Item::Last(last)].map(Message::Continuation);
+        for message in [first, middle, Message::Ping("between".into())] {
+            frames.send(message).await.unwrap();
+        }
+        assert_eq!(frames.next().await.unwrap().unwrap(), Frame::Pong("between".into()));
+        frames.send(last).await.unwrap();
+        let answer = frames.next().await.unwrap().unwrap();
+        assert!(format!("{answer:?}").contains("in fragments"), "{answer:?}");
+        frames.send(Message::Close(Some(CloseCode::Away.into()))).await.unwrap();
+        assert_eq!(frames.next().await.unwrap().unwrap(), Frame::Close(Some(CloseCode::Away.into())));
+    });
+}
+
+/// Opens a link without chinwag, and sends these messages. Returns what the node answers until it closes the link.
+async fn raw_link(node: &Node, protocol: &str, messages: &[&[u8]]) -> Result<Vec<Frame>, WsClientError> {
     let url = format!("http://{}/local/comm/calls", node.addr().authority());
     let (_, mut frames) = awc::Client::default().ws(url).protocols([protocol]).connect().await?;
     for message in messages {
         frames.send(Message::Binary(message.to_vec().into())).await.unwrap();
     }
     let answers = frames.take_while(|frame| std::future::ready(frame.is_ok())).map(Result::unwrap);
-    Ok(tokio::time::timeout(PATIENCE, answers.collect()).await.expect("the node closes the stream"))
+    Ok(tokio::time::timeout(PATIENCE, answers.collect()).await.expect("the node closes the link"))
 }
 
 #[test]
-fn a_stream_with_other_messages_is_closed_and_harms_no_other() {
-    streaming(Node::builder(), None, async |transport, node, _| {
-        for message in [&b""[..], b"[]", &[0], &[0, 0, 1, 2, 3], &[1; 8], &[0xff; 60_000]] {
-            let answers = raw_stream(&node, "chinwag-calls-3", &[message]).await.unwrap();
-            assert!(answers.is_empty(), "{message:?}: {answers:?}");
+fn a_link_with_other_messages_is_closed_and_harms_no_other() {
+    linked(Node::builder(), None, async |transport, node, _| {
+        for message in [&b""[..], b"[]", &[0, 1], &[0, 0, 1, 2, 3], &[0, 1, 0, 0, 1, 9], &[1; 8], &[0xff; 60_000]] {
+            let answers = raw_link(&node, "chinwag-link-1", &[message]).await.unwrap();
+            assert_eq!(answers, [Frame::Close(Some(CloseCode::Protocol.into()))], "{message:?}");
         }
-        assert!(raw_stream(&node, "chinwag-calls-999", &[]).await.is_err());
+        assert!(raw_link(&node, "chinwag-calls-3", &[]).await.is_err());
         assert_eq!(value(transport.call(node.addr(), call("say", 3)).await), Value::from(3));
     });
 }
 
 #[test]
-fn a_web_page_of_another_site_opens_no_stream() {
-    streaming(Node::builder(), None, async |_, node, _| {
+fn a_web_page_of_another_site_opens_no_link() {
+    linked(Node::builder(), None, async |_, node, _| {
         let authority = node.addr().authority();
         let request = move |origin: &str| {
             format!(
                 "GET /local/comm/calls HTTP/1.1\r\nHost: {authority}\r\nOrigin: {origin}\r\nConnection: Upgrade\r\n\
                  Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\
-                 Sec-WebSocket-Protocol: chinwag-calls-3\r\nContent-Length: 0\r\n\r\n"
+                 Sec-WebSocket-Protocol: chinwag-link-1\r\nContent-Length: 0\r\n\r\n"
             )
         };
         let there = node.server().address();
@@ -389,15 +415,15 @@ fn a_web_page_of_another_site_opens_no_stream() {
 }
 
 #[test]
-fn keys_are_changed_without_a_failed_call_on_a_stream() {
+fn keys_are_changed_without_a_failed_call_on_a_link() {
     let (old, new) = (SECRET, "the-next-secret-of-the-cluster");
     let ring = Keyring::parse(&format!("{new}\n{old}"), KeyRole::Cluster).unwrap();
     // the node signs with the old key, and takes both
     let node = Node::builder().secret(format!("{old}\n{new}"));
-    streaming(node, Some(ring), async |transport, node, _| {
+    linked(node, Some(ring), async |transport, node, _| {
         for n in 0..100 {
             assert_eq!(value(transport.call(node.addr(), call("say", n)).await), Value::from(n));
         }
-        assert!(transport.has_stream_to(node.addr()));
+        assert!(transport.has_link_to(node.addr()));
     });
 }

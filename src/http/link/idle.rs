@@ -1,4 +1,4 @@
-//! When a stream that is not used closes.
+//! When a link that is not used closes.
 
 use std::{pin::Pin, task::Context, time::Duration};
 

@@ -1,0 +1,172 @@
+//! [`Serving`]: the end of a link on the node that is called.
+
+use std::{
+    collections::BTreeMap,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    link::{BATCH, Frames, Malformed, Parcel, Request, read_request, write_answer},
+};
+use futures_util::{
+    FutureExt as _, StreamExt as _,
+    future::{AbortHandle, Abortable, LocalBoxFuture},
+    stream::FuturesUnordered,
+};
+use tokio::time::Instant;
+
+use crate::request::Response;
+
+/// The most calls of a link that are under way. The node's limiters refuse most calls earlier. A guess.
+const MOST_UNDER_WAY: usize = 8_192;
+
+/// How long a link begins calls until it is the turn of the thread's other work, and how many at the most. Both are guesses.
+const TURN: Duration = Duration::from_millis(1);
+const CALLS_IN_A_TURN: usize = 64;
+
+/// The node behind a link, and the socket in front of it.
+pub trait Host {
+    /// Returns the next batch that has arrived, or `None` if the link has to end.
+    fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>>;
+
+    /// Begins a call. A typed message is in its actor's mailbox, or on its way there, when this returns.
+    fn perform(&mut self, parcel: Parcel) -> Response<Bytes>;
+}
+
+type Answering = LocalBoxFuture<'static, Result<Bytes, CallError>>;
+
+/// The calls that have arrived over a link.
+pub struct Serving {
+    frames: Frames,
+    longest_deadline: Duration,
+    /// The calls that were begun in the last turn. Most have their answers now, and need no place among the slow ones.
+    fresh: Vec<(u32, Answering)>,
+    slow: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, Result<Bytes, CallError>)>>>,
+    handles: BTreeMap<u32, AbortHandle>,
+    /// Whether the turn is over, so that the actors run before the link goes on.
+    has_to_yield: bool,
+}
+
+impl std::fmt::Debug for Serving {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Serving({} calls)", self.under_way())
+    }
+}
+
+impl Serving {
+    /// Begins a link whose messages have at most `longest` bytes.
+    pub fn new(longest: usize, longest_deadline: Duration) -> Serving {
+        let (fresh, slow, handles) = Default::default();
+        Serving { frames: Frames::new(longest), longest_deadline, fresh, slow, handles, has_to_yield: false }
+    }
+
+    /// Returns the number of calls that have no answer yet.
+    pub fn under_way(&self) -> usize {
+        self.fresh.len() + self.slow.len()
+    }
+
+    /// Returns the bytes of unfinished messages and of answers that wait.
+    pub fn held(&self) -> usize {
+        self.frames.unfinished() + self.frames.unsent()
+    }
+
+    /// Performs what arrives, and returns the next batch of answers, or `None` when the link ends. A caller that does not read its answers
+    /// keeps this from being polled, so that no further call of it is read either.
+    pub fn poll(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        if !self.has_to_yield {
+            self.collect(task);
+            if self.frames.unsent() < BATCH && self.read(host, task).is_err() {
+                return Poll::Ready(self.frames.next_batch());
+            }
+        }
+        // answers that were there at once leave with those of the actors
+        if self.fresh.is_empty()
+            && let Some(batch) = self.frames.next_batch()
+        {
+            return Poll::Ready(Some(batch));
+        }
+        if std::mem::take(&mut self.has_to_yield) {
+            task.waker().wake_by_ref();
+        }
+        Poll::Pending
+    }
+
+    /// Writes the answers that are there.
+    fn collect(&mut self, task: &mut Context<'_>) {
+        for (id, mut answering) in self.fresh.drain(..) {
+            match (&mut answering).now_or_never() {
+                Some(answer) => write_answer(&mut self.frames, id, answer),
+                None => {
+                    let (handle, registration) = AbortHandle::new_pair();
+                    self.handles.insert(id, handle);
+                    self.slow
+                        .push(Abortable::new(answering.map(move |answer| (id, answer)).boxed_local(), registration));
+                }
+            }
+        }
+        while let Poll::Ready(Some(ended)) = self.slow.poll_next_unpin(task) {
+            if let Ok((id, answer)) = ended {
+                self.handles.remove(&id);
+                write_answer(&mut self.frames, id, answer);
+            }
+        }
+    }
+
+    /// Begins the calls that have arrived, for one turn. An error ends the link.
+    fn read(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Result<(), Malformed> {
+        let (mut began, mut calls) = (None, 0);
+        loop {
+            let Some(message) = self.frames.next_message()? else {
+                // what has been begun is answered first
+                if calls > 0 {
+                    self.has_to_yield = true;
+                    return Ok(());
+                }
+                match host.poll_batch(task) {
+                    Poll::Ready(batch) => self.frames.receive(batch.ok_or(Malformed)?),
+                    Poll::Pending => return Ok(()),
+                }
+                continue;
+            };
+            let began = *began.get_or_insert_with(Instant::now);
+            let is_at_once = self.begin(read_request(&message, self.longest_deadline)?, host);
+            calls += 1;
+            if calls >= CALLS_IN_A_TURN || self.frames.unsent() >= BATCH || (is_at_once && began.elapsed() > TURN) {
+                self.has_to_yield = true;
+                return Ok(());
+            }
+        }
+    }
+
+    /// Begins a request, and returns whether it has been answered.
+    fn begin(&mut self, request: Request, host: &mut impl Host) -> bool {
+        let (id, response) = match request {
+            Request::Cancel(id) => {
+                self.fresh.retain(|(fresh, _)| *fresh != id);
+                self.handles.remove(&id).inspect(AbortHandle::abort);
+                return false;
+            }
+            Request::Ping(id) => (id, Response::Now(Ok(Bytes::new()))),
+            Request::Call(id, _) if self.under_way() >= MOST_UNDER_WAY => {
+                let full = format!("this link has {MOST_UNDER_WAY} calls under way");
+                (id, Response::Now(Err(CallError::new(ErrorKind::Busy, full))))
+            }
+            Request::Call(id, Ok(parcel)) => (id, host.perform(parcel)),
+            Request::Call(id, Err(why)) => (id, Response::Now(Err(why))),
+        };
+        // the first poll gives a service its call, so that most answers are there in the next turn
+        match response.now() {
+            Ok(answer) => {
+                write_answer(&mut self.frames, id, answer);
+                true
+            }
+            Err(answering) => {
+                self.fresh.push((id, answering));
+                false
+            }
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! [`Flow`]: what waits in a group so that rumors keep their order and no member is overrun.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    time::Duration,
+};
+
+use actix::SpawnHandle;
+use chinwag_protocol::{
+    call::Reply,
+    identity::Nid,
+    peer::Shared,
+    rumor::{Id, Order, Window},
+};
+use tokio::sync::oneshot;
+
+use crate::{request::ReplyFuture, wiring::messages::Broadcast};
+
+/// The rumors that wait in one group.
+#[derive(Default)]
+pub(super) struct Flow {
+    /// Those of other origins.
+    pub order: Order<Nid, NewRumor>,
+    /// The origins that have been asked for a missing rumor, and have not answered since.
+    pub asked: BTreeSet<Nid>,
+    pub last_asked: Duration,
+    /// Those of this node, once it has sent one.
+    pub own: Option<Box<Own>>,
+    /// The timer that looks at what waits, and when it expires.
+    pub timer: Option<(SpawnHandle, Duration)>,
+}
+
+/// A rumor that this node has to perform.
+#[derive(Debug)]
+pub(super) struct NewRumor {
+    pub id: Id<Nid>,
+    pub message: Shared,
+    pub outcome: oneshot::Sender<Reply>,
+}
+
+#[derive(Default)]
+pub(super) struct Own {
+    pub window: Window<Nid>,
+    /// The rumors that have not started, each with what takes the future of its replies.
+    pub waiting: VecDeque<(Broadcast, oneshot::Sender<ReplyFuture>)>,
+}

@@ -1,0 +1,170 @@
+//! Makes the rumors of this node wait while a member is too far behind. [`Window`](rumor::Window) decides.
+//!
+//! ```text
+//! origin -> member   gossip.progress(gid, origin, "life/sequence/number")
+//!        <-          null: it has all rumors of the origin up to that sequence
+//!                    a number: it has not; the number changes whenever it gets or performs one
+//! ```
+//!
+//! The question also tells a member of rumors that it has not heard of, so that it asks for them or reports a gap.
+
+use actix::{ActorFutureExt as _, AsyncContext as _, Context, Handler, WrapFuture as _};
+#[cfg(doc)]
+use chinwag_protocol::rumor;
+use chinwag_protocol::{
+    call::{Call, CallError, Client, ErrorKind, FromArguments as _, Reply, Rights},
+    group::Entry,
+    identity::{Gid, Nid},
+    peer::Method,
+    rumor::{Arrival, Id, Place, Progress},
+    value::Value,
+};
+use tokio::{sync::oneshot, time::timeout_at};
+
+use super::{
+    actor::Gossip,
+    group::{GroupGossip, origin},
+};
+use crate::{
+    request::{ReplyFuture, Request, Response, ready, value},
+    wiring::messages::Broadcast,
+};
+
+/// The most rumors of a group that wait to start. A guess: more than a node admits calls.
+const MOST_WAITING: usize = 8_192;
+
+impl Gossip {
+    /// Starts a rumor of an application, once the earlier ones have started and no member is too far behind.
+    pub(super) fn start_in_turn(&mut self, broadcast: Broadcast, context: &mut Context<Gossip>) -> ReplyFuture {
+        let (gid, left) = (broadcast.gid.clone(), broadcast.origin.time_left());
+        let (start, mut started) = oneshot::channel();
+        let queued = self.drive(&gid, context, |group, _, _, _| {
+            let waiting = &mut group.flow.own.get_or_insert_default().waiting;
+            (waiting.len() < MOST_WAITING).then(|| waiting.push_back((broadcast, start))).ok_or_else(behind)
+        });
+        if let Err(why) = queued {
+            return ready(Err(why));
+        }
+        self.pace(&gid, context);
+        let end = self.state.clock.after(left - left / 8);
+        match started.try_recv() {
+            Ok(replies) => replies,
+            Err(_) => Box::pin(async move {
+                let deleted = |_| CallError::new(ErrorKind::UnknownGroup, format!("the group {gid} was deleted"));
+                timeout_at(end, started).await.map_err(|_| behind())?.map_err(deleted)?.await
+            }),
+        }
+    }
+
+    /// Starts the rumors that may start, and asks the members whose turn it is.
+    pub(super) fn pace(&mut self, gid: &Gid, context: &mut Context<Gossip>) {
+        let Ok(entry) = self.state.groups.borrow().entry(gid).cloned() else { return };
+        loop {
+            let next = self.shared.groups.borrow_mut().get_mut(gid).and_then(|group| self.next_to_start(group, &entry));
+            let Some((broadcast, start)) = next else { break };
+            // the sender has not given up, because it runs on this thread
+            drop(start.send(self.start(broadcast, context)));
+        }
+        let mut groups = self.shared.groups.borrow_mut();
+        let Some(group) = groups.get_mut(gid) else { return };
+        let (instance, timeout) = (group.instance, group.request_timeout(Method::Pull));
+        let Some(own) = &mut group.flow.own else { return };
+        for (member, mark) in own.window.questions(self.state.now(), |member| entry.members.contains(member)) {
+            let Some(to) = entry.members.by_nid(&member) else { continue };
+            let arguments = [gid.as_str().to_owned(), self.state.nid.to_string(), mark.to_string()].map(Value::from);
+            let asking =
+                self.state.call(&to.node, Call::new(Gid::local(), "gossip", "progress", arguments.into()), timeout);
+            let gid = gid.clone();
+            context.spawn(asking.into_actor(self).map(move |reply, gossip, context| {
+                if gossip.shared.is_current(&gid, instance) {
+                    gossip.note_progress(&gid, (member, mark), &reply);
+                    gossip.pace(&gid, context);
+                }
+            }));
+        }
+    }
+
+    fn next_to_start(
+        &self,
+        group: &mut GroupGossip,
+        entry: &Entry,
+    ) -> Option<(Broadcast, oneshot::Sender<ReplyFuture>)> {
+        let (now, config, me) = (self.state.now(), group.config(), self.state.nid);
+        let mut own = group.flow.own.take()?;
+        while own.waiting.front().is_some_and(|(_, start)| start.is_closed()) {
+            own.waiting.pop_front();
+        }
+        let members =
+            || entry.members.iter().map(|(_, member)| member.nid).filter(|nid| *nid != me && !group.is_reference(nid));
+        let admits = !own.waiting.is_empty() && own.window.admits(now, &config, members) && {
+            let has_room = !entry.members.contains(&me) || self.state.budgets.has_room_in_inbox(Client::NODE);
+            let progress =
+                if has_room { Progress::Reached } else { Progress::Behind(self.inbox.unfinished(Client::NODE) as u64) };
+            !own.window.waits_for_itself(now, progress, self.state.settings.stall_time)
+        };
+        let next = admits.then(|| own.waiting.pop_front()).flatten();
+        group.flow.own = Some(own);
+        next
+    }
+
+    fn note_progress(&self, gid: &Gid, asked: (Nid, Place), reply: &Reply) {
+        let progress = match reply {
+            Ok(answer) => {
+                answer.clone().into_value().as_f64().map_or(Progress::Reached, |number| Progress::Behind(number as u64))
+            }
+            // its process has ended, it is not in the group, or it is of a release that cannot tell
+            Err(why) if why.is_refusal() || why.is_answer() && why.kind != ErrorKind::Busy => Progress::Reached,
+            Err(_) => Progress::Silent,
+        };
+        let (mut groups, stall_time) = (self.shared.groups.borrow_mut(), self.state.settings.stall_time);
+        let own = groups.get_mut(gid).and_then(|group| group.flow.own.as_mut());
+        if own.is_some_and(|own| own.window.answered(self.state.now(), asked, progress, stall_time)) {
+            let sid = asked.0.sid();
+            log::warn!(
+                target: "chinwag::gossip", sid:% = sid;
+                "the rumors of {gid} no longer wait for {sid}, which has made no progress for {stall_time:?}; it may miss some"
+            );
+        }
+    }
+
+    fn answer_progress(&mut self, call: Call, context: &mut Context<Gossip>) -> Reply {
+        if !call.context.rights.has(Rights::PROTOCOL) {
+            return Err(CallError::new(
+                ErrorKind::Forbidden,
+                format!("{call} is refused: only nodes of the cluster make this call"),
+            ));
+        }
+        let (gid, of, place) = <(Gid, String, String)>::from_arguments("gossip.progress", call.arguments)?;
+        let of: Nid = of.parse().map_err(|why| CallError::argument("gossip.progress", 2, "origin", why))?;
+        let place: Place = place.parse().map_err(|why| CallError::argument("gossip.progress", 3, "place", why))?;
+        let (id, inbox) =
+            (Id::Numbered { origin: of, incarnation: place.life, sequence: place.previous }, self.inbox.clone());
+        let (progress, _) = self.drive(&gid, context, |group, entry, state, out| {
+            let lacks = !group.knows(&id) && group.seek(entry, state, &id, out);
+            if lacks && !group.flow.order.refuses(&id, &group.config()) {
+                group.flow.order.add(
+                    state.now(),
+                    of,
+                    place.previous + 1,
+                    Arrival { place, messages: 0, bytes: 0, rumor: None },
+                );
+            }
+            let unfinished = inbox.unfinished(origin(&id, &entry.members, state.nid)) as u64;
+            let progress = group.flow.order.progress(of).wrapping_mul(1 << 16).wrapping_add(unfinished) % (1 << 53);
+            Ok((lacks || group.flow.order.holds_up_to(&id)).then_some(progress))
+        })?;
+        value(progress)
+    }
+}
+
+fn behind() -> CallError {
+    CallError::new(ErrorKind::Busy, "a member of the group is too far behind with the rumors of this node")
+}
+
+impl Handler<Request> for Gossip {
+    type Result = Response;
+
+    fn handle(&mut self, request: Request, context: &mut Context<Gossip>) -> Response {
+        Response::Now(self.answer_progress(request.call, context))
+    }
+}

@@ -1,0 +1,167 @@
+//! The messages of a [`RemoteRecipient`] whose results nobody waits for.
+
+use std::sync::Arc;
+
+use actix::Message;
+#[cfg(doc)]
+use chinwag_protocol::call::ErrorKind;
+use chinwag_protocol::{
+    call::{CallContext, CallError, Client},
+    link::posts::Letter,
+};
+
+use super::{
+    address::{RemoteRecipient, Stopwatch},
+    receiver::{LocalAddress, RemoteMessage, Scoped, Sent, has_stopped},
+};
+use crate::{
+    handle::NodeHandle,
+    limits::limiter::{Permit, client_of},
+    outbound::posting::{post, reserve, wait_for_room},
+    request::Origin,
+    runtime::time_limit::wait,
+    service::Scope,
+    settings::defaults::TASK_BYTES,
+    telemetry::reports::MessageKind,
+    wiring::{caller::Caller, doors::Doors},
+};
+
+/// How many bytes can wait for an actor of another node before [`RemoteRecipient::tell`] waits. A guess: a few batches.
+const WINDOW: usize = 1 << 20;
+
+/// A message that needs room.
+struct Prepared<M> {
+    /// The message, as a letter if it leaves this node.
+    message: Result<M, Letter>,
+    context: CallContext,
+    destination: Client,
+    bytes: usize,
+}
+
+impl<M: RemoteMessage> RemoteRecipient<M> {
+    /// Sends a message and waits for nothing. It has no deadline, and waits for the actor for as long as that lives. A result is
+    /// ignored. A message that is lost with its node or cannot be performed is logged and counted. It keeps its order
+    /// among the messages of its thread to this actor.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Busy`] if too many messages wait for this actor, [`ErrorKind::NoOffer`] if the address led to an actor of
+    /// this node that has stopped, and [`ErrorKind::Stopping`]. The message was not performed.
+    ///
+    /// ```
+    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
+    /// # use example::*;
+    /// # run(async |node, shop| {
+    /// node.recipient::<Restock>(node.addr(), "inventory", "restock").do_send(Restock { count: 2 })?;
+    /// # Ok(()) });
+    /// ```
+    pub fn do_send(&self, message: M) -> Result<(), CallError> {
+        let prepared = self.prepare(message)?;
+        let permit = reserve(self.caller()?.doors(), prepared.destination, prepared.bytes)?;
+        self.accept(prepared, permit).map(drop)
+    }
+
+    /// Does what [`do_send`](Self::do_send) does, and waits while the actor is too far behind. A sender that awaits each message
+    /// therefore keeps pace with the actor, and is never refused as busy.
+    ///
+    /// # Errors
+    /// As [`do_send`](Self::do_send).
+    ///
+    /// ```
+    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
+    /// # use example::*;
+    /// # run(async |node, shop| {
+    /// let restock = node.recipient::<Restock>(node.addr(), "inventory", "restock");
+    /// for count in 0..1_000 {
+    ///     restock.tell(Restock { count }).await?;
+    /// }
+    /// # Ok(()) });
+    /// ```
+    pub fn tell(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
+        let address = self.clone();
+        let begun = self.prepare(message).and_then(|prepared| {
+            Ok(match reserve(self.caller()?.doors(), prepared.destination, prepared.bytes) {
+                Ok(permit) => Ok(self.accept(prepared, permit)?),
+                Err(_) => Err(Box::new(prepared)),
+            })
+        });
+        async move {
+            let doors = address.caller()?.doors();
+            let waiting = match begun? {
+                Ok(waiting) => waiting,
+                Err(prepared) => {
+                    let permit = wait_for_room(doors, prepared.destination, prepared.bytes).await?;
+                    address.accept(*prepared, permit)?
+                }
+            };
+            if let Some(sent) = (waiting > WINDOW).then(|| doors.outboxes.mark(&address.to.target.key)).flatten() {
+                sent.await;
+            }
+            Ok(())
+        }
+    }
+
+    fn prepare(&self, message: M) -> Result<Prepared<M>, CallError> {
+        let (caller, to) = (self.caller()?, &self.to);
+        caller.refuse_new_work()?;
+        if self.has_stopped_here(caller) {
+            return Err(has_stopped(to));
+        }
+        let (context, destination) = (caller.one_way_context()?, client_of(to.client(), to.service()));
+        match self.local(caller) {
+            Some(local) if local.offered.is_withdrawn() => self.anew().prepare(message),
+            // the message is not serialized, so what it points to is not counted
+            Some(_) => Ok(Prepared { message: Ok(message), context, destination, bytes: TASK_BYTES + size_of::<M>() }),
+            None => {
+                let letter = Letter { method: to.method.clone(), message: to.pack(&message)? };
+                Ok(Prepared { bytes: letter.message.bytes().len(), message: Err(letter), context, destination })
+            }
+        }
+    }
+
+    /// Sends a message that has room. Returns how many bytes wait for an actor of another node.
+    fn accept(&self, prepared: Prepared<M>, permit: Permit) -> Result<usize, CallError> {
+        let caller = self.caller()?;
+        let (doors, local) = (caller.doors(), self.local(caller));
+        if prepared.message.is_ok() && local.is_some_and(|local| local.offered.is_withdrawn()) {
+            return self.anew().accept(prepared, permit);
+        }
+        let Prepared { message, context, .. } = prepared;
+        match (message, local.map(|local| &*local.address)) {
+            (Err(letter), _) => return post(doors, &self.to.target, letter, context, permit),
+            (Ok(_), None) => return Err(has_stopped(&self.to)),
+            (Ok(message), Some(LocalAddress::Plain(receiver))) => self.watch(doors, receiver.send(message), permit)?,
+            (Ok(message), Some(LocalAddress::Scoped(receiver, gid))) => {
+                let node = NodeHandle::new(doors.clone()).on_behalf_of(Origin::one_way(context, doors.clock));
+                self.watch(doors, receiver.send(Scoped { scope: Scope::new(node, gid.clone()), message }), permit)?;
+            }
+        }
+        Ok(0)
+    }
+
+    /// Keeps a one-way message in the mailbox of an actor of this node, and its permit, until the actor has handled it.
+    fn watch<S>(&self, doors: &Arc<Doors>, sent: Sent<S>, permit: Permit) -> Result<(), CallError>
+    where
+        S: Message<Result = M::Result> + Send + 'static,
+    {
+        let (node, to, stopwatch) = (doors.clone(), self.to.clone(), Stopwatch::start(doors));
+        doors.post(Box::pin(async move {
+            let (waited, _permit) = (wait(None, sent.result(&*to)).await, permit);
+            if let Some(stopwatch) = stopwatch.filter(|_| waited.without_pause) {
+                stopwatch.stop(&to);
+            }
+            if let Some(Err(why)) = waited.result {
+                node.reports.message_failed(MessageKind::OneWay, &to, &why);
+            }
+        }))
+    }
+
+    /// Returns whether this node has offered the actor, and no longer has one of its name that runs.
+    fn has_stopped_here(&self, caller: &Caller) -> bool {
+        let Some(local) = self.local(caller) else { return false };
+        if !local.offered.is_withdrawn() {
+            return !local.offered.is_connected();
+        }
+        // the next actor of the name may take another type of message, which it then gets as a value
+        !caller.doors().offers.find(self.to.service()).is_some_and(|offered| offered.is_connected())
+    }
+}

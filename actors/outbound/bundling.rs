@@ -1,0 +1,94 @@
+//! Sends typed messages to a group, as [bundles](Bundle).
+//!
+//! ```text
+//! gossip -> the outbox of the actor in the group -> one rumor for all that wait -> a first peer has it -> the next rumor
+//! ```
+
+use std::sync::Arc;
+
+use chinwag_protocol::{
+    call::{CallContext, CallError, Client, ErrorKind, GroupReply, Performed},
+    identity::{Gid, Sid},
+    link::posts::Letter,
+    peer::Bundle,
+    rumor::Urgency,
+    value::{Text, Value},
+};
+use tokio::sync::oneshot;
+
+use super::posting::{RETRY_PAUSE, enqueue, wait_for_room};
+use crate::{
+    limits::limiter::client_of,
+    request::Origin,
+    runtime::errors::stopping,
+    wiring::{
+        caller::Caller,
+        doors::Doors,
+        messages::Broadcast,
+        outboxes::{Key, Outgoing},
+    },
+};
+
+/// Puts a message into the outbox of an actor in a group. The future that this returns ends once a first member has the message.
+pub(crate) async fn spread(
+    caller: &Caller,
+    (gid, actor): (&Gid, &Text),
+    letter: Letter,
+    options: Option<Value>,
+) -> Result<impl Future<Output = Result<(), CallError>> + use<>, CallError> {
+    let (doors, (outcome, told)) = (caller.doors(), oneshot::channel());
+    let permit = wait_for_room(doors, client_of(Client::origin(0), gid.as_str()), letter.message.bytes().len()).await?;
+    // a rumor has nothing of its sender's context but the rights
+    let mut context = CallContext::default();
+    context.rights = caller.rights();
+    let outgoing = Outgoing { letter, context, options, after: None, outcome: Some(outcome), _permit: permit };
+    let (key, gid, actor) = (Key::of_group(gid, actor.clone()), gid.clone(), actor.clone());
+    enqueue(doors, &key, outgoing, move |doors, batch| send_batch(doors, gid.clone(), actor.clone(), batch))?;
+    Ok(async { told.await.map_err(|_| stopping(&"this message"))? })
+}
+
+async fn send_batch(doors: Arc<Doors>, gid: Gid, actor: Text, mut batch: Vec<Outgoing>) {
+    let outcome = loop {
+        let Some(first) = batch.first() else { return };
+        let letters = batch.iter().map(|outgoing| outgoing.letter.clone()).collect();
+        let message = Bundle { actor: actor.clone(), letters, options: first.options.clone() }.to_message();
+        let origin = Origin::within(first.context.clone(), doors.clock);
+        let (arguments, remote) = (message.arguments, message.remote);
+        let broadcast =
+            Broadcast { gid: gid.clone(), arguments, remote, origin, urgency: Urgency::Normal, replay: false };
+        match doors.gossip.deliver(broadcast).await.and_then(|reply| reply) {
+            Err(why) if why.is_refused_as(&ErrorKind::Busy) => doors.clock.sleep(RETRY_PAUSE).await,
+            reply => break reply.and_then(GroupReply::try_from).and_then(|replies| check_first_peers(replies, None)),
+        }
+        batch.retain(|outgoing| !outgoing.outcome.as_ref().is_some_and(oneshot::Sender::is_closed));
+    };
+    for sender in batch.into_iter().filter_map(|outgoing| outgoing.outcome) {
+        // an error means that the sender no longer waits
+        let _ = sender.send(outcome.clone());
+    }
+}
+
+/// Checks that the first peers of a rumor have not all refused it. This node counts only if it has none.
+pub(crate) fn check_first_peers(mut replies: GroupReply, own: Option<&Sid>) -> Result<(), CallError> {
+    let has_peers = replies.errors.keys().chain(replies.values.keys()).any(|sid| Some(sid) != own);
+    let counts = |sid: &Sid| !has_peers || Some(sid) != own;
+    // a member that is full gets the rumor later, and one that lacks the actor or the tags is not meant
+    let refuses = |sid: &Sid| {
+        replies.errors.get(sid).is_some_and(|why| {
+            why.is_answer()
+                && why.performed() == Performed::No
+                && !matches!(why.kind, ErrorKind::Busy | ErrorKind::UnknownService | ErrorKind::NoOffer)
+        })
+    };
+    if replies.errors.is_empty()
+        || !replies.errors.keys().chain(replies.values.keys()).filter(|sid| counts(sid)).all(refuses)
+    {
+        return Ok(());
+    }
+    let why = replies.errors.iter().find(|(sid, _)| counts(sid)).map(|(_, why)| why.to_string()).unwrap_or_default();
+    replies.values.clear();
+    replies.require(1).map(drop).map_err(|mut partial| {
+        partial.message = format!("all members that got the rumor first have refused it: {why}");
+        partial
+    })
+}

@@ -1,0 +1,79 @@
+//! [`Form`]: how a call has its first argument, and wants its answer.
+
+use chinwag_protocol::{
+    call::{Answer, Call, CallError, reply_from_result},
+    packed::Packed,
+    value::ConversionError,
+};
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{Invoke, Request, Response};
+
+/// The form of a call: [`Values`] from HTTP and JavaScript, or a [`Packed`] message from a typed sender. The pipeline passes either on
+/// unchanged, and the handler converts it once, to what it takes.
+pub(crate) trait Form: Sized + 'static {
+    type Answer: 'static;
+
+    fn invoke(self, service: &dyn Invoke, request: Request) -> Response<Self::Answer>;
+
+    /// Lets code that takes values answer the call.
+    fn as_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response<Self::Answer>;
+
+    fn read<M: DeserializeOwned>(self, call: &Call) -> Result<M, ConversionError>;
+
+    fn answer<R: Serialize + DeserializeOwned>(result: &R) -> Result<Self::Answer, CallError>;
+
+    /// Whether an answer holds an error that the handler has returned.
+    fn is_failure(answer: &Self::Answer) -> bool;
+}
+
+/// The arguments are those of the call.
+pub(crate) struct Values;
+
+impl Form for Values {
+    type Answer = Answer;
+
+    fn invoke(self, service: &dyn Invoke, request: Request) -> Response {
+        service.invoke(request)
+    }
+
+    fn as_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response {
+        invoke(request)
+    }
+
+    fn read<M: DeserializeOwned>(self, call: &Call) -> Result<M, ConversionError> {
+        call.arguments.first().cloned().unwrap_or_default().deserialize()
+    }
+
+    fn answer<R: Serialize + DeserializeOwned>(result: &R) -> Result<Answer, CallError> {
+        reply_from_result(result)
+    }
+
+    fn is_failure(_: &Answer) -> bool {
+        false
+    }
+}
+
+impl Form for Packed {
+    type Answer = Packed;
+
+    fn invoke(self, service: &dyn Invoke, request: Request) -> Response<Packed> {
+        service.invoke_packed(request, self)
+    }
+
+    fn as_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response<Packed> {
+        request.with_value(&self, invoke)
+    }
+
+    fn read<M: DeserializeOwned>(self, _: &Call) -> Result<M, ConversionError> {
+        Packed::read(&self)
+    }
+
+    fn answer<R: Serialize + DeserializeOwned>(result: &R) -> Result<Packed, CallError> {
+        Packed::of_result(result)
+    }
+
+    fn is_failure(answer: &Packed) -> bool {
+        answer.is_error()
+    }
+}

@@ -1,0 +1,79 @@
+//! An application's everyday work over links, beside Erlang and NATS: `cargo bench --bench links`. `support/work/` has the method.
+//!
+//! The headline benchmark has the first table, too. This one adds the same work with a secret and with TLS, and a minute of gossip.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod support;
+
+use std::{process::ExitCode, time::Duration};
+
+use support::{
+    Arguments, Common, OwnOptions, Report, figure, words,
+    work::{self, Protection, chinwag},
+};
+
+/// Which rows to measure.
+#[derive(Default)]
+struct Only(Option<String>);
+
+impl OwnOptions for Only {
+    const USAGE: &'static str = "[--only PART-OF-A-ROW]";
+
+    fn take(&mut self, option: &str, arguments: &mut Arguments<'_>) -> Result<bool, String> {
+        if option == "--only" {
+            self.0 = Some(arguments.next().ok_or("--only takes a part of a row's name")?.to_owned());
+        }
+        Ok(option == "--only")
+    }
+}
+
+fn main() -> ExitCode {
+    support::main_with("Everyday work over links.", |Common { quick, .. }, Only(only)| {
+        actix_web::rt::System::new().block_on(async {
+            let mut report = Report::new("links");
+            let rows: Vec<_> = work::ROWS
+                .into_iter()
+                .filter(|row| only.as_ref().is_none_or(|only| row.to_string().contains(only)))
+                .collect();
+            work::compare(&mut report, &rows, quick).await;
+            if only.is_none() {
+                protected(&mut report, quick).await;
+                sustained(&mut report, Duration::from_secs(if quick { 6 } else { 60 })).await;
+            }
+            report
+        })
+    })
+}
+
+async fn protected(report: &mut Report, quick: bool) {
+    let mut rows = Vec::new();
+    for row in work::ROWS {
+        let mut cells = vec![words(row.to_string())];
+        for protection in [Protection::Secret, Protection::Tls] {
+            cells.push(figure(chinwag::measure(row, protection, work::time(quick)).await.0, row.decimals()));
+        }
+        rows.push(cells);
+    }
+    report.table("protected", &["work", "with a secret", "with TLS"], &rows);
+}
+
+/// Gossips to 20 processes at the highest rate.
+async fn sustained(report: &mut Report, time: Duration) {
+    let cluster = chinwag::Cluster::start(20, Protection::None).await;
+    let mut rows = Vec::new();
+    for third in 1..=3 {
+        // this fails if a member misses a message or gets one out of order
+        let (rate, copies) = cluster.stream(time / 3).await;
+        rows.push(vec![
+            figure((time * third / 3).as_secs_f64(), 0),
+            figure(rate, 0),
+            figure(copies, 2),
+            figure(cluster.largest_memory(), 1),
+        ]);
+    }
+    report.table(
+        "sustained",
+        &["seconds of gossip to 20", "messages/s", "payloads per member", "largest member, MB"],
+        &rows,
+    );
+}

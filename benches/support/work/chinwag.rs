@@ -1,0 +1,281 @@
+//! The work on chinwag nodes.
+
+use std::{
+    cell::Cell,
+    path::{Path, PathBuf},
+    time::{Duration, Instant, SystemTime},
+};
+
+use actix::{Actor, Context, Handler, Message, MessageResult};
+use chinwag::{Builder, GroupActor, Node, Offer, RemoteMessage, TlsFiles};
+use futures_util::future::join_all;
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use serde::{Deserialize, Serialize};
+
+use super::{Load, Protection, Row};
+use crate::support::{
+    bare::{Role, SECRET, announce},
+    median, proc,
+};
+
+#[derive(Clone, Default, Message, Serialize, Deserialize)]
+#[rtype(result = "usize")]
+struct Work {
+    text: String,
+    rows: Vec<Item>,
+    #[serde(with = "serde_bytes")]
+    bytes: Vec<u8>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Item {
+    id: u32,
+    name: String,
+    price: f64,
+    tags: Vec<String>,
+}
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Note {
+    number: u64,
+    text: String,
+}
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Sink")]
+struct Ask;
+
+/// The actor of each node.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Sink {
+    notes: u64,
+    out_of_order: u64,
+    last: Option<SystemTime>,
+}
+
+impl Actor for Sink {
+    type Context = Context<Sink>;
+}
+
+impl Handler<Work> for Sink {
+    type Result = usize;
+
+    fn handle(&mut self, Work { text, rows, bytes }: Work, _: &mut Context<Sink>) -> usize {
+        text.len() + rows.len() + bytes.len()
+    }
+}
+
+impl Handler<Note> for Sink {
+    type Result = ();
+
+    fn handle(&mut self, note: Note, _: &mut Context<Sink>) {
+        self.out_of_order += u64::from(note.number != self.notes);
+        (self.notes, self.last) = (self.notes + 1, Some(SystemTime::now()));
+    }
+}
+
+impl Handler<Ask> for Sink {
+    type Result = MessageResult<Ask>;
+
+    fn handle(&mut self, _: Ask, _: &mut Context<Sink>) -> MessageResult<Ask> {
+        MessageResult(self.clone())
+    }
+}
+
+/// A node with the actor. `protection` is `none`, `secret`, or the folder of the files for TLS.
+fn node(protection: &str) -> Builder {
+    let offer = Offer::supervised("sink", |_| Sink::default())
+        .handles::<Work>("work")
+        .handles::<Note>("note")
+        .handles::<Ask>("ask");
+    let (builder, folder) = (Node::builder().port(0).group("work").offer(offer), Path::new(protection));
+    match protection {
+        "none" => builder,
+        "secret" => builder.secret(SECRET),
+        _ => builder.tls(TlsFiles::new(folder.join("node.pem"), folder.join("node.key"), folder.join("ca.pem"))),
+    }
+}
+
+/// Runs a member, whose arguments are its protection and its seed.
+pub fn member(arguments: &[String]) {
+    actix_web::rt::System::new().block_on(async {
+        let node = node(&arguments[0]).join(arguments[1].as_str()).start().await.unwrap();
+        announce(node.server().address());
+        node.stopped().await;
+    });
+}
+
+/// Writes an authority, and one certificate for all nodes.
+fn certificates() -> PathBuf {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("links-tls");
+    std::fs::create_dir_all(&folder).unwrap();
+    let (mut authority, authority_key, key) =
+        (CertificateParams::default(), KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(DnType::CommonName, "authority");
+    let authority_text = authority.self_signed(&authority_key).unwrap().pem();
+    let node = CertificateParams::new(["127.0.0.1".to_owned()])
+        .unwrap()
+        .signed_by(&key, &Issuer::new(authority, authority_key))
+        .unwrap();
+    for (name, text) in [("ca.pem", authority_text), ("node.pem", node.pem()), ("node.key", key.serialize_pem())] {
+        std::fs::write(folder.join(name), text).unwrap();
+    }
+    folder
+}
+
+/// Returns the figure of a row, and how often a member has received each payload if the row is a stream.
+pub async fn measure(row: Row, protection: Protection, time: Duration) -> (f64, Option<f64>) {
+    let nodes = match row {
+        Row::Requests(..) => 2,
+        Row::Stream(nodes) | Row::One(nodes) | Row::Call(nodes) => nodes,
+    };
+    let cluster = Cluster::start(nodes, protection).await;
+    let measured = match row {
+        Row::Requests(load, in_flight) => (cluster.requests(load, in_flight, time).await, None),
+        Row::Stream(_) => {
+            cluster.stream(time).await;
+            let (rate, copies) = cluster.stream(time).await;
+            (rate, Some(copies))
+        }
+        Row::One(_) => (cluster.one_message(time).await, None),
+        Row::Call(_) => (cluster.call().await, None),
+    };
+    drop(cluster.members);
+    cluster.driver.stop().await;
+    measured
+}
+
+/// A node in this process, and the processes of the others.
+pub struct Cluster {
+    driver: Node,
+    members: Vec<Role>,
+    sent: Cell<u64>,
+}
+
+impl Cluster {
+    pub async fn start(nodes: usize, protection: Protection) -> Cluster {
+        let protection = match protection {
+            Protection::None => "none".to_owned(),
+            Protection::Secret => "secret".to_owned(),
+            Protection::Tls => certificates().display().to_string(),
+        };
+        let driver = node(&protection).start().await.unwrap();
+        let members =
+            (1..nodes).map(|_| Role::start_with("member", &[&protection, &driver.addr().authority()])).collect();
+        let (cluster, began) = (Cluster { driver, members, sent: Cell::new(0) }, Instant::now());
+        while cluster.actor::<Ask>("ask").providers().await.unwrap().len() < nodes {
+            assert!(began.elapsed() < Duration::from_secs(60), "not all members offer the actor");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        // the members learn of each other, too
+        tokio::time::sleep(Duration::from_millis(20) * nodes as u32).await;
+        cluster
+    }
+
+    fn actor<M: RemoteMessage>(&self, method: &str) -> GroupActor<M> {
+        self.driver.group("work").actor("sink", method)
+    }
+
+    async fn requests(&self, load: Load, in_flight: usize, time: Duration) -> f64 {
+        let item = |id| Item {
+            id,
+            name: format!("item {id}"),
+            price: f64::from(id) * 1.5,
+            tags: vec!["red".into(), "small".into()],
+        };
+        let work = match load {
+            Load::Text => Work { text: "x".repeat(100), ..Work::default() },
+            Load::Rows => Work { rows: (0..100).map(item).collect(), ..Work::default() },
+            Load::Bytes => Work { bytes: (0..=u16::MAX).map(|number| number as u8).collect(), ..Work::default() },
+        };
+        let providers = self.actor::<Work>("work").providers().await.unwrap();
+        let peer = providers.iter().find(|provider| !provider.node.is_same_node(self.driver.addr())).unwrap();
+        let sink = self.actor::<Work>("work").on(&peer.node);
+        let run = async |time| {
+            let (began, count) = (Instant::now(), Cell::new(0));
+            let sender = async |_| {
+                while began.elapsed() < time {
+                    sink.send(work.clone()).await.unwrap();
+                    count.set(count.get() + 1);
+                }
+            };
+            join_all((0..in_flight).map(sender)).await;
+            f64::from(count.get()) / began.elapsed().as_secs_f64()
+        };
+        run(time / 10).await;
+        run(time).await
+    }
+
+    fn note(&self) -> Note {
+        Note { number: self.sent.replace(self.sent.get() + 1), text: "x".repeat(100) }
+    }
+
+    /// Gossips for a while. Returns the messages per second, and how often a member has received each.
+    pub async fn stream(&self, time: Duration) -> (f64, f64) {
+        let (notes, before, copies) = (self.actor::<Note>("note"), self.sent.get(), self.copies().await);
+
+        let (began, start) = (Instant::now(), SystemTime::now());
+        let sender = async |_| {
+            while began.elapsed() < time {
+                notes.gossip(self.note()).await.unwrap();
+            }
+        };
+        join_all((0..64).map(sender)).await;
+        let (took, sent) = (self.until_all_have(start).await, (self.sent.get() - before) as f64);
+        (sent / took.as_secs_f64(), (self.copies().await - copies) / sent / self.members.len() as f64)
+    }
+
+    /// Returns how many payloads the members have received.
+    async fn copies(&self) -> f64 {
+        let metrics = self.driver.group("work").status().get("metrics").await.unwrap().into_value();
+        let traffic = metrics.as_object().unwrap().values().map(|metrics| metrics.get("gossip").unwrap());
+        traffic
+            .flat_map(|traffic| {
+                ["received", "repeated", "pulled"].map(|way| traffic.get(way).unwrap().as_f64().unwrap())
+            })
+            .sum()
+    }
+
+    /// Waits until all members have all messages, in order. Returns the time from `start` until the last had the last.
+    async fn until_all_have(&self, start: SystemTime) -> Duration {
+        let (ask, began) = (self.actor::<Ask>("ask").all(), Instant::now());
+        loop {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            let sinks = ask.send(Ask).await.unwrap().values;
+            assert!(sinks.values().all(|sink| sink.out_of_order == 0), "a member has got a message out of order");
+            if sinks.values().filter(|sink| sink.notes == self.sent.get()).count() > self.members.len() {
+                return sinks.values().filter_map(|sink| sink.last).max().unwrap().duration_since(start).unwrap();
+            }
+            assert!(began.elapsed() < Duration::from_secs(60), "a member misses messages");
+        }
+    }
+
+    async fn one_message(&self, time: Duration) -> f64 {
+        self.stream(2 * time).await;
+        let (notes, mut times) = (self.actor::<Note>("note"), Vec::new());
+        notes.providers().await.unwrap();
+        for _ in 0..21 {
+            let start = SystemTime::now();
+            notes.gossip(self.note()).await.unwrap();
+            times.push(self.until_all_have(start).await.as_secs_f64() * 1e3);
+        }
+        median(&times)
+    }
+
+    async fn call(&self) -> f64 {
+        let (all, mut times) = (self.actor::<Work>("work").all(), Vec::new());
+        for _ in 0..101 {
+            let began = Instant::now();
+            assert!(all.send(Work { text: "x".repeat(100), ..Work::default() }).await.unwrap().errors.is_empty());
+            times.push(began.elapsed().as_secs_f64() * 1e3);
+        }
+        median(&times)
+    }
+
+    /// Returns the proportional memory of the largest member, in megabytes.
+    pub fn largest_memory(&self) -> f64 {
+        self.members.iter().map(|member| proc::memory(member.id()).unwrap().proportional).fold(0.0, f64::max)
+    }
+}

@@ -1,0 +1,69 @@
+//! The work on Erlang nodes, which run without epmd, each on an address of its own.
+
+use std::{
+    io::{BufRead as _, BufReader},
+    net::TcpListener,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use super::{Load, Row};
+use crate::support::program::OwnedChild;
+
+/// The folder of the compiled module.
+pub struct Erlang(PathBuf);
+
+impl Erlang {
+    pub fn compile() -> Result<Erlang, String> {
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("links-erlang");
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(folder.join("work.erl"), include_str!("work.erl")).unwrap();
+        let compiled = Command::new("erlc").arg("work.erl").current_dir(&folder).status();
+        let status = compiled.map_err(|why| format!("erlc does not start: {why}"))?;
+        status.success().then_some(Erlang(folder)).ok_or_else(|| format!("erlc ended with {status}"))
+    }
+
+    fn start(&self, index: usize, port: u16, expression: &str) -> OwnedChild {
+        let (name, address) = (format!("n@127.1.0.{index}"), format!("{{127,1,0,{index}}}"));
+        let mut command = Command::new("erl");
+        command.args([
+            "-noshell",
+            "-setcookie",
+            "work",
+            "-start_epmd",
+            "false",
+            "-connect_all",
+            "false",
+            "-name",
+            &name,
+        ]);
+        command.args(["-erl_epmd_port", &port.to_string(), "-kernel", "inet_dist_use_interface", &address]);
+        command.args(["+S", "1", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none", "-eval", expression]);
+        command.current_dir(&self.0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap().into()
+    }
+
+    pub fn measure(&self, row: Row, time: Duration) -> f64 {
+        let milliseconds = time.as_millis();
+        let (nodes, expression) = match row {
+            Row::Requests(load, in_flight) => {
+                let load = match load {
+                    Load::Text => "text",
+                    Load::Rows => "rows",
+                    Load::Bytes => "bytes",
+                };
+                (2, format!("work:requests({load}, {in_flight}, {milliseconds})"))
+            }
+            Row::Stream(nodes) => (nodes, format!("work:stream({nodes}, {milliseconds})")),
+            Row::One(nodes) => (nodes, format!("work:one({nodes})")),
+            Row::Call(nodes) => (nodes, format!("work:call({nodes})")),
+        };
+        let port = TcpListener::bind("127.1.0.1:0").unwrap().local_addr().unwrap().port();
+        let line =
+            |child: &mut OwnedChild| BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+        let mut members: Vec<_> = (2..=nodes).map(|index| self.start(index, port, "work:member()")).collect();
+        assert!(members.iter_mut().all(|member| line(member) == "up"), "an Erlang node does not start");
+        let said = line(&mut self.start(1, port, &expression));
+        said.parse().unwrap_or_else(|_| panic!("the driver says {said:?}"))
+    }
+}

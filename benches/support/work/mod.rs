@@ -1,0 +1,110 @@
+//! An application's everyday work, on chinwag, Erlang/OTP and NATS in turns.
+//!
+//! Each node is a process with one actor, and the driver is one of them. All use the public interface and default settings.
+//!
+//! ```text
+//! requests          run for 2 s with a fixed number in flight, and are answered with a number; the sender clones the message for each
+//! messages to all   have a number and 100 characters; the time runs until the last process has the last one. chinwag gossips with 64
+//!                   in flight, Erlang sends to each process without acknowledgement or repair, and NATS to subscribers that count bytes
+//! one message       the median time until the last process has it, after a stream has opened the connections
+//! a call on all     the median time until all have answered
+//! ```
+//!
+//! Erlang needs `erl` and `erlc` (Debian's `erlang-base`), and NATS `nats-server`. Each is left out if it is not on the path.
+
+pub mod chinwag;
+mod erlang;
+pub mod nats;
+
+use std::{fmt, time::Duration};
+
+use super::{Report, figure, median, none, words};
+
+/// The one field of a request that is filled.
+#[derive(Clone, Copy, Debug)]
+pub enum Load {
+    Text,
+    Rows,
+    Bytes,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Row {
+    /// With so many in flight.
+    Requests(Load, usize),
+    /// To so many processes.
+    Stream(usize),
+    One(usize),
+    Call(usize),
+}
+
+pub const ROWS: [Row; 9] = [
+    Row::Requests(Load::Text, 1),
+    Row::Requests(Load::Text, 64),
+    Row::Requests(Load::Rows, 16),
+    Row::Requests(Load::Bytes, 4),
+    Row::Stream(5),
+    Row::Stream(20),
+    Row::Stream(100),
+    Row::One(100),
+    Row::Call(100),
+];
+
+impl Row {
+    pub fn decimals(self) -> usize {
+        usize::from(matches!(self, Row::One(_) | Row::Call(_)))
+    }
+}
+
+impl fmt::Display for Row {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Row::Requests(Load::Text, in_flight) => write!(f, "requests/s, 100 bytes, {in_flight} in flight"),
+            Row::Requests(Load::Rows, in_flight) => write!(f, "requests/s, 100 small structs, {in_flight} in flight"),
+            Row::Requests(Load::Bytes, in_flight) => write!(f, "requests/s, 64 kB of bytes, {in_flight} in flight"),
+            Row::Stream(nodes) => write!(f, "messages/s to all of {nodes} processes"),
+            Row::One(nodes) => write!(f, "one message to {nodes} processes, ms"),
+            Row::Call(nodes) => write!(f, "a call on {nodes} processes, ms"),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protection {
+    None,
+    Secret,
+    Tls,
+}
+
+/// How long a rate is measured.
+pub fn time(quick: bool) -> Duration {
+    Duration::from_secs(if quick { 1 } else { 2 })
+}
+
+/// Adds a table with these rows. The figures of requests are medians of three turns.
+pub async fn compare(report: &mut Report, rows: &[Row], quick: bool) {
+    let erlang = erlang::Erlang::compile().inspect_err(|why| report.skipped("Erlang", why)).ok();
+    let has_nats = nats::check().inspect_err(|why| report.skipped("NATS", why)).is_ok();
+    let mut table = Vec::new();
+    for &row in rows {
+        let (mut ours, mut theirs, mut copies) = (Vec::new(), Vec::new(), None);
+        for _ in 0..if quick || !matches!(row, Row::Requests(..)) { 1 } else { 3 } {
+            let measured = chinwag::measure(row, Protection::None, time(quick)).await;
+            copies = measured.1;
+            ours.push(measured.0);
+            theirs.extend(erlang.as_ref().map(|erlang| erlang.measure(row, time(quick))));
+        }
+        let (ours, theirs) = (median(&ours), erlang.as_ref().map(|_| median(&theirs)));
+        let nats = if let (Row::Stream(nodes), true) = (row, has_nats) { Some(nats::stream(nodes - 1)) } else { None };
+        let cell = |value: Option<f64>, decimals| value.map_or_else(none, |value| figure(value, decimals));
+        table.push(vec![
+            words(row.to_string()),
+            figure(ours, row.decimals()),
+            cell(theirs, row.decimals()),
+            cell(theirs.map(|theirs| ours / theirs), 2),
+            cell(nats, 0),
+            cell(copies, 2),
+        ]);
+    }
+    report.table("work", &["work", "chinwag", "Erlang", "ratio", "NATS", "payloads per member"], &table);
+}

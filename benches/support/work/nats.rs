@@ -1,0 +1,68 @@
+//! Messages to all through `nats-server`. The subscribers only count bytes.
+
+use std::{
+    io::{BufRead as _, BufReader, BufWriter, Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    process::{Command, Stdio},
+    time::{Duration, Instant},
+};
+
+use crate::support::{
+    bare::{Role, announce},
+    program::OwnedChild,
+};
+
+/// How many messages all subscribers get together.
+const DELIVERIES: usize = 2_000_000;
+
+/// The bytes with which a message of 108 bytes arrives.
+const DELIVERED: usize = "MSG a 1 108\r\n".len() + 108 + 2;
+
+pub fn check() -> Result<(), String> {
+    Command::new("nats-server").arg("-v").output().map(drop).map_err(|why| format!("nats-server does not start: {why}"))
+}
+
+/// Connects, and waits until the server has handled these commands.
+fn connect(address: &str, commands: &str) -> BufReader<TcpStream> {
+    let began = Instant::now();
+    let mut socket = loop {
+        match TcpStream::connect(address) {
+            Ok(socket) => break socket,
+            Err(why) => assert!(began.elapsed() < Duration::from_secs(10), "nats-server does not listen: {why}"),
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    };
+    write!(socket, "CONNECT {{\"verbose\":false}}\r\n{commands}PING\r\n").unwrap();
+    let mut reader = BufReader::with_capacity(1 << 16, socket);
+    assert!(reader.by_ref().lines().any(|line| line.unwrap() == "PONG"));
+    reader
+}
+
+/// Runs a subscriber, whose arguments are the server and the number of messages. It prints a line when it is ready, and one when it has all.
+pub fn subscriber(arguments: &[String]) {
+    let mut reader = connect(&arguments[0], "SUB a 1\r\n");
+    let (address, bytes) =
+        (reader.get_ref().local_addr().unwrap(), (arguments[1].parse::<usize>().unwrap() * DELIVERED) as u64);
+    announce(address);
+    assert_eq!(std::io::copy(&mut reader.by_ref().take(bytes), &mut std::io::sink()).unwrap(), bytes);
+    announce(address);
+}
+
+/// Returns the messages per second to so many subscribers.
+pub fn stream(subscribers: usize) -> f64 {
+    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let mut server = Command::new("nats-server");
+    let _server = OwnedChild::from(
+        server.args(["-a", "127.0.0.1", "-p", &address.port().to_string()]).stderr(Stdio::null()).spawn().unwrap(),
+    );
+    let (address, count) = (address.to_string(), DELIVERIES / subscribers);
+    let mut publisher = BufWriter::with_capacity(1 << 16, connect(&address, "").into_inner());
+    let mut subscribers: Vec<Role> =
+        (0..subscribers).map(|_| Role::start_with("subscriber", &[&address, &count.to_string()])).collect();
+    subscribers.iter_mut().for_each(|subscriber| drop(subscriber.address()));
+    let (began, text) = (Instant::now(), "x".repeat(100));
+    (0..count).for_each(|number| write!(publisher, "PUB a 108\r\n{number:08}{text}\r\n").unwrap());
+    publisher.flush().unwrap();
+    subscribers.iter_mut().for_each(|subscriber| drop(subscriber.address()));
+    count as f64 / began.elapsed().as_secs_f64()
+}

@@ -1,0 +1,225 @@
+//! The sockets of simulated links. Both ends are those that real nodes run ([`chinwag_actors::link`]).
+//!
+//! A connection behaves as one of TCP does: it keeps the order, takes time for each byte, sends a lost batch again, and waits while the
+//! network is cut. It ends with a process, but not with a host that vanishes, and [`Network::break_links`] ends it with bytes under way.
+
+use std::{
+    cell::{Ref, RefCell},
+    collections::VecDeque,
+    future::poll_fn,
+    pin::Pin,
+    rc::{Rc, Weak},
+    task::{Context, Poll, Waker, ready},
+    time::Duration,
+};
+
+use chinwag_actors::{
+    crossing::Crossing,
+    link::{self, Bytes, Dialled, Host, Serving, Socket},
+    request::Response,
+    transport::{Replier, Transport as _, TransportFuture, Typed},
+};
+use chinwag_protocol::{
+    call::{CallError, MAX_DEADLINE},
+    identity::NodeAddr,
+    link::Parcel,
+    wire::Limits,
+};
+use tokio::time::{Instant, Sleep, sleep, sleep_until};
+
+use super::{
+    address::index,
+    network::{Network, NodeTransport},
+    slot::{NodeSlot, NodeState},
+};
+
+/// How long TCP waits before it sends again.
+const RETRANSMISSION: Duration = Duration::from_millis(200);
+
+/// A sender's buffer holds what the network carries in this time.
+const BUFFER: Duration = Duration::from_millis(2);
+
+/// One direction of a connection.
+#[derive(Default)]
+pub(super) struct Pipe {
+    /// What is under way, and when it arrives. `None` is the end of the connection.
+    under_way: VecDeque<(Instant, Option<Bytes>)>,
+    /// When the last byte has left.
+    free_at: Option<Instant>,
+    reader: Option<Waker>,
+}
+
+impl Pipe {
+    fn push(&mut self, arrival: Instant, batch: Option<Bytes>) {
+        self.under_way.push_back((arrival, batch));
+        self.reader.take().into_iter().for_each(Waker::wake);
+    }
+}
+
+/// The connections of a network, each with its two nodes.
+pub(super) type Pipes = RefCell<Vec<([usize; 2], Weak<RefCell<Pipe>>)>>;
+
+/// One end of a connection.
+pub(super) struct End {
+    network: Rc<Network>,
+    me: usize,
+    peer: usize,
+    sending: Rc<RefCell<Pipe>>,
+    receiving: Rc<RefCell<Pipe>>,
+    /// The timers for receiving and for sending.
+    timers: [Pin<Box<Sleep>>; 2],
+}
+
+impl End {
+    fn wait(&mut self, timer: usize, until: Instant, task: &mut Context<'_>) -> Poll<()> {
+        if until <= Instant::now() {
+            return Poll::Ready(());
+        }
+        self.timers[timer].set(sleep_until(until));
+        self.timers[timer].as_mut().poll(task)
+    }
+
+    /// Waits until the buffer takes more.
+    fn poll_room(&mut self, task: &mut Context<'_>) -> Poll<()> {
+        let free_at = self.sending.borrow().free_at.and_then(|free_at| free_at.checked_sub(BUFFER));
+        free_at.map_or(Poll::Ready(()), |free_at| self.wait(1, free_at, task))
+    }
+
+    fn write(&self, batch: Option<Bytes>) {
+        let (mut pipe, now) = (self.sending.borrow_mut(), Instant::now());
+        let seconds = batch.as_ref().map_or(0, Bytes::len) as f64
+            / self.network.conditions.get().bandwidth.unwrap_or(u64::MAX) as f64;
+        let free_at = pipe.free_at.unwrap_or(now).max(now) + Duration::from_secs_f64(seconds);
+        pipe.free_at = Some(free_at);
+        pipe.push(free_at + self.network.transit(self.me, self.peer), batch);
+    }
+}
+
+impl Socket for End {
+    fn poll_receive(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        loop {
+            self.receiving.borrow_mut().reader = Some(task.waker().clone());
+            let Some(arrival) = self.receiving.borrow().under_way.front().map(|(arrival, _)| *arrival) else {
+                return Poll::Pending;
+            };
+            ready!(self.wait(0, arrival, task));
+            let mut pipe = self.receiving.borrow_mut();
+            match pipe.under_way.front_mut() {
+                Some((arrival, _)) if !self.network.connected(self.peer, self.me) => {
+                    *arrival = Instant::now() + RETRANSMISSION
+                }
+                Some((_, None)) | None => return Poll::Ready(None),
+                Some(_) => return Poll::Ready(pipe.under_way.pop_front().and_then(|(_, batch)| batch)),
+            }
+        }
+    }
+
+    fn send(&mut self, task: &mut Context<'_>, next: &mut dyn FnMut() -> Option<Bytes>) -> bool {
+        while self.poll_room(task).is_ready()
+            && let Some(batch) = next()
+        {
+            self.write(Some(batch));
+        }
+        true
+    }
+
+    fn close(&mut self, _: &mut Context<'_>) {}
+}
+
+impl Drop for End {
+    fn drop(&mut self) {
+        // the table of nodes is in use while one of them is replaced
+        let has_vanished =
+            |slots: Ref<'_, Vec<NodeSlot>>| slots.get(self.me).is_none_or(|slot| slot.state == NodeState::Vanished);
+        if tokio::runtime::Handle::try_current().is_ok() && !self.network.slots.try_borrow().is_ok_and(has_vanished) {
+            self.write(None);
+        }
+    }
+}
+
+/// The end of a link on the node that is called.
+struct Called(End, Crossing);
+
+impl Host for Called {
+    fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        self.0.poll_receive(task)
+    }
+
+    fn perform(&mut self, Parcel { call, body, .. }: Parcel) -> Response<Bytes> {
+        self.1.dispatch_packed(call, body.into()).map(|answer| answer.map(Bytes::from))
+    }
+}
+
+impl Called {
+    async fn serve(mut self) {
+        let mut serving = Serving::new(Limits::default().bytes, MAX_DEADLINE);
+        while let Some(batch) = poll_fn(|task| serving.poll(&mut self, task)).await {
+            self.0.write(Some(batch));
+            poll_fn(|task| self.0.poll_room(task)).await;
+        }
+    }
+}
+
+impl link::Network for NodeTransport {
+    type Socket = End;
+    type Identity = ();
+
+    fn dial(&self, to: &NodeAddr) -> TransportFuture<Dialled<End, ()>> {
+        let (network, from, address) = (self.network.clone(), self.index, to.clone());
+        let to = index(to).unwrap_or(usize::MAX);
+        Box::pin(async move {
+            while !network.connected(from, to)
+                || !network.connected(to, from)
+                || network.state(to) == NodeState::Vanished
+            {
+                sleep(RETRANSMISSION).await;
+            }
+            sleep(network.transit(from, to) + network.transit(to, from)).await;
+            let there = network
+                .slots
+                .borrow()
+                .get(to)
+                .filter(|slot| slot.state.lives())
+                .map(|slot| (slot.node.clone(), slot.process.clone()));
+            let Some((node, process)) = there else {
+                return Dialled::Failed(CallError::refused(format!("nobody listens at {address}")));
+            };
+            let pipes: [Rc<RefCell<Pipe>>; 2] = Default::default();
+            let mut all = network.pipes.borrow_mut();
+            all.retain(|(_, pipe)| pipe.strong_count() > 0);
+            all.extend(pipes.iter().map(|pipe| ([from, to], Rc::downgrade(pipe))));
+            let end = |me, peer, sending: usize| End {
+                network: network.clone(),
+                me,
+                peer,
+                sending: pipes[sending].clone(),
+                receiving: pipes[1 - sending].clone(),
+                timers: [(); 2].map(|()| Box::pin(sleep(Duration::ZERO))),
+            };
+            process.spawn(Called(end(to, from, 1), Crossing::new(&node)).serve());
+            Dialled::Open(end(from, to, 0), ())
+        })
+    }
+
+    fn send_plain(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
+        typed.send_as_value(replier, |call| self.call(to, call));
+    }
+}
+
+impl Network {
+    /// Draws how long a batch takes, with the times that it is sent again.
+    fn transit(&self, from: usize, to: usize) -> Duration {
+        // a link that loses everything is as good as cut
+        let attempts = (0..64).map(|lost| Some(RETRANSMISSION * lost + self.depart(from, to).ok()?));
+        if self.connected(from, to) { attempts.flatten().next().unwrap_or(64 * RETRANSMISSION) } else { RETRANSMISSION }
+    }
+
+    /// Ends the connections of a node at once. What is under way on them is lost.
+    pub(super) fn break_links(&self, node: usize) {
+        let pipes = self.pipes.borrow();
+        for pipe in pipes.iter().filter(|(nodes, _)| nodes.contains(&node)).filter_map(|(_, pipe)| pipe.upgrade()) {
+            pipe.borrow_mut().under_way.clear();
+            pipe.borrow_mut().push(Instant::now(), None);
+        }
+    }
+}

@@ -1,0 +1,297 @@
+//! Calls as plain HTTP requests: to reference nodes, to nodes of earlier releases, and at a first or rare contact.
+//!
+//! The bounds of awc are switched off: its connection limit spans all hosts, and its timer stops at the head of the answer. Instead, the
+//! actor that sends the calls bounds those to each peer, and the call's deadline bounds the whole exchange. awc closes the idle connections
+//! to a peer only when that peer is called again, so its client is dropped after a while, with its idle connections.
+//!
+//! If a server says when it closes an idle connection (`Keep-Alive: timeout=5`, as Node.js does), the connection is not used in the last
+//! second before that. If the server closes it while a request is being sent, a call that is [repeatable](Call::is_repeatable) is sent
+//! again, once, over a fresh connection. Any other call is `Interrupted`, because it may have been performed.
+//!
+//! With a secret, requests are signed (`signer.rs`). A node that refuses one with a challenge has not performed it, and gets it again.
+
+use std::{cell::RefCell, io, rc::Rc, time::Duration};
+
+use actix_tls::connect::{ConnectInfo, Connection as Connected};
+use actix_web::{
+    dev::Service,
+    error::ParseError,
+    http::{
+        Uri,
+        header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderValue},
+    },
+    web::Bytes,
+};
+use awc::{
+    FrozenClientRequest,
+    error::{ConnectError, FreezeRequestError, SendRequestError},
+};
+use chinwag_protocol::{
+    call::{Call, CallError, ErrorKind, Reply, Rights, reply_from_pair},
+    identity::NodeAddr,
+    value::{Value, memory_bytes},
+    wire::{self, Limits},
+};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use tokio::time::{Instant, timeout_at};
+
+use super::{
+    DEADLINE, DEPTH, JSON, REQUEST, RIGHTS, THIS_VERSION, TRACE, VERSION,
+    answers::{AnswerBytes, PeerBounds},
+    connection::{Connect, Exchange, NotAdmitted, Wire, tcp},
+    identity::{Identity, check_answerer},
+    response::LARGE,
+    signer::{self, Signer},
+    slow::{Charge, SlowClients},
+};
+use crate::tls::Tls;
+
+/// How long an unused connection is kept. Shorter than the server's [`KEEP_ALIVE`](super::state::KEEP_ALIVE).
+const IDLE: Duration = Duration::from_secs(20);
+
+/// How long a pool of connections is used, from its first call on. With 30 s, a peer that is called all the time gets a new
+/// connection twice a minute, and an unused connection is closed within a minute.
+const POOL: Duration = Duration::from_secs(30);
+
+/// The characters that a path segment has only in percent-encoded form.
+const SEGMENT: &AsciiSet = &CONTROLS
+    .add(b' ')
+    .add(b'"')
+    .add(b'#')
+    .add(b'<')
+    .add(b'>')
+    .add(b'?')
+    .add(b'`')
+    .add(b'{')
+    .add(b'}')
+    .add(b'/')
+    .add(b'%')
+    .add(b'\\')
+    .add(b'^')
+    .add(b'|')
+    .add(b'[')
+    .add(b']');
+
+/// Makes requests. Clones share their connections.
+#[derive(Clone)]
+pub(super) struct Requests {
+    /// The client in use, or `None` if no peer has been called for a while.
+    pool: Rc<RefCell<Option<awc::Client>>>,
+    /// How long a client is used.
+    pub life: Duration,
+    pub bounds: Rc<PeerBounds>,
+    pub signer: Option<Rc<Signer>>,
+    pub tls: Option<Tls>,
+}
+
+impl Requests {
+    pub(super) fn new(limits: Limits) -> Requests {
+        let bounds = Rc::new(PeerBounds { memory: SlowClients::within(&limits), limits });
+        Requests { pool: Rc::default(), life: POOL, bounds, signer: None, tls: None }
+    }
+
+    /// Returns a client with connections of its own.
+    pub(super) fn client(&self) -> awc::Client {
+        match &self.tls {
+            None => client(tcp()),
+            #[cfg(feature = "tls")]
+            Some(tls) => client(tls.over(tcp())),
+            #[cfg(not(feature = "tls"))]
+            Some(tls) => match *tls {},
+        }
+    }
+
+    /// Makes a call with this body. Also returns whether a chinwag node has answered it.
+    pub(super) async fn call(&self, to: &NodeAddr, call: &Call, body: &Bytes, deadline: Instant) -> (Reply, bool) {
+        let mut is_chinwag = false;
+        let exchange = async {
+            let head = self.head(to, call).map_err(|why| unreachable(to, &why))?;
+            self.exchange(to, call, (&head, body), deadline, &mut is_chinwag).await
+        };
+        (timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(late(to, call))), is_chinwag)
+    }
+
+    fn head(&self, to: &NodeAddr, call: &Call) -> Result<FrozenClientRequest, FreezeRequestError> {
+        let mut pool = self.pool.borrow_mut();
+        let client = pool.get_or_insert_with(|| {
+            let (left, life) = (Rc::downgrade(&self.pool), self.life);
+            actix_web::rt::spawn(async move {
+                tokio::time::sleep(life).await;
+                // a transport that is gone has no pool
+                if let Some(pool) = left.upgrade() {
+                    pool.take();
+                }
+            });
+            self.client()
+        });
+        let request =
+            client.put(url(to, call)).insert_header((HOST, to.authority())).insert_header((CONTENT_TYPE, JSON.clone()));
+        request.insert_header((VERSION.clone(), THIS_VERSION.clone())).freeze()
+    }
+
+    /// Makes a call with this head. A repeatable call is made again if its connection had been idle and ended before any of the
+    /// answer arrived.
+    async fn exchange(
+        &self,
+        to: &NodeAddr,
+        call: &Call,
+        request: (&FrozenClientRequest, &Bytes),
+        deadline: Instant,
+        is_chinwag: &mut bool,
+    ) -> Reply {
+        let exchange = Exchange::new(false);
+        let reply = exchange.run(self.attempt(&exchange, to, call, request, deadline, is_chinwag)).await;
+        match reply {
+            Err(why) if exchange.is_unanswered_after_idle() && call.is_repeatable() => {
+                let id = call.context.request.as_deref().unwrap_or("-");
+                log::debug!(
+                    target: "chinwag::http", request = id, peer:% = to, cause:% = why;
+                    "{id}: {call} is sent again to {to}: {why}"
+                );
+                let again = Exchange::new(true);
+                again.run(self.attempt(&again, to, call, request, deadline, is_chinwag)).await
+            }
+            reply => reply,
+        }
+    }
+
+    async fn attempt(
+        &self,
+        exchange: &Exchange,
+        to: &NodeAddr,
+        call: &Call,
+        (head, body): (&FrozenClientRequest, &Bytes),
+        deadline: Instant,
+        is_chinwag: &mut bool,
+    ) -> Reply {
+        let (signer, headers) = (self.signer.as_deref(), || headers(call, deadline));
+        let sending = signer::send(signer, exchange, to, head, headers, body, self.bounds.limits.bytes);
+        let mut response = sending.await.map_err(|why| refused(to, &why))?;
+        *is_chinwag = response.status().is_success() && response.headers().contains_key(&VERSION);
+        let announced = response.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        let answer = AnswerBytes::read(&mut response, announced, to, &self.bounds).await?;
+        exchange.complete(response.headers());
+        let (error, value) = self.read(to, call, answer, exchange.identity().as_ref()).await.map_err(|mut error| {
+            if !response.status().is_success() {
+                error.message = format!("{} ({})", error.message, response.status());
+            }
+            error
+        })?;
+        // if there was no call, an object is not a group's errors by member but one error in plain form
+        if !response.status().is_success() && !error.is_nullish() {
+            return Err(CallError::from_value(error));
+        }
+        reply_from_pair(error, value)
+    }
+
+    /// Returns the arguments of a call as bytes. A large request of gossip is charged to its peer, because no caller is charged for it.
+    pub(super) fn body(&self, to: &NodeAddr, call: &Call) -> Result<(Bytes, Option<Charge>), CallError> {
+        let body = wire::encode_arguments(&call.arguments, &self.bounds.limits)
+            .map_err(|why| CallError::unwritten_arguments(format_args!("{call} of {to}"), &why))?;
+        let bytes = if call.is_protocol() { body.len().max(memory_bytes(&call.arguments)) } else { 0 };
+        let charge = (bytes > LARGE).then(|| self.bounds.charge(to));
+        let busy =
+            |_| CallError::new(ErrorKind::Busy, format!("this node has no room for another large request to {to}"));
+        charge.iter().try_for_each(|charge| charge.settle(bytes)).map_err(busy)?;
+        Ok((body.into(), charge))
+    }
+
+    /// Reads the answer to a call.
+    pub(super) async fn read(
+        &self,
+        to: &NodeAddr,
+        call: &Call,
+        answer: AnswerBytes,
+        identity: Option<&Identity>,
+    ) -> Result<(Value, Value), CallError> {
+        let (error, value) = answer.decode(to, &self.bounds).await?;
+        if let Some(identity) = identity {
+            check_answerer(identity, call, &value)
+                .map_err(|why| CallError::new(ErrorKind::BadAnswer, format!("{to}: {why}")))?;
+        }
+        Ok((error, value))
+    }
+}
+
+/// Returns a client that uses the connections of a service.
+fn client<S, W>(connections: S) -> awc::Client
+where
+    S: Service<ConnectInfo<Uri>, Response = Connected<Uri, W>, Error = actix_tls::connect::ConnectError>,
+    S: Clone + 'static,
+    S::Future: 'static,
+    W: Wire,
+{
+    let connector = awc::Connector::new().connector(Connect(connections)).limit(0);
+    let connector = connector.conn_keep_alive(IDLE).conn_lifetime(POOL);
+    let client = awc::Client::builder().connector(connector).disable_timeout().disable_redirects().no_default_headers();
+    client.finish()
+}
+
+/// The URL of a call.
+fn url(to: &NodeAddr, call: &Call) -> String {
+    let names = [call.gid.as_str(), &call.service, &call.method];
+    let authority = to.authority();
+    let length = authority.len() + to.prefix().len() + names.map(str::len).iter().sum::<usize>();
+    let mut url = String::with_capacity(16 + length);
+    url.push_str("http://");
+    url.push_str(&authority);
+    url.push_str(to.prefix());
+    for name in names {
+        url.push('/');
+        url.extend(utf8_percent_encode(name, SEGMENT));
+    }
+    url
+}
+
+/// The headers that differ between the calls of one method.
+fn headers(call: &Call, deadline: Instant) -> HeaderMap {
+    let left = deadline.saturating_duration_since(Instant::now());
+    let left = u64::try_from(left.as_millis()).unwrap_or(u64::MAX).max(1);
+    let mut headers = HeaderMap::with_capacity(4);
+    headers.insert(DEADLINE.clone(), HeaderValue::from(left));
+    headers.insert(DEPTH.clone(), HeaderValue::from(call.context.depth));
+    if let Some(id) = call.context.request.as_deref().and_then(|id| HeaderValue::from_str(id).ok()) {
+        headers.insert(REQUEST.clone(), id);
+    }
+    if let Some(trace) = call.context.trace.and_then(|trace| HeaderValue::from_str(&trace.to_string()).ok()) {
+        headers.insert(TRACE.clone(), trace);
+    }
+    if call.context.rights != Rights::ALL
+        && let Ok(rights) = HeaderValue::from_str(&call.context.rights.to_string())
+    {
+        headers.insert(RIGHTS.clone(), rights);
+    }
+    headers
+}
+
+pub(super) fn unreachable(to: &NodeAddr, why: &FreezeRequestError) -> CallError {
+    CallError::new(ErrorKind::Unreachable, format!("{to} is not a valid address of a node: {why}"))
+}
+
+fn late(to: &NodeAddr, call: &Call) -> CallError {
+    CallError::new(ErrorKind::DeadlineExceeded, format!("{to} did not answer {call} in time"))
+}
+
+/// The error of a request that was not answered. Its kind says whether the call may have been performed.
+pub(super) fn refused(to: &NodeAddr, why: &SendRequestError) -> CallError {
+    let broken = match why {
+        SendRequestError::Connect(ConnectError::Io(why)) => Some(why),
+        SendRequestError::Response(ParseError::Io(why)) | SendRequestError::Send(why) => Some(why),
+        _ => None,
+    };
+    if let Some(why) = broken.and_then(|why| why.get_ref()?.downcast_ref::<NotAdmitted>()) {
+        return CallError::new(ErrorKind::Unreachable, format!("{to}: {why}"));
+    }
+    let kind = match why {
+        SendRequestError::Connect(ConnectError::Disconnected) => ErrorKind::Interrupted,
+        SendRequestError::Connect(_) | SendRequestError::Url(_) => ErrorKind::Unreachable,
+        SendRequestError::Timeout => ErrorKind::DeadlineExceeded,
+        _ => ErrorKind::Interrupted,
+    };
+    match why {
+        SendRequestError::Connect(ConnectError::Io(why)) if why.kind() == io::ErrorKind::ConnectionRefused => {
+            CallError::refused(format!("{to}: connection refused"))
+        }
+        why => CallError::new(kind, format!("{to}: {why}")),
+    }
+}

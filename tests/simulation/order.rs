@@ -1,0 +1,188 @@
+//! Typed messages and rumors keep their order, make their senders wait, and report what is lost.
+
+use std::time::Duration;
+
+use chinwag::{GroupActor, RemoteRecipient, Settings, membership::Event};
+use chinwag_simulation::{Disk, Latency, Net, Simulation};
+use futures_util::future::join_all;
+
+use crate::sink::{Note, Sink, failures, metrics};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Runs a test on nodes with links that all offer the actor `sink`.
+fn with_sinks(simulation: Simulation, nodes: usize, test: impl AsyncFnOnce(Net, Vec<Sink>)) {
+    let sinks: Vec<Sink> = (0..nodes).map(|_| Sink::default()).collect();
+    let simulation = simulation.nodes(nodes).with_membership().bandwidth(10_000_000);
+    let run = simulation.run(async |net| {
+        for (index, sink) in sinks.iter().enumerate() {
+            net.node(index).offer(sink.offer("sink")).await.unwrap();
+        }
+        net.advance(Duration::from_secs(3)).await;
+        test(net, sinks).await;
+    });
+    run.unwrap();
+}
+
+fn retaining(rumors: usize) -> Simulation {
+    let mut settings = Settings::default();
+    settings.retained_rumors = rumors;
+    Simulation::new(1).settings(settings)
+}
+
+fn sink(net: &Net, on: usize) -> RemoteRecipient<Note> {
+    net.node(0).recipient(&net.addr(on), "sink", "note")
+}
+
+fn all(net: &Net) -> GroupActor<Note> {
+    net.node(0).group(net.group()).actor("sink", "note")
+}
+
+#[test]
+fn messages_of_any_size_and_kind_enter_the_mailbox_in_order() {
+    with_sinks(Simulation::new(1).latency(Latency::Uniform(1, 20)).loss(0.05), 2, async |net, sinks| {
+        for on in 0..2 {
+            let (sink, mut results) = (sink(&net, on).with_deadline(MINUTE), Vec::new());
+            for number in 0..200 {
+                match number % 10 {
+                    0..6 => sink.do_send(Note::of_any_size(number)).unwrap(),
+                    _ => results.push(sink.send(Note::of_any_size(number))),
+                }
+            }
+            assert!(join_all(results.into_iter().rev()).await.iter().all(Result::is_ok));
+            assert!(sinks[on].has_all(200), "{:?}", sinks[on].got());
+        }
+    });
+}
+
+#[test]
+fn links_that_break_neither_lose_nor_repeat_one_way_messages() {
+    with_sinks(Simulation::new(2), 2, async |net, sinks| {
+        (0..300).for_each(|number| sink(&net, 1).do_send(Note::of_any_size(number)).unwrap());
+        for pause in 0..40 {
+            net.advance(Duration::from_millis(pause * 7 % 60)).await;
+            net.break_links(pause as usize % 2);
+        }
+        assert!(net.until(MINUTE, |_| sinks[1].count() >= 300).await && sinks[1].has_all(300), "{:?}", sinks[1].got());
+    });
+}
+
+#[test]
+fn a_slow_actor_makes_its_sender_wait_and_delays_no_other_actor() {
+    with_sinks(Simulation::new(3), 2, async |net, sinks| {
+        let quick = Sink::default();
+        net.node(1).offer(quick.offer("quick")).await.unwrap();
+        sinks[1].pause(10);
+        let (slow, quick) = (sink(&net, 1), net.node(0).recipient::<Note>(&net.addr(1), "quick", "note"));
+        for number in 0..1_500 {
+            slow.tell(Note(number, vec![0; 50_000])).await.unwrap();
+            assert!(
+                number.saturating_sub(sinks[1].count()) < 800,
+                "{number} are sent, and {} have run",
+                sinks[1].count()
+            );
+        }
+        let began = net.now();
+        quick.do_send(Note(0, Vec::new())).unwrap();
+        quick.send(Note(1, Vec::new())).await.unwrap();
+        assert!(net.now() - began < Duration::from_millis(100) && sinks[1].count() < 1_500);
+        assert!(net.until(MINUTE, |_| sinks[1].count() == 1_500).await && sinks[1].has_all(1_500));
+    });
+}
+
+#[test]
+fn one_way_messages_for_a_node_that_has_died_are_counted() {
+    with_sinks(Simulation::new(4), 2, async |net, _| {
+        net.crash(1);
+        (0..600).for_each(|number| sink(&net, 1).do_send(Note(number, Vec::new())).unwrap());
+        net.advance(Duration::from_secs(1)).await;
+        assert_eq!(failures(&net.node(0), "message", "refused").await, 600);
+    });
+}
+
+#[test]
+fn rumors_keep_their_order_under_loss_and_after_a_restart() {
+    let simulation = Simulation::new(5).latency(Latency::Uniform(1, 20)).disk(Disk::new(3, Latency::Constant(2)));
+    with_sinks(simulation, 8, async |net, sinks| {
+        net.set_loss(0.1).unwrap();
+        let (all, mut sending) = (all(&net), Vec::new());
+        for number in 0..200 {
+            match number {
+                60 => net.stop(3),
+                160 => {
+                    net.restart(3);
+                    net.node(3).offer(sinks[3].offer("sink")).await.unwrap();
+                }
+                _ => {}
+            }
+            let all = all.clone();
+            sending.push(tokio::task::spawn_local(async move {
+                all.gossip(Note(number, vec![0; number * 10])).await.unwrap()
+            }));
+            net.advance(Duration::from_millis(20)).await;
+        }
+        assert!(join_all(sending).await.iter().all(Result::is_ok));
+        assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.count() >= 200)).await);
+        sinks.iter().for_each(|sink| assert!(sink.has_all(200), "{:?}", sink.got()));
+    });
+}
+
+#[test]
+fn rumors_under_load_travel_together_and_each_payload_arrives_about_once() {
+    for nodes in [5, 20] {
+        with_sinks(Simulation::new(6), nodes, async |net, sinks| {
+            let (all, before) = (all(&net), net.counts().requests);
+            for round in 0..40 {
+                join_all((0..64).map(|index| all.gossip(Note(64 * round + index, vec![0; 100])))).await;
+            }
+            assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.count() == 2_560)).await);
+            let (requests, mut copies) = (net.counts().requests - before, 0);
+            for node in 1..nodes {
+                let traffic = metrics(&net.node(node)).await.gossip;
+                copies += traffic.received + traffic.repeated + traffic.pulled;
+            }
+            let deliveries = 2_560 * (nodes as u64 - 1);
+            assert!(
+                copies * 10 <= deliveries * 13 && requests * 5 <= deliveries,
+                "{nodes}: {copies} copies, {requests} requests"
+            );
+        });
+    }
+}
+
+#[test]
+fn a_slow_member_misses_no_rumor_because_the_origin_waits() {
+    with_sinks(retaining(16), 3, async |net, sinks| {
+        sinks[2].pause(2);
+        let all = all(&net);
+        for round in 0..80 {
+            join_all((0..200).map(|index| all.gossip(Note(200 * round + index, Vec::new())))).await;
+        }
+        assert!(sinks[2].count() > 6_000, "the origin has not waited: {}", sinks[2].count());
+        assert!(net.until(MINUTE, |_| sinks[2].count() >= 16_000).await, "{} have run", sinks[2].count());
+        assert!(sinks[2].has_all(16_000));
+    });
+}
+
+#[test]
+fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_missed() {
+    with_sinks(retaining(16), 3, async |net, sinks| {
+        let (all, mut events) = (all(&net), net.node(2).events().await.unwrap());
+        sinks[2].pause(30_000);
+        for round in 0..80 {
+            join_all((0..200).map(|index| all.gossip(Note(200 * round + index, Vec::new())))).await;
+        }
+        assert_eq!(sinks[2].count(), 1);
+        assert!(net.until(MINUTE, |_| sinks[1].has_all(16_000)).await, "{} have run", sinks[1].count());
+        sinks[2].pause(0);
+        assert!(net.until(2 * MINUTE, |_| sinks[2].got().last() == Some(&15_999)).await);
+        let missed = 16_000 - sinks[2].count() as u64;
+        assert!(missed > 0 && sinks[2].got().is_sorted());
+        assert_eq!(failures(&net.node(2), "rumor", "gap").await, missed);
+        loop {
+            if let Event::Gap { gid, origin, missed: reported } = events.next().await.unwrap() {
+                break assert_eq!((gid.as_str(), origin, reported), (net.group(), net.addr(0).nid(), missed));
+            }
+        }
+    });
+}
