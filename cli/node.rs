@@ -10,7 +10,7 @@
 //! ```
 
 use std::{
-    io::{self, BufRead, Read},
+    io,
     process::ExitCode,
     rc::Rc,
     sync::{Arc, OnceLock},
@@ -31,6 +31,7 @@ use crate::{
     access,
     args::{NodeArgs, Shippers},
     ending::{Ended, Ending, Hangups, fail},
+    files,
     manager::{Standing, is_managed, tell_manager},
     memory,
     outputs::Outputs,
@@ -41,9 +42,6 @@ use crate::{
 
 /// The timeout for reporting to the parent that a node could not start.
 const FAILURE_REPORT: Duration = Duration::from_secs(2);
-
-/// The size limit of a configuration on standard input, in bytes.
-const MAX_CONFIG: u64 = 64 << 20;
 
 /// Runs a node until it is stopped.
 pub(super) async fn run(
@@ -163,19 +161,9 @@ pub(super) fn read_config(args: &mut NodeArgs, first_line: bool) -> Result<(), S
     if args.config.as_deref() != Some("-") {
         return Ok(());
     }
-    let mut text = String::new();
-    let mut stdin = io::stdin().lock().take(MAX_CONFIG);
-    let read = if first_line { stdin.read_line(&mut text) } else { stdin.read_to_string(&mut text) };
-    match read {
-        Err(why) => Err(format!("cannot read the configuration from standard input: {why}")),
-        Ok(_) if stdin.limit() == 0 => {
-            Err(format!("the configuration on standard input is larger than {MAX_CONFIG} bytes"))
-        }
-        Ok(_) => {
-            args.config = Some(text);
-            Ok(())
-        }
-    }
+    let text = if first_line { files::line_of_standard_input(files::MAX_BYTES) } else { files::standard_input() };
+    args.config = Some(text.map_err(|why| format!("cannot read the configuration from standard input: {why}"))?);
+    Ok(())
 }
 
 /// Waits until standard input has ended. A thread reads it, because it may be of any kind.

@@ -1,15 +1,14 @@
 //! `--secret-file`: the secret with which requests are signed.
 
-use std::{
-    io::{self, BufRead as _, Read as _},
-    path::PathBuf,
-};
+use std::path::PathBuf;
 
 use chinwag::{
     SecretError, SecretsConfig,
     protocol::auth::{KeyRole, Keyring},
 };
 use clap::Args;
+
+use crate::files;
 
 /// The length of the longest line with secrets, in bytes.
 const MAX_LINE: u64 = 64 << 10;
@@ -31,9 +30,8 @@ impl SecretArgs {
         if self.secret_file.as_ref().is_none_or(|file| file.as_os_str() != "-") || self.read.is_some() {
             return Ok(());
         }
-        let mut line = String::new();
-        let read = io::stdin().lock().take(MAX_LINE).read_line(&mut line);
-        read.map_err(|why| format!("cannot read the secret from standard input: {why}"))?;
+        let line = files::line_of_standard_input(MAX_LINE);
+        let line = line.map_err(|why| format!("cannot read the secret from standard input: {why}"))?;
         let ring = Keyring::parse(&line, KeyRole::Cluster);
         self.read = Some(ring.map_err(|why| format!("the secret on standard input is not valid: {why}"))?);
         Ok(())

@@ -24,7 +24,7 @@ use chinwag::{
 };
 use clap::{Arg, ArgAction, Command};
 
-use crate::typed::read_json;
+use crate::{files, typed::read_json};
 
 /// The beginning of the names of the variables.
 const PREFIX: &str = "CHINWAG_";
@@ -213,7 +213,7 @@ fn written(option: &Arg, name: &str, values: &[OsString]) -> Vec<OsString> {
 /// Reads a file of settings.
 fn read(file: &Path, command: &Command) -> Result<File, String> {
     let shown = file.display();
-    let text = std::fs::read_to_string(file).map_err(|why| format!("{shown}: {why}"))?;
+    let text = files::text(file)?;
     let place = |byte: usize| text.get(..byte).map_or(1, |before| before.matches('\n').count() + 1);
     let parsed = toml_span::parse(&text).map_err(|why| format!("{shown}, line {}: {why}", place(why.span.start)))?;
     let known: Vec<&str> = command

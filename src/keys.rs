@@ -14,7 +14,7 @@ use std::{
 
 use chinwag_protocol::auth::{Key, KeyId, KeyRole, Keyring, KeyringError};
 
-use crate::replace::replace_file;
+use crate::{replace::replace_file, text::read_text};
 
 /// The environment variable that names the file of the cluster's secret, for the program `chinwag`. Processes that a node starts do
 /// not get it.
@@ -90,24 +90,18 @@ pub enum SecretError {
 /// Reads a file of secrets.
 pub(crate) fn read(file: &Path, role: KeyRole) -> Result<Keyring, SecretError> {
     let unread = |why: &dyn std::fmt::Display| SecretError::Unread(file.to_owned(), why.to_string());
-    let metadata = fs::metadata(file).map_err(|why| unread(&why))?;
-    if metadata.len() > MAX_FILE_BYTES {
-        return Err(unread(&format_args!("it is larger than {MAX_FILE_BYTES} bytes")));
-    }
+    let opened = fs::File::open(file).map_err(|why| unread(&why))?;
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt as _;
-        if metadata.is_file() && metadata.permissions().mode() & 0o007 != 0 {
+        if opened.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & 0o007 != 0) {
             log::warn!(
                 target: "chinwag::node",
                 "every user of this machine can use the secret file {}; `chmod 600` closes it", file.display()
             );
         }
     }
-    let text = fs::read_to_string(file).map_err(|why| match why.kind() {
-        io::ErrorKind::InvalidData => unread(&"it is not text"),
-        _ => unread(&why),
-    })?;
+    let text = read_text(opened, MAX_FILE_BYTES).map_err(|why| unread(&why))?;
     Keyring::parse(&text, role).map_err(|why| SecretError::File(file.to_owned(), why))
 }
 

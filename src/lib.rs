@@ -78,6 +78,7 @@ mod replace;
 mod serve;
 mod server_handle;
 mod store;
+mod text;
 #[cfg(not(feature = "tls"))]
 mod tls {
     use std::any::Any;
@@ -154,6 +155,7 @@ pub use node::Node;
 pub use output::Output;
 pub use serve::StartError;
 pub use server_handle::ServerHandle;
+pub use text::read_text;
 #[cfg(feature = "tls")]
 pub use tls::{TlsError, TlsFiles};
 

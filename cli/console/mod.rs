@@ -20,7 +20,7 @@ mod piped;
 mod prompt;
 mod terminal;
 
-use std::{io::Read as _, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
 use chinwag::{Config, Node, NodeAddr, Script, Value, actors::scripts::ConsoleLevel, protocol::call::MAX_DEADLINE};
 use clap::Args;
@@ -32,7 +32,7 @@ use self::{
 use crate::{
     args::NodeArgs,
     ending::{Ended, Ending, fail},
-    memory, node,
+    files, memory, node,
     outputs::Outputs,
     typed,
 };
@@ -130,12 +130,11 @@ fn patient(node: &Node) -> chinwag::actors::handle::NodeHandle {
 }
 
 /// Reads a file, or standard input under the name that Node.js gives it.
-fn read_script(file: &std::path::Path) -> std::io::Result<Script> {
+fn read_script(file: &std::path::Path) -> Result<Script, String> {
     if file.as_os_str() != "-" {
-        return Ok(Script::named(file.display().to_string(), std::fs::read_to_string(file)?));
+        return Ok(Script::named(file.display().to_string(), files::text(file)?));
     }
-    let mut source = String::new();
-    std::io::stdin().lock().read_to_string(&mut source)?;
+    let source = files::standard_input().map_err(|why| format!("cannot read the script from standard input: {why}"))?;
     Ok(Script::named("[stdin]", source))
 }
 
@@ -148,7 +147,7 @@ pub(super) async fn run(mut args: RunArgs, outputs: &Outputs) -> Ended {
     }
     let script = match read_script(&args.file) {
         Ok(script) => script,
-        Err(why) => return fail(&format!("{}: {why}", args.file.display())).into(),
+        Err(why) => return fail(&why).into(),
     };
     if let Err(why) = node::read_config(&mut args.node, false) {
         return fail(&why).into();

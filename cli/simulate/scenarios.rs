@@ -1,9 +1,8 @@
 //! `chinwag simulate --scenario` and `--swarm`: checks failures from a file, and random ones.
 
 use std::{
-    fs,
     io::{self, Write as _},
-    path::PathBuf,
+    path::Path,
     process::ExitCode,
     time::Instant,
 };
@@ -17,13 +16,11 @@ use super::{
     parallel::each,
     table,
 };
+use crate::files;
 
 /// Runs the scenario of a file.
-pub(super) fn replay(args: &SimulateArgs, file: &PathBuf) -> Result<ExitCode, SimulateError> {
-    let text = fs::read_to_string(file)
-        .map_err(|why| SimulateError::Invalid(format!("cannot read {}: {why}", file.display())))?;
-    let scenario: Scenario = serde_json::from_str(&text)
-        .map_err(|why| SimulateError::Invalid(format!("{} is not a scenario: {why}", file.display())))?;
+pub(super) fn replay(args: &SimulateArgs, file: &Path) -> Result<ExitCode, SimulateError> {
+    let scenario = files::scenario(file).map_err(SimulateError::Invalid)?;
     scenario.check()?;
     let (trace, _) = args.open_files()?;
     let outcome = swarm::run(&scenario, args.tracing())?;

@@ -6,7 +6,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     path::PathBuf,
     time::Duration,
 };
@@ -30,6 +29,7 @@ use crate::{
     client::{Client, ConnectArgs, Failure, is_silent, named, print, time},
     cluster::{self, Member},
     ending::{fail, note},
+    files,
     listing::{Listing, Tone, plain, print_json},
     up::NUMBER,
     waiting::waiting,
@@ -159,8 +159,7 @@ pub(super) async fn run(args: ChaosArgs) -> Result<(), Failure> {
         Verb::Heal { common } => Cluster::find(common).await?.experiment(now(Fault::Heal)).await,
         Verb::Run { file, common } => {
             let misuse = |why: &dyn std::fmt::Display| Failure::Misuse(format!("{}: {why}", file.display()));
-            let text = fs::read_to_string(&file).map_err(|why| misuse(&why))?;
-            let scenario: Scenario = serde_json::from_str(&text).map_err(|why| misuse(&why))?;
+            let scenario = files::scenario(&file).map_err(Failure::Misuse)?;
             scenario.check().map_err(|why| misuse(&why))?;
             let steps = steps(&scenario).map_err(|why| misuse(&why))?;
             if scenario.watch.is_none() {

@@ -154,6 +154,12 @@ pub enum KeyringError {
     /// The secret has a space, a `#` or a control character.
     #[error("a secret has no spaces, no # and no control characters")]
     Characters,
+    /// The line with this number has spaces or a `#`, and the words between them are too short to be secrets.
+    #[error(
+        "line {0} has spaces or a #, which end a secret, and its words are shorter than {MIN_SECRET_BYTES} bytes; join the words of a \
+         passphrase with hyphens, or use `chinwag keys generate`"
+    )]
+    Words(usize),
     /// There is no secret.
     #[error("there is no secret in it; `chinwag keys generate` makes one")]
     Empty,
@@ -197,9 +203,20 @@ impl Keyring {
     /// [`KeyringError`].
     pub fn parse(text: &str, role: KeyRole) -> Result<Keyring, KeyringError> {
         let mut ring = Keyring::default();
-        let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
-        for secret in lines.flat_map(str::split_whitespace) {
-            ring.add(Key::new(secret, role)?)?;
+        for (line, number) in text.lines().zip(1..) {
+            // files that were joined have a byte order mark in front of each part
+            let line = line.trim_start_matches('\u{feff}');
+            let (secrets, comment) = line.split_at(line.find('#').unwrap_or(line.len()));
+            let is_cut = !comment.is_empty() && !secrets.ends_with(char::is_whitespace);
+            let is_one_word = secrets.split_whitespace().count() == 1 && !is_cut;
+            for secret in secrets.split_whitespace() {
+                match Key::new(secret, role) {
+                    Err(KeyringError::Length(..MIN_SECRET_BYTES)) if !is_one_word => {
+                        return Err(KeyringError::Words(number));
+                    }
+                    key => ring.add(key?)?,
+                }
+            }
         }
         if ring.keys.is_empty() { Err(KeyringError::Empty) } else { Ok(ring) }
     }
@@ -409,5 +426,18 @@ mod tests {
     fn the_number_of_keys_is_bounded() {
         let text: String = (0..=MAX_KEYS).map(|number| format!("a-secret-number-{number:04} ")).collect();
         assert_eq!(Keyring::parse(&text, KeyRole::Cluster), Err(KeyringError::TooMany));
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_no_part_of_a_secret() {
+        assert_eq!(ring(&format!("\u{feff}{FIRST}\r\n\u{feff}{SECOND}\r\n")), ring(&format!("{FIRST} {SECOND}")));
+    }
+
+    #[test]
+    fn a_passphrase_is_refused_for_its_spaces() {
+        for text in ["# ours\ncorrect horse battery staple\n", "\ncorrect#horse-battery-staple"] {
+            assert_eq!(Keyring::parse(text, KeyRole::Cluster), Err(KeyringError::Words(2)), "{text}");
+        }
+        assert_eq!(Keyring::parse("kitchen # ours", KeyRole::Cluster), Err(KeyringError::Length(7)));
     }
 }

@@ -3,7 +3,7 @@
 use std::{
     ffi::OsString,
     fs::File,
-    io::{self, Read},
+    io,
     path::{Path, PathBuf},
     time::SystemTime,
 };
@@ -12,6 +12,8 @@ use tokio_rustls::rustls::pki_types::{
     CertificateDer, PrivateKeyDer,
     pem::{self, PemObject},
 };
+
+use crate::text::read_bytes;
 
 /// The size limit of a file, in bytes. A bundle of all public authorities has 200 kB.
 const MAX_FILE: u64 = 1 << 20;
@@ -108,13 +110,7 @@ fn is_pattern(pattern: &str) -> bool {
 }
 
 fn contents(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let unread = |why| TlsError::Unread(path.to_owned(), why);
-    let mut contents = Vec::new();
-    File::open(path).and_then(|file| file.take(MAX_FILE).read_to_end(&mut contents)).map_err(unread)?;
-    if contents.len() as u64 == MAX_FILE {
-        return Err(unread(io::Error::other(format!("it has {MAX_FILE} bytes or more"))));
-    }
-    Ok(contents)
+    File::open(path).and_then(|file| read_bytes(file, MAX_FILE)).map_err(|why| TlsError::Unread(path.to_owned(), why))
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
