@@ -14,6 +14,7 @@ use crate::{
     client::{Client, ConnectArgs, Failure, MAX_PRINTED, named, print, write},
     cluster::{self, Target},
     ending::fail,
+    escape,
     listing::print_json,
     typed::{self, read_json},
     waiting::patiently,
@@ -129,7 +130,7 @@ pub(crate) async fn print_each(
                             ("value", value.clone()),
                         ])))?,
                         false => {
-                            let key = serde_json::to_string(&sid).unwrap_or_default();
+                            let key = escape::json(&serde_json::to_string(&sid).unwrap_or_default());
                             let before = if done == 0 { "{" } else { "," };
                             write(&format!("{before}\n  {key}: {}", pretty(&value)?.replace('\n', "\n  ")))?;
                         }
@@ -225,6 +226,7 @@ fn filtered(
 
 fn pretty(value: &Value) -> Result<String, Failure> {
     wire::encode_pretty_within(value, MAX_PRINTED)
+        .map(|json| escape::json(&json))
         .map_err(|why| Failure::Refused(format!("the answer cannot be written as JSON: {why}")))
 }
 

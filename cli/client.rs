@@ -28,6 +28,7 @@ use clap::Args;
 use crate::{
     access::AccessArgs,
     ending::{Ended, fail},
+    escape::{Lines, OneLine},
     waiting::patiently,
 };
 
@@ -118,7 +119,7 @@ pub(crate) fn named(why: &CallError) -> String {
         cause => wire::encode_plain_within(cause, MAX_PRINTED)
             .map_or_else(|why| format!(" (the cause cannot be shown: {why})"), |cause| format!(" ({cause})")),
     };
-    format!("{}: {why}{cause}", why.kind.name())
+    format!("{}: {}{cause}", OneLine(why.kind.name()), OneLine(why))
 }
 
 /// Whether a call may have failed because the node did not answer.
@@ -126,12 +127,17 @@ pub(crate) fn is_silent(why: &CallError) -> bool {
     matches!(why.kind, ErrorKind::Unreachable | ErrorKind::DeadlineExceeded | ErrorKind::Interrupted)
 }
 
-/// Prints a line on standard output. A reader that has gone needs no more of it.
+/// Prints lines on standard output, with their control characters escaped.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
+    write(&format!("{}\n", Lines(text)))
+}
+
+/// Prints lines with colours. The caller has escaped what came from other programs.
+pub(crate) fn print_styled(text: &str) -> Result<(), Failure> {
     write(&format!("{text}\n"))
 }
 
-/// Prints text on standard output at once.
+/// Prints text on standard output at once, as it is. A reader that has gone needs no more of it.
 pub(crate) fn write(text: &str) -> Result<(), Failure> {
     let mut stdout = io::stdout();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {

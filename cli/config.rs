@@ -5,7 +5,8 @@ use clap::Args;
 use crate::{
     args::NodeArgs,
     client::Failure,
-    listing::{Listing, Tone, plain, print_json},
+    escape::plain,
+    listing::{Listing, Tone, print_json},
     settings::Setting,
 };
 

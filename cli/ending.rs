@@ -7,6 +7,8 @@
 
 use std::{io::Write as _, process::ExitCode};
 
+use crate::escape::Lines;
+
 /// How a command ended.
 #[derive(Debug)]
 pub(super) enum Ended {
@@ -228,11 +230,16 @@ impl Ending {
 
 /// Prints one line on stderr about something that does not end the command.
 pub(crate) fn note(what: &dyn std::fmt::Display) {
-    let _ = writeln!(std::io::stderr(), "note: {what}");
+    say("note", what);
 }
 
 /// Prints one line on stderr, and returns the exit code of a failure.
 pub(crate) fn fail(why: &dyn std::fmt::Display) -> ExitCode {
-    let _ = writeln!(std::io::stderr(), "error: {why}");
+    say("error", why);
     ExitCode::FAILURE
+}
+
+/// Prints a message on stderr. Further lines of it are indented, so that none passes for another message.
+fn say(kind: &str, message: &dyn std::fmt::Display) {
+    let _ = writeln!(std::io::stderr(), "{kind}: {}", Lines(message).to_string().replace('\n', "\n  "));
 }

@@ -5,7 +5,10 @@ use std::io::IsTerminal as _;
 use comfy_table::{Table, presets::NOTHING};
 use serde::Serialize;
 
-use crate::client::{Failure, print};
+use crate::{
+    client::{Failure, print, print_styled},
+    escape::{self, plain},
+};
 
 /// The columns between two cells.
 const GAP: u16 = 2;
@@ -55,13 +58,14 @@ impl Listing {
         Listing { columns: columns.to_vec(), rows: Vec::new() }
     }
 
+    /// Adds a row. Its cells may have any text.
     pub(crate) fn row<const N: usize>(&mut self, tone: Tone, cells: [String; N]) {
-        self.rows.push((tone, cells.into()));
+        self.rows.push((tone, cells.iter().map(|cell| plain(cell)).collect()));
     }
 
     /// Prints the table.
     pub(crate) fn print(&self) -> Result<(), Failure> {
-        print(&self.render(width(), is_coloured()))
+        print_styled(&self.render(width(), is_coloured()))
     }
 
     /// The table as text, in at most this many columns if that is possible.
@@ -141,14 +145,9 @@ pub(crate) fn wrapped(text: &str, indent: usize, width: Option<u16>) -> String {
 /// Prints a value as JSON in one line.
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
     match serde_json::to_string(value) {
-        Ok(json) => print(&json),
+        Ok(json) => print(&escape::json(&json)),
         Err(why) => Err(Failure::Refused(format!("the answer cannot be written as JSON: {why}"))),
     }
-}
-
-/// Text from elsewhere in one cell: a line without characters that would control the terminal.
-pub(crate) fn plain(text: &str) -> String {
-    text.chars().map(|character| if character.is_control() { ' ' } else { character }).collect()
 }
 
 /// How long something takes or has taken, in its two largest units: `3m12s`.
@@ -220,5 +219,12 @@ mod tests {
         for (seconds, text) in seconds {
             assert_eq!(age(f64::from(seconds) * 1_000.0), text);
         }
+    }
+
+    #[test]
+    fn a_cell_cannot_control_the_terminal() {
+        let mut listing = Listing::new(&[("SID", 0)]);
+        listing.row(Tone::Plain, ["a\x1b[2J\nb".to_owned()]);
+        assert_eq!(listing.render(None, false), "SID\na [2J b");
     }
 }

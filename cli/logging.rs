@@ -16,7 +16,10 @@ use clap::{Args, ValueEnum};
 use log::{Level, LevelFilter, Metadata, Record};
 use serde::Serialize;
 
-use crate::log_lines::{Fields, Lines, fields};
+use crate::{
+    escape::OneLine,
+    log_lines::{Fields, Lines, fields},
+};
 
 /// The default filter of a node: changes of membership, and warnings.
 pub(super) const NODE: &str = "warn,chinwag=info";
@@ -179,29 +182,6 @@ fn writing(out: Output, filter: &str, format: LogFormat) -> env_logger::Logger {
         .build()
 }
 
-/// Text with its control characters as a program's source has them, so that it takes one line of the log. Who can choose a name that is
-/// logged could otherwise add lines.
-pub(crate) struct OneLine<T>(pub T);
-
-impl<T: fmt::Display> fmt::Display for OneLine<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::write(&mut Escaping(f), format_args!("{}", self.0))
-    }
-}
-
-struct Escaping<'a, 'f>(&'a mut fmt::Formatter<'f>);
-
-impl fmt::Write for Escaping<'_, '_> {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        for part in text.split_inclusive(char::is_control) {
-            let plain = part.trim_end_matches(char::is_control);
-            self.0.write_str(plain)?;
-            part[plain.len()..].chars().try_for_each(|control| write!(self.0, "{}", control.escape_debug()))?;
-        }
-        Ok(())
-    }
-}
-
 /// The part of a program that a record is about.
 pub(crate) fn subsystem(target: &str) -> &str {
     target.rsplit("::").next().unwrap_or_default()
@@ -244,23 +224,5 @@ impl log::Log for Log {
 
     fn flush(&self) {
         self.logger().written.flush();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::OneLine;
-
-    #[test]
-    fn a_message_takes_one_line_whatever_it_contains() {
-        for (text, written) in [
-            ("", ""),
-            ("a name", "a name"),
-            ("\n", "\\n"),
-            ("größer\r\n2026 ERROR [members] forged\n", "größer\\r\\n2026 ERROR [members] forged\\n"),
-            ("\u{1b}[31mred\u{85}", "\\u{1b}[31mred\\u{85}"),
-        ] {
-            assert_eq!(OneLine(text).to_string(), written);
-        }
     }
 }

@@ -22,6 +22,7 @@ mod cluster;
 mod config;
 mod console;
 mod ending;
+mod escape;
 mod files;
 mod first;
 mod keys;

@@ -31,6 +31,7 @@ use crate::{
     access,
     args::{NodeArgs, Shippers},
     ending::{Ended, Ending, Hangups, fail},
+    escape::Lines,
     files,
     manager::{Standing, is_managed, tell_manager},
     memory,
@@ -149,7 +150,7 @@ impl Printer {
             // other nodes can ship a function before the node knows that it has started
             let prefix = prefix.get().map_or("[scripts] ", String::as_str);
             for line in text.split('\n') {
-                output.line(format_args!("{prefix}{line}"));
+                output.line(format_args!("{prefix}{}", Lines(line)));
             }
         })
     }

@@ -33,6 +33,7 @@ use crate::{
     access::AccessArgs,
     client::time,
     ending::{Ended, Ending, fail},
+    escape::OneLine,
     node,
     outputs::Outputs,
     typed,
@@ -259,7 +260,7 @@ async fn views(asking: &Node, gid: &str, nodes: &[NodeAddr]) -> String {
         let groups = asking.call_on(node, Call::new(Gid::local(), "status", "get", vec!["groups".into()])).await;
         match groups.map(|groups| groups.into_value().get(gid).and_then(Value::as_f64).unwrap_or_default()) {
             Ok(members) => format!("\n  {}  {node}  {members} members of {gid}", node.sid()),
-            Err(why) => format!("\n  {}  {node}  {why}", node.sid()),
+            Err(why) => format!("\n  {}  {node}  {}", node.sid(), OneLine(why)),
         }
     };
     let lines = join_all(nodes.iter().take(LISTED).map(view)).await.concat();

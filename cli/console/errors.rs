@@ -8,6 +8,8 @@ use chinwag::{
     protocol::wire::{self, Limits},
 };
 
+use crate::escape::Lines;
+
 /// How long a script whose output is not read at all waits for its reader.
 pub(super) const READER_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -18,6 +20,10 @@ pub(super) fn ended_with_its_node(why: &CallError, node: &NodeHandle) -> bool {
 
 /// An error in the form in which JavaScript shows one.
 pub(super) fn uncaught(why: &CallError) -> String {
+    Lines(shown(why)).to_string()
+}
+
+fn shown(why: &CallError) -> String {
     if let Some(shown) = &why.shown {
         return shown.to_string();
     }

@@ -26,7 +26,7 @@ use super::{
     piped,
     terminal::Terminal,
 };
-use crate::outputs::Outputs;
+use crate::{escape::Lines, outputs::Outputs};
 
 /// How long the code of getters may run for a completion.
 const COMPLETION: Duration = Duration::from_secs(2);
@@ -104,7 +104,7 @@ impl Prompt {
                     let ran = self.interruptible(node, node.evaluate(Script::line(number, line))).await;
                     let is_done = ran.is_ok();
                     match ran {
-                        Ok(shown) if self.by_hand || shown != "undefined" => self.outputs.out.line(shown),
+                        Ok(shown) if self.by_hand || shown != "undefined" => self.outputs.out.line(Lines(shown)),
                         Ok(_) => {}
                         Err(why) if ended_with_its_node(&why, node) => {}
                         Err(why) => {

@@ -30,7 +30,7 @@ use crate::{
     cluster::{self, Member},
     ending::{fail, note},
     files,
-    listing::{Listing, Tone, plain, print_json},
+    listing::{Listing, Tone, print_json},
     up::NUMBER,
     waiting::waiting,
 };
@@ -450,7 +450,7 @@ impl Cluster {
             let tone = if event == "failed" { Tone::Error } else { Tone::Plain };
             let cells = [
                 event,
-                plain(&about),
+                about,
                 format!("{} of {}", nodes.len(), self.nodes.len()),
                 format!("{first:.2} s"),
                 format!("{last:.2} s"),

@@ -9,9 +9,10 @@ use chinwag::{
 use clap::Args;
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, named, print},
+    client::{Client, ConnectArgs, Failure, named, print, print_styled},
     cluster::{self, Member, Outcome, Target},
-    listing::{is_coloured, plain, print_json, width, wrapped},
+    escape::plain,
+    listing::{is_coloured, print_json, width, wrapped},
     waiting::waiting,
 };
 
@@ -85,7 +86,7 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
         }
         let (mark, colour) = if remedy.is_some() { ("!! ", "31") } else { ("ok ", "32") };
         let mark = if is_coloured() { format!("\x1b[{colour}m{mark}\x1b[0m") } else { mark.to_owned() };
-        print(&format!("{mark} {}", wrapped(&plain(what), INDENT, width())))?;
+        print_styled(&format!("{mark} {}", wrapped(&plain(what), INDENT, width())))?;
         if let Some(remedy) = remedy {
             print(&format!("{:INDENT$}{}", "", wrapped(remedy, INDENT, width())))?;
         }

@@ -8,7 +8,8 @@ use clap::Args;
 use crate::{
     client::{Client, ConnectArgs, Failure, print},
     ending::note,
-    listing::{plain, print_json},
+    escape::plain,
+    listing::print_json,
 };
 
 /// How long the program waits before it connects again.

@@ -11,7 +11,8 @@ use clap::{Args, Subcommand};
 use crate::{
     call::{arguments, tag},
     client::{Client, ConnectArgs, Failure, print, time},
-    listing::{Listing, Tone, plain, print_json},
+    escape::plain,
+    listing::{Listing, Tone, print_json},
 };
 
 #[derive(Debug, Args)]

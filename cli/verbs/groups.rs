@@ -16,7 +16,8 @@ use crate::{
     call::tag,
     client::{Client, ConnectArgs, Failure},
     cluster::{self, Outcome, Target},
-    listing::{Listing, Tone, plain, print_json},
+    escape::plain,
+    listing::{Listing, Tone, print_json},
     typed,
 };
 
@@ -143,7 +144,7 @@ async fn get(gid: &Gid, connect: ConnectArgs) -> Result<(), Failure> {
         for sid in sids {
             match json {
                 true => print_json(&Value::Object(Object::from_iter([("sid", sid), ("address", node.to_string())])))?,
-                false => listing.row(Tone::Plain, [sid, plain(&node.to_string())]),
+                false => listing.row(Tone::Plain, [sid, node.to_string()]),
             }
         }
     }

@@ -11,11 +11,11 @@ use log::Level;
 use tokio::time::sleep;
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, print},
+    client::{Client, ConnectArgs, Failure, print_styled},
     ending::note,
+    escape::OneLine,
     listing::{Tone, print_json, toned},
     log_lines::SERVICE,
-    logging::OneLine,
 };
 
 /// How long a call of this program waits for a line, as a share of the timeout.
@@ -133,5 +133,5 @@ fn show(line: &Value, json: bool) -> Result<(), Failure> {
         "DEBUG" | "TRACE" => Tone::Faint,
         _ => Tone::Plain,
     };
-    print(&toned(tone, &format!("{time} {level} [{}] {}", OneLine(subsystem), OneLine(message))))
+    print_styled(&toned(tone, &OneLine(format_args!("{time} {level} [{subsystem}] {message}")).to_string()))
 }

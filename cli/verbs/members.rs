@@ -9,7 +9,7 @@ use crate::{
     call::tag,
     client::{Client, ConnectArgs, Failure, write},
     cluster::{self, Member},
-    listing::{Listing, age, millis, plain, print_json},
+    listing::{Listing, age, millis, print_json},
 };
 
 /// How often the list is read again.
@@ -105,7 +105,7 @@ fn table(members: &[Member]) -> Listing {
             member.tone(),
             [
                 member.sid.clone(),
-                plain(&member.node.to_string()),
+                member.node.to_string(),
                 member.status.clone(),
                 text(member.since.map(|since| age(now - since))),
                 text(runs.then(|| age(now - member.life))),
@@ -125,5 +125,5 @@ fn tags(tags: &Object) -> String {
         Value::Boolean(true) => name.to_owned(),
         value => format!("{name}={}", serde_json::to_string(value).unwrap_or_default()),
     };
-    plain(&tags.iter().map(shown).collect::<Vec<String>>().join(" "))
+    tags.iter().map(shown).collect::<Vec<String>>().join(" ")
 }

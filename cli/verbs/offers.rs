@@ -10,7 +10,8 @@ use crate::{
     call::print_value,
     client::{Client, ConnectArgs, Failure, named},
     cluster::{self, Member},
-    listing::{Listing, Tone, plain, print_json},
+    escape::plain,
+    listing::{Listing, Tone, print_json},
 };
 
 #[derive(Debug, Args)]
@@ -96,8 +97,7 @@ async fn list(connect: ConnectArgs) -> Result<(), Failure> {
             true => {
                 print_json(&serde_json::json!({"actor": actor, "gid": gid, "methods": methods, "members": members}))?
             }
-            false => listing
-                .row(Tone::Plain, [plain(&actor), plain(&gid), plain(&methods.join(" ")), plain(&members.join(" "))]),
+            false => listing.row(Tone::Plain, [actor, gid, methods.join(" "), plain(&members.join(" "))]),
         }
     }
     if json { Ok(()) } else { listing.print() }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::{
     client::{Client, ConnectArgs, Failure},
     cluster::{self, Target},
-    listing::{Listing, Tone, millis, plain, print_json},
+    listing::{Listing, Tone, millis, print_json},
     waiting::progress,
 };
 
@@ -122,7 +122,7 @@ fn print_all(all: &[Times], json: bool) -> Result<(), Failure> {
     let mut listing =
         Listing::new(&[("SID", 0), ("ADDRESS", 0), ("BEST", 2), ("MEDIAN", 0), ("WORST", 1), ("ANSWERED", 1)]);
     for times in all {
-        let (sid, address) = (times.node.sid().to_string(), plain(&times.node.to_string()));
+        let (sid, address) = (times.node.sid().to_string(), times.node.to_string());
         let (best, worst) = (times.answered.first().copied(), times.answered.last().copied());
         let median = best.map(|_| times.median());
         let answered = times.answered.len();

@@ -11,7 +11,8 @@ use crate::{
     call::print_value,
     client::{Client, ConnectArgs, Failure, print},
     cluster::{self, Outcome},
-    listing::{Listing, Tone, plain, print_json},
+    escape::plain,
+    listing::{Listing, Tone, print_json},
 };
 
 #[derive(Debug, Args)]
@@ -166,7 +167,7 @@ async fn list(connect: ConnectArgs) -> Result<(), Failure> {
         let methods = service.get("methods").and_then(Value::as_array);
         let methods: Vec<&str> =
             methods.into_iter().flat_map(|names| names.iter().flatten()).filter_map(Value::as_str).collect();
-        listing.row(Tone::Plain, [text("service"), text("gid"), text("kind"), plain(&methods.join(" "))]);
+        listing.row(Tone::Plain, [text("service"), text("gid"), text("kind"), methods.join(" ")]);
     }
     if json { Ok(()) } else { listing.print() }
 }

@@ -9,7 +9,8 @@ use crate::{
     client::{Client, ConnectArgs, Failure, print},
     cluster::{self, Outcome},
     ending::fail,
-    listing::{Listing, Tone, age, millis, plain, print_json},
+    escape::plain,
+    listing::{Listing, Tone, age, millis, print_json},
 };
 
 #[derive(Debug, Args)]

@@ -154,6 +154,13 @@ fn the_call_command_calls_any_service_and_prints_answers_and_errors() {
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         assert!(text(&output.stderr).contains(says), "{output:?}");
     }
+    #[cfg(feature = "scripts")]
+    {
+        let put = run(&["routes", "put", "s", "fail=(text) => { throw new Error(text) }", "--connect", &at]);
+        assert!(put.status.success(), "{put:?}");
+        let failed = text(&call(&["local", "s", "fail", "x\x1b]0;title\x07\nerror: forged", "--timeout", "1m"]).stderr);
+        assert_eq!(failed, "error: Error: x\\u{1b}]0;title\\u{7}\\nerror: forged\n");
+    }
     let nobody = run(&["call", "local", "status", "get", "sid", "--connect", "127.0.0.1:1"]);
     assert_eq!(nobody.status.code(), Some(3));
     assert!(text(&nobody.stderr).contains("Unreachable"));

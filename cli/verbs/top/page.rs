@@ -15,7 +15,8 @@ use super::counts::{Interval, Method};
 use crate::{
     client::{Failure, write},
     cluster::{self, Member},
-    listing::{Listing, Tone, age, is_coloured, millis, plain, width},
+    escape::plain,
+    listing::{Listing, Tone, age, is_coloured, millis, width},
 };
 
 /// The rows of the curve that shows the calls of the last intervals, and the fewest rows of a screen that has it.
@@ -271,7 +272,7 @@ fn members(interval: &Interval, sorted: &[&Member]) -> Listing {
             member.tone(),
             [
                 member.sid.clone(),
-                plain(&member.node.to_string()),
+                member.node.to_string(),
                 member.status.clone(),
                 text(member.since.map(|since| age(now - since))),
                 text(interval.rate(member).map(|rate| format!("{rate:.0}"))),
