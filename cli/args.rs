@@ -1,10 +1,16 @@
 //! The arguments that describe a node.
 
-use std::{net::IpAddr, path::PathBuf};
+use std::{net::IpAddr, path::PathBuf, time::Duration};
 
+use chinwag::Value;
 use clap::Args;
 
-use crate::{access::AccessArgs, limits::LimitArgs, tuning::TuningArgs};
+use crate::{
+    access::AccessArgs,
+    limits::LimitArgs,
+    tuning::TuningArgs,
+    values::{self, List},
+};
 
 /// The settings of a node on the command line. A flag takes precedence over the configuration.
 #[derive(Debug, Args)]
@@ -20,41 +26,42 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "TEXT")]
     pub(crate) config: Option<String>,
     /// TOML file with any of these options, such as port = 8080
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(crate) config_file: Option<PathBuf>,
     /// Address at which other nodes reach this one, if it differs from the bound address
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = values::address)]
     pub(crate) advertise: Option<chinwag::NodeAddr>,
     /// Join the cluster of this node; may be repeated, the first node that answers is used
-    #[arg(long, value_name = "HOST:PORT")]
-    pub(crate) join: Vec<String>,
+    #[arg(long, value_name = "HOST:PORT", value_parser = values::words::<String>)]
+    pub(crate) join: Vec<List<String>>,
     /// Enter this group at the start; may be repeated
-    #[arg(long, value_name = "GID")]
-    pub(crate) group: Vec<String>,
+    #[arg(long, value_name = "GID", value_parser = values::names)]
+    pub(crate) group: Vec<List<String>>,
     /// Tag that the node has from the start, such as zone=b; the value is JSON or else text; may be repeated
-    #[arg(long, value_name = "NAME=VALUE")]
-    pub(crate) tag: Vec<String>,
+    #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
+    pub(crate) tag: Vec<List<(String, Value)>>,
     /// Name of the cluster; clusters with different names never merge [default: empty]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
     /// Detect failed nodes, and remove them from groups [default: on]
-    #[arg(long, value_name = "on|off", value_parser = ["on", "off"])]
-    pub(crate) membership: Option<String>,
-    /// Milliseconds between two probes; all times of failure detection scale with it [default: 1000]
-    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(10..=3_600_000))]
-    pub(crate) probe_interval: Option<u64>,
+    #[arg(long, value_name = "on|off", value_parser = values::switch)]
+    pub(crate) membership: Option<bool>,
+    /// Time between two probes, such as 500ms; a number alone is in milliseconds; all times of failure detection scale with it
+    /// [default: 1000]
+    #[arg(long, value_name = "TIME", value_parser = probe_interval)]
+    pub(crate) probe_interval: Option<Duration>,
     #[command(flatten)]
     pub(crate) access: AccessArgs,
     /// File with the secret of programs that may call every service and are no nodes
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(crate) tool_secret_file: Option<PathBuf>,
     /// File with the secret of programs that may only read what the node says of itself
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(crate) reader_secret_file: Option<PathBuf>,
     /// Take unsigned requests from this loopback address, for nodes of the JavaScript reference; trusts every program that can use
     /// the address; may be repeated
-    #[arg(long, value_name = "IP")]
-    pub(crate) admit: Vec<IpAddr>,
+    #[arg(long, value_name = "IP", value_parser = values::words::<IpAddr>)]
+    pub(crate) admit: Vec<List<IpAddr>>,
     /// Bind an address that other machines can reach, although nothing authenticates them; not needed with a secret or TLS
     #[arg(long)]
     pub(crate) insecure: bool,
@@ -74,16 +81,16 @@ pub(crate) struct NodeArgs {
     #[arg(long)]
     pub(crate) chaos: bool,
     /// Callers that may ship code to the node: none, those on this machine, or all that may call it
-    #[arg(long, value_name = "off|loopback|cluster", default_value = "loopback")]
+    #[arg(long, value_name = "off|loopback|cluster", default_value = "loopback", ignore_case = true)]
     pub(crate) scripts: Shippers,
     /// Whether the code of all services shares one global object, or each service has its own
-    #[arg(long, value_name = "shared|service", default_value = "shared", value_parser = ["shared", "service"])]
+    #[arg(long, value_name = "shared|service", default_value = "shared", value_parser = ["shared", "service"], ignore_case = true)]
     pub(crate) realms: String,
     /// Keep the node's state in this folder, so that a restarted node continues where it ended [default: it begins anew]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = values::path())]
     pub(crate) data_dir: Option<PathBuf>,
     /// Keep values in files of this folder, by the service `store` [default: there is no such service]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = values::path())]
     pub(crate) store: Option<PathBuf>,
     /// Most nodes that it may spawn and that run at a time; each may spawn a sixteenth as many [default: 1024, which may spawn 4 each]
     #[arg(long, value_name = "N")]
@@ -98,6 +105,12 @@ pub(crate) struct NodeArgs {
     /// Print the address as JSON once the node is up
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+fn probe_interval(text: &str) -> Result<Duration, String> {
+    let interval = values::duration(text, Some(Duration::from_millis(1)))?;
+    let is_valid = (Duration::from_millis(10)..=Duration::from_secs(3_600)).contains(&interval);
+    is_valid.then_some(interval).ok_or_else(|| "expected 10ms to 1h; a number alone is in milliseconds".to_owned())
 }
 
 /// From whom a node takes code.

@@ -17,6 +17,7 @@ use crate::{
     escape,
     listing::print_json,
     typed::{self, read_json},
+    values,
     waiting::patiently,
 };
 
@@ -40,8 +41,8 @@ pub(super) struct CallArgs {
     #[arg(allow_negative_numbers = true)]
     args: Vec<String>,
     /// Call only members with this tag; may be repeated
-    #[arg(long = "with", value_name = "TAG=VALUE", value_parser = tag)]
-    with: Vec<(String, Value)>,
+    #[arg(long = "with", value_name = "TAG=VALUE", value_parser = values::tags)]
+    with: Vec<values::List<(String, Value)>>,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -49,7 +50,7 @@ pub(super) struct CallArgs {
 /// Prints the answer as JSON on stdout, and failures on stderr.
 pub(super) async fn run(args: CallArgs) -> Result<(), Failure> {
     let CallArgs { gid, service, method, args, with, connect } = args;
-    let arguments = arguments(&args)?;
+    let (arguments, with) = (arguments(&args)?, with.concat());
     typed::check_group_options(&service, &method, &arguments).map_err(Failure::Misuse)?;
     let json = connect.json;
     let client = Client::new(connect)?;
@@ -172,12 +173,6 @@ fn argument(number: usize, text: &str) -> Result<Value, String> {
     Ok(serde_json::from_str(text).map_or_else(|_| Value::from(text), Value::from_json))
 }
 
-/// Parses a tag and its value, which is read like an argument. A tag without a value is true.
-pub(crate) fn tag(text: &str) -> Result<(String, Value), std::convert::Infallible> {
-    let (name, value) = typed::tag(text);
-    Ok((name.to_owned(), value))
-}
-
 /// Adds the tags that members must have to the arguments of a call.
 async fn with_tags(client: &Client, call: &Call, with: Vec<(String, Value)>) -> Result<Vec<Value>, Failure> {
     let is_gossip = call.service == "gossip" && call.method == "send";
@@ -268,7 +263,7 @@ mod tests {
     #[test]
     fn tags_become_options_behind_the_message_or_the_remote() {
         let json = |json: serde_json::Value| Value::from_json(json);
-        let with = || vec![tag("zone=b").unwrap(), tag("disks=2").unwrap()];
+        let with = || values::tags("zone=b,disks=2").unwrap();
         let options = json(serde_json::json!({"with": {"zone": "b", "disks": 2}}));
         let message = json(serde_json::json!({"item": "nut"}));
         let call = |service, method, arguments: &[&Value]| {
@@ -282,7 +277,6 @@ mod tests {
         let gossip = call("gossip", "send", &[&message, &message, &replayed]);
         assert_eq!(gossip, Ok(vec![message.clone(), message.clone(), both]));
         assert!(call("status", "get", &[&message, &Value::from("more")]).is_err());
-        assert_eq!(tag("zone"), Ok(("zone".to_owned(), true.into())));
     }
 
     #[test]

@@ -29,6 +29,7 @@ use crate::{
     access::AccessArgs,
     ending::{Ended, fail},
     escape::{Lines, OneLine},
+    values,
     waiting::patiently,
 };
 
@@ -44,23 +45,16 @@ const PROBE: Duration = Duration::from_secs(1);
 #[command(next_help_heading = "Connection")]
 pub(crate) struct ConnectArgs {
     /// Node to ask; CHINWAG_ADDR names another default
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8080")]
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8080", value_parser = values::address)]
     pub(crate) connect: NodeAddr,
     /// Timeout, such as 500ms or 10s; a number alone is in seconds
-    #[arg(long, alias = "deadline", value_name = "TIME", default_value = "5s", value_parser = time)]
+    #[arg(long, alias = "deadline", value_name = "TIME", default_value = "5s", value_parser = values::TIMEOUT)]
     pub(crate) timeout: Duration,
     /// Print JSON: one object in each line
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) access: AccessArgs,
-}
-
-/// Reads a time that is not zero.
-pub(crate) fn time(text: &str) -> Result<Duration, String> {
-    let seconds = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    let time = seconds.or_else(|| humantime::parse_duration(text).ok()).filter(|time| !time.is_zero());
-    time.ok_or_else(|| "expected a time such as 500ms or 10s".to_owned())
 }
 
 /// Why a command failed.
@@ -245,20 +239,5 @@ impl Client {
             }
         }
         Failure::Refused(named(why))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_time_has_a_unit_or_is_in_seconds() {
-        for (text, millis) in [("5", 5_000), ("0.5", 500), ("500ms", 500), ("1m 5s", 65_000)] {
-            assert_eq!(time(text), Ok(Duration::from_millis(millis)), "{text}");
-        }
-        for text in ["0", "-1", "soon", "", "1e300"] {
-            assert!(time(text).is_err(), "{text}");
-        }
     }
 }

@@ -7,7 +7,7 @@ use std::{
 
 use chinwag::{
     CallError, Gid, NodeAddr, Remote, Value,
-    protocol::{group::Group, identity::Nid, value::Object},
+    protocol::{group::Group, identity::Nid, routing::is_match, value::Object},
 };
 use futures_util::{Stream, StreamExt as _, stream};
 
@@ -61,7 +61,7 @@ impl Member {
 
     /// Whether the member has all of these tags, with their values.
     pub(crate) fn has(&self, tags: &[(String, Value)]) -> bool {
-        tags.iter().all(|(name, value)| self.tags.get(name) == Some(value))
+        tags.iter().all(|(name, value)| self.tags.get(name).is_some_and(|held| is_match(held, value)))
     }
 
     /// What a list says about the member by its colour.
@@ -98,7 +98,7 @@ pub(crate) fn find(members: &[Member], name: &str) -> Result<NodeAddr, Failure> 
     if let Some(member) = members.iter().find(|member| member.sid == name) {
         return Ok(member.node.clone());
     }
-    name.parse()
+    NodeAddr::parse_lenient(name)
         .map_err(|why| Failure::Misuse(format!("{name:?} is neither the SID of a member nor HOST:PORT ({why})")))
 }
 

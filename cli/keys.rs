@@ -28,6 +28,7 @@ use crate::{
     client::{Client, ConnectArgs, Failure, named, print},
     ending::fail,
     listing::print_json,
+    values,
 };
 
 #[derive(Debug, Args)]
@@ -44,11 +45,13 @@ enum KeysCommand {
     /// Write a new secret to a file that only you can read, or to standard output
     Generate {
         /// File to create
+        #[arg(value_parser = values::path())]
         file: Option<PathBuf>,
     },
     /// Make every member accept the secret of a file, besides those that it accepts
     Install {
         /// File with the new secret
+        #[arg(value_parser = values::path())]
         file: PathBuf,
         #[command(flatten)]
         cluster: ConnectArgs,

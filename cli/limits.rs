@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use bytesize::ByteSize;
 use chinwag::Config;
 use clap::{Args, builder::RangedU64ValueParser};
 
-use crate::client::time;
+use crate::values;
 
 /// What the help calls these options, which are among those of a node.
 const HEADING: &str = "Limits";
@@ -36,7 +35,7 @@ pub(crate) struct LimitArgs {
     #[arg(long, value_name = "N", value_parser = count(), help_heading = HEADING)]
     max_connections: Option<usize>,
     /// Longest time that a client can allow a call, up to 10m; a longer one is shortened [default: 1m]
-    #[arg(long, value_name = "TIME", value_parser = time, help_heading = HEADING)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, help_heading = HEADING)]
     longest_deadline: Option<Duration>,
     /// Longest message that the node reads or writes; give all nodes the same [default: 8MiB]
     #[arg(long, value_name = "BYTES", value_parser = bytes, help_heading = HEADING)]
@@ -51,18 +50,13 @@ pub(crate) struct LimitArgs {
     #[arg(long, value_name = "BYTES", value_parser = memory, help_heading = HEADING)]
     script_memory: Option<usize>,
     /// Most processor time of a call of such code [default: 1s]
-    #[arg(long, value_name = "TIME", value_parser = time, help_heading = HEADING)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, help_heading = HEADING)]
     script_time: Option<Duration>,
 }
 
 /// Reads a number of things, of which a node needs at least one.
 fn count() -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(1..=1_000_000_000)
-}
-
-/// Reads a number of bytes, with a unit or without.
-pub(crate) fn size(text: &str) -> Option<usize> {
-    text.parse().ok().and_then(|ByteSize(bytes)| usize::try_from(bytes).ok())
 }
 
 /// Replaces a setting if there is another value for it.
@@ -74,7 +68,8 @@ pub(crate) fn set<T>(setting: &mut T, value: Option<T>) {
 
 /// Reads a limit in bytes.
 fn bytes(text: &str) -> Result<usize, String> {
-    size(text)
+    values::size(text)
+        .ok()
         .filter(|bytes| *bytes >= LEAST_BYTES)
         .ok_or_else(|| "expected a size of at least 64KiB, such as 16MiB".to_owned())
 }

@@ -19,6 +19,7 @@ use serde::Serialize;
 use crate::{
     escape::OneLine,
     log_lines::{Fields, Lines, fields},
+    values,
 };
 
 /// The default filter of a node: changes of membership, and warnings.
@@ -49,10 +50,10 @@ pub(crate) enum LogFormat {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args)]
 pub(crate) struct LogArgs {
     /// Write the log as text, or as one JSON object a line
-    #[arg(long, global = true, value_name = "text|json", default_value = "text", help_heading = HEADING)]
+    #[arg(long, global = true, value_name = "text|json", default_value = "text", ignore_case = true, help_heading = HEADING)]
     log_format: LogFormat,
     /// Least important lines that are logged: error, warn, info, debug or trace; RUST_LOG takes precedence [default: info]
-    #[arg(long, global = true, value_name = "LEVEL", help_heading = HEADING)]
+    #[arg(long, global = true, value_name = "LEVEL", value_parser = values::level::<LevelFilter>, help_heading = HEADING)]
     log_level: Option<LevelFilter>,
 }
 

@@ -48,6 +48,7 @@ mod tuning;
 mod typed;
 mod up;
 mod usage;
+mod values;
 mod verbs;
 mod waiting;
 
@@ -134,7 +135,7 @@ fn main() -> ExitCode {
     };
     let cli = match Cli::try_parse_from(&given.arguments) {
         Ok(cli) => cli,
-        Err(error) => return usage(&error),
+        Err(error) => return usage(&error, &given.settings),
     };
     let printed = match &cli.command {
         Some(Command::Config(args)) => Some(config::run(args, &given.settings)),
@@ -208,9 +209,9 @@ fn run(cli: Cli, outputs: &Outputs, settings: Vec<Setting>) -> Ended {
     ended
 }
 
-/// Prints help on stdout, and an error as one line on stderr with its tips.
-fn usage(error: &clap::Error) -> ExitCode {
-    use clap::error::ErrorKind;
+/// Prints help on stdout, and an error as one line on stderr with its tips. A value that was not typed is named with its source.
+fn usage(error: &clap::Error, settings: &[Setting]) -> ExitCode {
+    use clap::error::{ContextKind, ErrorKind};
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             let _ = error.print();
@@ -224,7 +225,13 @@ fn usage(error: &clap::Error) -> ExitCode {
                 lines.join(" ")
             });
             let wrong = paragraphs.next().unwrap_or_default();
-            let tips: Vec<String> = paragraphs.filter(|paragraph| paragraph.starts_with("tip: ")).collect();
+            let mut tips: Vec<String> = paragraphs.filter(|paragraph| paragraph.starts_with("tip: ")).collect();
+            let option = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+            let name = option.trim_start_matches('-').split(' ').next();
+            let source =
+                settings.iter().find(|setting| Some(setting.name.as_str()) == name).map(|setting| &setting.source);
+            let source = source.filter(|source| !["command line", "default"].contains(&source.as_str()));
+            tips.extend(source.map(|source| format!("it is set in {source}")));
             let line = if tips.is_empty() { wrong } else { format!("{wrong} ({})", tips.join("; ")) };
             let _ = writeln!(std::io::stderr(), "{line}");
             ExitCode::from(2)

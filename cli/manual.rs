@@ -4,7 +4,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Command};
 
-use crate::client::{Failure, write};
+use crate::{
+    client::{Failure, write},
+    values,
+};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -29,7 +32,7 @@ pub(super) fn completions(args: &CompletionsArgs, mut declaration: Command) -> R
   chinwag man --folder /usr/local/share/man/man1")]
 pub(super) struct ManArgs {
     /// Write a page for each command to this folder
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = values::path())]
     folder: Option<PathBuf>,
 }
 

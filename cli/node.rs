@@ -205,7 +205,7 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     config.store = args.store;
     args.access.secret.apply(&mut config.secrets);
     (config.secrets.tools, config.secrets.readers) = (args.tool_secret_file, args.reader_secret_file);
-    config.admit = args.admit;
+    config.admit = args.admit.concat();
     config.tls = args.access.tls.files();
     config.dashboard = match (args.no_dashboard, args.control) {
         (true, _) => DashboardMode::Off,
@@ -220,27 +220,24 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     config.settings.children = args.children.unwrap_or(config.settings.children);
     args.limits.apply(&mut config);
     config.settings.scripts.enabled &= args.scripts != Shippers::Off;
-    config.settings.scripts.realm_per_service |= args.realms == "service";
+    config.settings.scripts.realm_per_service |= args.realms.eq_ignore_ascii_case("service");
     if let Some(interval) = args.probe_interval {
-        config.settings.membership.detection = membership::Settings::paced(Duration::from_millis(interval)).detection;
+        config.settings.membership.detection = membership::Settings::paced(interval).detection;
     }
     // after the interval, which scales the other times
     args.tuning.apply(&mut config);
-    if let Some(membership) = &args.membership {
-        config.settings.membership.on = membership == "on";
-    }
+    config.settings.membership.on = args.membership.unwrap_or(config.settings.membership.on);
     if let Some(name) = &args.cluster {
         config.cluster(name)?;
     }
-    for seed in &args.join {
+    for seed in args.join.iter().flatten() {
         config.join(seed)?;
     }
-    for gid in &args.group {
+    for gid in args.group.iter().flatten() {
         config.group(gid)?;
     }
-    for tag in &args.tag {
-        let (name, value) = typed::tag(tag);
-        config.tag(name, value)?;
+    for (name, value) in args.tag.concat() {
+        config.tag(&name, value)?;
     }
     Ok(config)
 }

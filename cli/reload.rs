@@ -18,7 +18,6 @@ use crate::{
     logging::{Log, LogArgs},
     manager::{Standing, tell_manager},
     settings::Setting,
-    typed,
 };
 
 /// What the command line, the environment and the file say.
@@ -32,8 +31,7 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(crate) fn new(all: Vec<Setting>, node: &NodeArgs, log: LogArgs) -> Settings {
-        let tags = node.tag.iter().map(|tag| typed::tag(tag));
-        Settings { all, tags: tags.map(|(name, value)| (name.to_owned(), value)).collect(), log }
+        Settings { all, tags: node.tag.concat().into_iter().collect(), log }
     }
 }
 

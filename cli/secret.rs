@@ -8,7 +8,7 @@ use chinwag::{
 };
 use clap::Args;
 
-use crate::files;
+use crate::{files, values};
 
 /// The length of the longest line with secrets, in bytes.
 const MAX_LINE: u64 = 64 << 10;
@@ -17,7 +17,7 @@ const MAX_LINE: u64 = 64 << 10;
 #[derive(Debug, Default, Args)]
 pub(crate) struct SecretArgs {
     /// File with the secret of the cluster, with which all requests are signed; - reads it from the first line of standard input
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
     secret_file: Option<PathBuf>,
     /// What standard input said.
     #[arg(skip)]

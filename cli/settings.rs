@@ -24,7 +24,7 @@ use chinwag::{
 };
 use clap::{Arg, ArgAction, Command};
 
-use crate::{files, typed::read_json};
+use crate::{ending::note, files, typed::read_json, values};
 
 /// The beginning of the names of the variables.
 const PREFIX: &str = "CHINWAG_";
@@ -76,7 +76,7 @@ impl Given {
         declaration: impl FnOnce() -> Command,
     ) -> Result<Given, String> {
         let variables: BTreeMap<String, OsString> = variables
-            .filter_map(|(name, value)| Some((name.to_str()?.strip_prefix(PREFIX)?.to_owned(), value)))
+            .filter_map(|(name, value)| Some((name.to_str()?.strip_prefix(PREFIX)?.to_owned(), unwrapped(value))))
             .filter(|(_, value)| !value.is_empty())
             .collect();
         let asks = |argument: &OsString| {
@@ -87,6 +87,11 @@ impl Given {
             return Ok(Given { arguments, settings: Vec::new() });
         }
         let declaration = declaration();
+        for (variable, known) in
+            variables.keys().filter_map(|variable| Some((variable, meant(variable, &declaration)?)))
+        {
+            note(&format_args!("{PREFIX}{variable} is not a setting, and is ignored; did you mean {PREFIX}{known}?"));
+        }
         let (command, place) = called(&declaration, &arguments);
         // the options of the whole program are also those of each command
         let is_program = place == 1;
@@ -99,7 +104,7 @@ impl Given {
             .or_else(|| variables.get("CONFIG_FILE").map(|file| vec![file.clone()]))
         {
             Some(files) if is_node => {
-                let file = Path::new(files.first().map_or(OsStr::new(""), OsString::as_os_str)).to_owned();
+                let file = values::expanded(files.first().cloned().unwrap_or_default().into());
                 Some((read(&file, command)?, file))
             }
             _ => None,
@@ -107,6 +112,10 @@ impl Given {
         let config = typed.values(&["config"]).and_then(|texts| texts.first().cloned());
         let config = config.map(|text| configuration(&text.to_string_lossy()));
         let (mut added, mut settings) = (Vec::new(), Vec::new());
+        if let Some(file) = variables.get("CONFIG_FILE").filter(|_| is_node && typed.values(&["config-file"]).is_none())
+        {
+            added.push([OsStr::new("--config-file"), file].join(OsStr::new("=")));
+        }
         for option in command.get_arguments() {
             let Some(name) = option.get_long().filter(|name| !TYPED.contains(name)) else { continue };
             // the prompt's --connect replaces its own node
@@ -118,13 +127,13 @@ impl Given {
             let names = [vec![name], option.get_all_aliases().unwrap_or_default()].concat();
             let key = IN_CONFIG.iter().find(|(option, _)| *option == name).map(|(_, key)| *key);
             let configured = key.and_then(|key| config.as_ref().map(|config| config.get(key)));
-            let variable = if name == "connect" { "ADDR".to_owned() } else { name.to_uppercase().replace('-', "_") };
+            let variable = variable(name);
             let (values, source) = if let Some(values) = typed.values(&names) {
                 (Some(values), "command line".to_owned())
             } else if let Some(value) = configured {
                 (value.map(|value| vec![value.into()]), "--config".to_owned())
             } else if let Some(value) = variables.get(&variable).filter(|value| !is_of_kubernetes(&variable, value)) {
-                let values = values(option, value).map_err(|why| format!("{PREFIX}{variable}: {why}"))?;
+                let values = in_variable(option, value).map_err(|why| format!("{PREFIX}{variable}: {why}"))?;
                 added.extend(written(option, name, &values));
                 (Some(values), format!("{PREFIX}{variable}"))
             } else if let Some((values, file)) = file.as_ref().and_then(|(said, file)| Some((said.get(name)?, file))) {
@@ -184,15 +193,33 @@ fn is_of_kubernetes(variable: &str, value: &OsStr) -> bool {
     variable == "PORT" && value.to_str().is_some_and(|value| value.contains("://"))
 }
 
+/// The name of the variable for an option, without its prefix.
+fn variable(option: &str) -> String {
+    if option == "connect" { "ADDR".to_owned() } else { option.to_uppercase().replace('-', "_") }
+}
+
+/// Returns the variable that was probably meant, if this one is not known. Programs other than this one use the prefix, too.
+fn meant(name: &str, declaration: &Command) -> Option<String> {
+    let options = declaration.get_arguments().filter_map(Arg::get_long).chain(CONNECTION);
+    let distance = |option: &str| strsim::osa_distance(&name.to_lowercase().replace('_', "-"), option);
+    let nearest = options.min_by_key(|option| distance(option)).filter(|option| distance(option) <= 1)?;
+    Some(variable(nearest)).filter(|known| known != name)
+}
+
+/// The value of a variable without white space and quotes around it, which files of variables leave there.
+fn unwrapped(value: OsString) -> OsString {
+    let Some(text) = value.to_str().map(str::trim) else { return value };
+    let inner = |quote| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner: &&str| !inner.contains(quote));
+    inner('"').or_else(|| inner('\'')).unwrap_or(text).into()
+}
+
 /// The values in a variable.
-fn values(option: &Arg, value: &OsStr) -> Result<Vec<OsString>, String> {
+fn in_variable(option: &Arg, value: &OsStr) -> Result<Vec<OsString>, String> {
+    let text = value.to_string_lossy();
     match option.get_action() {
-        ArgAction::SetTrue => match value.to_string_lossy().to_lowercase().as_str() {
-            "1" | "true" | "yes" | "on" => Ok(vec!["true".into()]),
-            "0" | "false" | "no" | "off" => Ok(Vec::new()),
-            _ => Err(format!("expected true or false, not {:?}", value.to_string_lossy())),
-        },
-        ArgAction::Append => Ok(value.to_string_lossy().split(',').map(|part| part.trim().into()).collect()),
+        ArgAction::SetTrue => Ok(values::switch(&text)?.then(|| "true".into()).into_iter().collect()),
+        // a variable cannot be repeated, so every comma separates
+        ArgAction::Append => Ok(values::parts(&text).into_iter().map(OsString::from).collect()),
         _ => Ok(vec![value.to_owned()]),
     }
 }
@@ -232,32 +259,28 @@ fn read(file: &Path, command: &Command) -> Result<File, String> {
             let nearest = known.iter().min_by_key(|known| strsim::osa_distance(known, &name)).unwrap_or(&"port");
             return Err(format!("{shown}, line {line}: there is no setting {:?}; did you mean {nearest:?}?", key.name));
         };
-        let values =
-            texts(option, value).ok_or_else(|| format!("{shown}, line {line}: {name} cannot have this value"))?;
+        let values = texts(option, value, &text)
+            .ok_or_else(|| format!("{shown}, line {line}: {name} cannot have this value"))?;
         said.insert(name, values);
     }
     Ok(said)
 }
 
-/// The texts that a person would type for a value of a file.
-fn texts(option: &Arg, value: &toml_span::Value<'_>) -> Option<Vec<String>> {
-    let takes_values = option.get_action().takes_values();
-    if let Some(on) = value.as_bool() {
-        return match takes_values {
-            // such as --membership
-            true => Some(vec![if on { "on" } else { "off" }.to_owned()]),
-            false => Some(on.then(|| "true".to_owned()).into_iter().collect()),
-        };
+/// The texts that a person would type for a value of the file with this text.
+fn texts(option: &Arg, value: &toml_span::Value<'_>, source: &str) -> Option<Vec<String>> {
+    if !option.get_action().takes_values() {
+        let on = value.as_bool().or_else(|| values::switch(&scalar(value)?).ok())?;
+        return Some(on.then(|| "true".to_owned()).into_iter().collect());
     }
-    if !takes_values {
-        return None;
+    if let Some(on) = value.as_bool() {
+        // such as --membership
+        return Some(vec![if on { "on" } else { "off" }.to_owned()]);
     }
     if let Some(list) = value.as_array() {
         return list.iter().map(scalar).collect();
     }
     if let Some(table) = value.as_table() {
-        // tags
-        return table.iter().map(|(name, value)| Some(format!("{}={}", name.name, json(value)?))).collect();
+        return table.iter().map(|(name, value)| Some(format!("{}={}", name.name, tag(value, source)?))).collect();
     }
     Some(vec![scalar(value)?])
 }
@@ -268,10 +291,13 @@ fn scalar(value: &toml_span::Value<'_>) -> Option<String> {
     value.as_str().map(str::to_owned).or_else(number)
 }
 
-/// A value as a tag has it: text that would be read as JSON is quoted.
-fn json(value: &toml_span::Value<'_>) -> Option<String> {
+/// The value of a tag as it is typed. Text that would be read as something else is quoted, and `1.10` keeps its digits.
+fn tag(value: &toml_span::Value<'_>, source: &str) -> Option<String> {
     match value.as_str() {
-        Some(text) if serde_json::from_str::<serde_json::Value>(text).is_ok() => serde_json::to_string(text).ok(),
+        Some(text) if text.contains(',') || values::tag(&format!("={text}")).1 != Value::from(text) => {
+            serde_json::to_string(text).ok()
+        }
+        _ if value.as_float().is_some() => source.get(value.span.start..value.span.end).map(str::to_owned),
         _ => value.as_bool().map(|on| on.to_string()).or_else(|| scalar(value)),
     }
 }
@@ -399,7 +425,7 @@ mod tests {
         for (name, text, says) in [
             ("unknown", "port = 1\nprot = 2\n", "line 2: there is no setting \"prot\"; did you mean \"port\"?"),
             ("syntax", "port = 1\nip = \n", "line 2"),
-            ("kind", "insecure = 'yes'\n", "line 1: insecure cannot have this value"),
+            ("kind", "insecure = 'perhaps'\n", "line 1: insecure cannot have this value"),
         ] {
             let why = gather(&format!("--config-file {}", file(name, text)), &[]).unwrap_err();
             assert!(why.contains(says), "{text}: {why}");
@@ -410,5 +436,39 @@ mod tests {
                 .unwrap_err()
                 .contains("CHINWAG_INSECURE: expected true or false")
         );
+    }
+
+    #[test]
+    fn a_setting_is_the_same_on_the_command_line_in_the_environment_and_in_a_file() {
+        let configured = |typed: &str, variables: &[(&str, &str)]| {
+            let program = <Program as clap::Parser>::parse_from(gather(typed, variables).unwrap().arguments);
+            format!("{:?}", crate::node::configuration(program._node).unwrap())
+        };
+        let clean = "--group town --group shop --join a:1 --join b:2 --probe-interval 500 --tag v=\"1.10\" --tag list=\"a,b\" \
+                     --insecure --membership off --scripts off";
+        let clean = configured(clean, &[]);
+        let typed = "--group town,shop --join http://a:1/,b:2 --probe-interval 500ms --tag v=1.10,list=\"a,b\" --insecure \
+                     --membership false --scripts OFF";
+        assert_eq!(configured(typed, &[]), clean);
+        let variables = [
+            ("CHINWAG_GROUP", "\"town, shop,\""),
+            ("CHINWAG_JOIN", "a:1 b:2"),
+            ("CHINWAG_PROBE_INTERVAL", "0.5s\r"),
+            ("CHINWAG_TAG", "v=1.10,list=\"a,b\""),
+            ("CHINWAG_INSECURE", "Yes"),
+            ("CHINWAG_MEMBERSHIP", "0"),
+            ("CHINWAG_SCRIPTS", "'off'"),
+        ];
+        assert_eq!(configured("", &variables), clean);
+        let saved = "\u{feff}group = 'town,shop'\r\njoin = ['http://a:1', 'b:2']\r\nprobe_interval = '500 ms'\r\ninsecure = 'yes'\r\n\
+                     membership = false\r\nscripts = 'Off'\r\n[tag]\r\nv = 1.10 # a version\r\nlist = 'a,b'\r\n";
+        assert_eq!(configured(&format!("--config-file {}", file("spellings", saved)), &[]), clean);
+    }
+
+    #[test]
+    fn a_mistyped_variable_is_told_from_those_of_other_programs() {
+        let meant = |name| meant(name, &Program::command());
+        assert_eq!(["GROUPS", "CONNECT", "port"].map(|name| meant(name).unwrap()), ["GROUP", "ADDR", "PORT"]);
+        assert_eq!(["GROUP", "ADDR", "CONFIG_FILE", "SERVICE_HOST"].map(meant), [None, None, None, None]);
     }
 }

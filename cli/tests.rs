@@ -1,6 +1,8 @@
-//! The help: every command has an example, and every example is valid.
+//! The declaration of all commands: each has a valid example, and arguments of one kind are read alike.
 
-use clap::{Command, CommandFactory as _, Parser as _};
+use std::{collections::BTreeSet, path::PathBuf};
+
+use clap::{Arg, Command, CommandFactory as _, Parser as _};
 
 use super::Cli;
 
@@ -36,4 +38,36 @@ fn check(command: &Command, path: &str, parent_has_examples: bool) {
 fn every_command_has_an_example_and_every_example_is_valid() {
     Cli::command().debug_assert();
     check(&Cli::command(), "chinwag", false);
+}
+
+/// Calls a function with each argument of a command and of its subcommands.
+fn each_argument(command: &Command, visit: &mut impl FnMut(&Command, &Arg)) {
+    command.get_arguments().for_each(|argument| visit(command, argument));
+    command.get_subcommands().for_each(|subcommand| each_argument(subcommand, visit));
+}
+
+#[test]
+fn every_argument_takes_the_ordinary_spellings_of_its_kind() {
+    let mut kinds = BTreeSet::new();
+    each_argument(&Cli::command(), &mut |command, argument| {
+        let kind = argument.get_value_names().and_then(|names| names.first()).map_or("", |name| name.as_str());
+        let spelling = match kind {
+            "TIME" | "DURATION" | "SECONDS" => "500 ms",
+            "BYTES" if argument.get_id() == "script_stack" => "512 kib",
+            "BYTES" => "512 Mi",
+            "SHARE" => "10%",
+            "HOST:PORT" => "http://127.0.0.1:8080/",
+            "LEVEL" => "WARNING",
+            "FILE" | "DIR" => "~/file",
+            _ => return,
+        };
+        kinds.insert(kind.to_owned());
+        let alone = Command::new("alone").arg(Arg::new("value").value_parser(argument.get_value_parser().clone()));
+        let place = format!("{} {}", command.get_name(), argument.get_id());
+        let read = alone.try_get_matches_from(["alone", spelling]).unwrap_or_else(|why| panic!("{place}: {why}"));
+        if let Ok(Some(path)) = read.try_get_one::<PathBuf>("value") {
+            assert!(!path.starts_with("~"), "{place}");
+        }
+    });
+    assert_eq!(kinds.len(), 9, "{kinds:?}");
 }

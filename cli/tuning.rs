@@ -6,10 +6,7 @@ use std::time::Duration;
 use chinwag::Config;
 use clap::Args;
 
-use crate::{
-    client::time,
-    limits::{set, size},
-};
+use crate::{limits::set, values};
 
 /// What the help calls the options of failure detection.
 const DETECTION: &str = "Failure detection";
@@ -22,10 +19,10 @@ const CODE: &str = "Shipped code";
 #[derive(Debug, Default, Args)]
 pub(crate) struct TuningArgs {
     /// Longest time that a probe waits before other members are asked to reach the node [default: 300ms]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = DETECTION)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION)]
     probe_timeout: Option<Duration>,
     /// Longest time that these members take to answer; both times together fit between two probes [default: 500ms]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = DETECTION)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION)]
     relay_timeout: Option<Duration>,
     /// How many members are asked to reach a node that does not answer [default: 3]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
@@ -37,22 +34,22 @@ pub(crate) struct TuningArgs {
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     witnesses: Option<u32>,
     /// Least time between a suspicion and the verdict [default: 2200ms]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = DETECTION)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION)]
     suspicion_time: Option<Duration>,
     /// How many times as long the verdict takes if nobody confirms the suspicion [default: 3]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     suspicion_factor: Option<u32>,
     /// How long a process may take to start again before it counts as failed [default: 1s]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = DETECTION)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION)]
     restart_time: Option<Duration>,
     /// How many times slower a node that is overloaded itself judges others, at most [default: 8]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     health_max: Option<u32>,
     /// How late a timer of the node may be before it concludes that it was stopped itself [default: 500ms]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = DETECTION)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION)]
     stall_tolerance: Option<Duration>,
     /// Time between two attempts to reach failed nodes again [default: 5s]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = DETECTION)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION)]
     reconnect_interval: Option<Duration>,
     /// How many members the node keeps a connection to, to notice at once when they end [default: 3]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
@@ -67,21 +64,21 @@ pub(crate) struct TuningArgs {
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     max_removed_members: Option<u32>,
     /// Least time between two messages about members that joined, left or failed [default: 200ms]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = DETECTION)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION)]
     news_interval: Option<Duration>,
     /// Most events that a program can be behind before it misses some [default: 1024]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=65_536), hide_short_help = true,
         help_heading = DETECTION)]
     max_events: Option<u32>,
     /// Time between two signs of life to a program that waits for events [default: 15s]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = DETECTION)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = DETECTION)]
     heartbeat: Option<Duration>,
 
     /// Most processor time that code uses in one turn while other callers wait [default: 75ms]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = CODE)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = CODE)]
     script_turn: Option<Duration>,
     /// How long code may exceed its processor time before its engine is ended [default: 500ms]
-    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true, help_heading = CODE)]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, hide_short_help = true, help_heading = CODE)]
     script_grace: Option<Duration>,
     /// Stack of a call of such code [default: 256KiB]
     #[arg(long, value_name = "BYTES", value_parser = stack, hide_short_help = true, help_heading = CODE)]
@@ -96,7 +93,7 @@ pub(crate) struct TuningArgs {
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = CODE)]
     max_script_callbacks: Option<usize>,
     /// Most bytes of a line that such code prints [default: 8KiB]
-    #[arg(long, value_name = "BYTES", value_parser = line, hide_short_help = true, help_heading = CODE)]
+    #[arg(long, value_name = "BYTES", value_parser = values::size, hide_short_help = true, help_heading = CODE)]
     max_script_line: Option<usize>,
     /// Most values in one argument or answer of such code [default: 250000]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = CODE)]
@@ -106,14 +103,9 @@ pub(crate) struct TuningArgs {
     max_stuck_engines: Option<usize>,
 }
 
-/// Reads the length of a line.
-fn line(text: &str) -> Result<usize, String> {
-    size(text).ok_or_else(|| "expected a size such as 8KiB".to_owned())
-}
-
 /// Reads the stack of an engine. With less than 64 KiB hardly any code runs.
 fn stack(text: &str) -> Result<usize, String> {
-    let stack = size(text).filter(|bytes| (64 << 10..=1 << 20).contains(bytes));
+    let stack = values::size(text).ok().filter(|bytes| (64 << 10..=1 << 20).contains(bytes));
     stack.ok_or_else(|| "expected a size from 64KiB to 1MiB".to_owned())
 }
 

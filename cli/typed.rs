@@ -95,13 +95,6 @@ pub(super) fn check_group_options(service: &str, method: &str, arguments: &[Valu
     Ok(())
 }
 
-/// Reads a tag, `NAME=VALUE`. The value is JSON if it can be read as that, and text otherwise. A tag without a value is true.
-pub(super) fn tag(text: &str) -> (&str, Value) {
-    let Some((name, value)) = text.split_once('=') else { return (text, true.into()) };
-    let json = wire::decode_plain(value.as_bytes(), &Limits::default());
-    (name, json.unwrap_or_else(|_| value.into()))
-}
-
 /// What is wrong, and where. If the text ends too early, json5 reports where the unfinished part began, or nothing.
 fn with_place(text: &str, why: &json5::Error) -> String {
     use json5::ErrorCode as Code;

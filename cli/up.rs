@@ -31,12 +31,11 @@ use tokio::{sync::watch, time::timeout};
 
 use crate::{
     access::AccessArgs,
-    client::time,
     ending::{Ended, Ending, fail},
     escape::OneLine,
     node,
     outputs::Outputs,
-    typed,
+    typed, values,
     waiting::progress,
 };
 
@@ -75,16 +74,16 @@ pub(super) struct UpArgs {
     #[arg(long, value_name = "PORT")]
     port: Option<NonZeroU16>,
     /// Name of the group
-    #[arg(long, value_name = "GID", default_value = "town")]
+    #[arg(long, value_name = "GID", default_value = "town", value_parser = values::group)]
     group: Gid,
     /// Peers to which a new rumor is sent: a number, log, log+N, sqrt or all
-    #[arg(long, value_name = "FANOUT", default_value_t)]
+    #[arg(long, value_name = "FANOUT", default_value_t, value_parser = values::word::<Fanout>)]
     fanout: Fanout,
     /// Show the dashboard of the first node in a browser
     #[arg(long)]
     ui: bool,
     /// How long the nodes may take to start, all together, up to 10m
-    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = values::TIMEOUT)]
     timeout: Duration,
     /// Print JSON: one object in each line
     #[arg(long)]

@@ -224,6 +224,34 @@ impl NodeAddr {
         Ok(node)
     }
 
+    /// Parses an address as people type or paste it: what [`FromStr`] takes, also with white space around it, with a slash at its end,
+    /// or as a URL. The scheme of a URL only decides the default port.
+    ///
+    /// ```
+    /// use chinwag_protocol::identity::NodeAddr;
+    /// assert_eq!(NodeAddr::parse_lenient("http://127.0.0.1:8080/")?, NodeAddr::new("127.0.0.1", 8080));
+    /// # Ok::<(), chinwag_protocol::identity::AddrError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`AddrError`], which quotes the invalid part.
+    pub fn parse_lenient(text: &str) -> Result<NodeAddr, AddrError> {
+        let text = text.trim();
+        let Some((scheme, url)) = text.split_once("://") else { return text.trim_end_matches('/').parse() };
+        let port = match scheme.to_ascii_lowercase().as_str() {
+            "http" => 80,
+            "https" => 443,
+            _ => return Err(AddrError::Scheme(scheme.chars().take(64).collect())),
+        };
+        // the address of a dashboard can have a query
+        let url = url.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/');
+        let (authority, prefix) = url.split_at(url.find('/').unwrap_or(url.len()));
+        match authority.contains(':') && !authority.ends_with(']') {
+            true => url.parse(),
+            false => format!("{authority}:{port}{prefix}").parse(),
+        }
+    }
+
     /// Reads the configuration of a node that will be started. It can name what is of use to the node itself alone:
     /// port 0, or every address of its machine.
     ///
@@ -311,6 +339,9 @@ pub enum AddrError {
     /// The prefix is malformed.
     #[error("not the path under which an application serves a node, such as /cluster: {0:?}")]
     Prefix(String),
+    /// A URL has a scheme that nodes do not speak.
+    #[error("the URL of a node begins with http:// or https://, not with {0:?}")]
+    Scheme(String),
     /// An IPv6 address with a port is not in brackets.
     #[error("an IPv6 address with a port is written [ADDRESS]:PORT, not {0}")]
     Unbracketed(String),

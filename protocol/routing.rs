@@ -164,7 +164,7 @@ pub const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 /// The values that certain tags of a member must have.
 pub type Filters = [(Text, Value)];
 
-/// Returns whether a member has all tags that the filters name, with their values.
+/// Returns whether a member has all tags that the filters name, with [matching](is_match) values.
 ///
 /// ```
 /// use chinwag_protocol::{routing::is_tagged, value::Value};
@@ -174,7 +174,25 @@ pub type Filters = [(Text, Value)];
 /// assert!(!is_tagged(&[("disk".into(), "fast".into())], tag));
 /// ```
 pub fn is_tagged<'a>(filters: &Filters, tag: impl Fn(&str) -> Option<&'a Value>) -> bool {
-    filters.iter().all(|(name, value)| tag(name).is_some_and(|held| held == value))
+    filters.iter().all(|(name, value)| tag(name).is_some_and(|held| is_match(held, value)))
+}
+
+/// Returns whether the value of a tag is the one that a filter asks for. A number or a boolean also matches the text that spells it,
+/// because people cannot tell the two apart in a list of members.
+///
+/// ```
+/// use chinwag_protocol::routing::is_match;
+/// assert!(is_match(&"2".into(), &2.into()));
+/// assert!(!is_match(&"1.10".into(), &1.1.into()));
+/// ```
+pub fn is_match(held: &Value, asked: &Value) -> bool {
+    match (held, asked) {
+        (Value::String(text), other @ (Value::Number(_) | Value::Boolean(_)))
+        | (other @ (Value::Number(_) | Value::Boolean(_)), Value::String(text)) => {
+            serde_json::to_string(other).is_ok_and(|spelled| spelled == text.as_str())
+        }
+        _ => held == asked,
+    }
 }
 
 #[cfg(test)]
@@ -200,6 +218,20 @@ mod tests {
         assert_eq!([mix(STEP), mix(STEP.wrapping_mul(2))], [0xe220_a839_7b1d_cdaf, 0x6e78_9e6a_a1b9_65f4]);
         let number = first_digits(&members([8080])[0]);
         assert_eq!(format!("{number:016x}"), members([8080])[0].to_string()[..16]);
+    }
+
+    #[test]
+    fn a_tag_matches_the_text_that_spells_it_and_no_other() {
+        for (text, value, matches) in [
+            ("2", Value::from(2), true),
+            ("1.5", 1.5.into(), true),
+            ("true", true.into(), true),
+            ("02", 2.into(), false),
+            ("1.10", 1.1.into(), false),
+            ("null", Value::Null, false),
+        ] {
+            assert_eq!([is_match(&text.into(), &value), is_match(&value, &text.into())], [matches; 2], "{text}");
+        }
     }
 
     #[test]

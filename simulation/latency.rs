@@ -117,14 +117,15 @@ impl TryFrom<String> for Latency {
 impl FromStr for Latency {
     type Err = LatencyError;
 
-    /// Parses the form that [`Display`](fmt::Display) writes.
+    /// Parses the form that [`Display`](fmt::Display) writes. A time may end in `ms`, and such a time alone is a constant latency.
     ///
     /// # Errors
     /// A [`LatencyError`] that quotes the invalid part.
     fn from_str(text: &str) -> Result<Latency, LatencyError> {
         let unknown = || LatencyError::Unknown(text.chars().take(64).collect());
-        let (kind, rest) = text.split_once(':').ok_or_else(unknown)?;
-        let number = |text: &str| text.parse::<u32>().map_err(|_| unknown());
+        let (kind, rest) =
+            text.split_once(':').or(text.ends_with("ms").then_some(("constant", text))).ok_or_else(unknown)?;
+        let number = |text: &str| text.strip_suffix("ms").unwrap_or(text).trim().parse::<u32>().map_err(|_| unknown());
         let latency = match kind {
             "constant" => Latency::Constant(number(rest)?),
             "uniform" => {
@@ -133,7 +134,7 @@ impl FromStr for Latency {
             }
             "lognormal" => {
                 let (median, sigma) = rest.split_once(',').ok_or_else(unknown)?;
-                Latency::LogNormal { median: number(median)?, sigma: sigma.parse().map_err(|_| unknown())? }
+                Latency::LogNormal { median: number(median)?, sigma: sigma.trim().parse().map_err(|_| unknown())? }
             }
             _ => return Err(unknown()),
         };
@@ -200,5 +201,11 @@ mod tests {
             let error = text.parse::<Latency>().unwrap_err().to_string();
             assert!(error.contains(says), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn a_time_may_have_its_unit() {
+        assert_eq!("50ms".parse(), Ok(Latency::Constant(50)));
+        assert_eq!("uniform:1ms..5 ms".parse(), Ok(Latency::Uniform(1, 5)));
     }
 }

@@ -193,7 +193,7 @@ impl Config {
                 "port" => config.port = Some(port(value)?),
                 "advertise" if value.is_nullish() => {}
                 "advertise" => {
-                    let read = value.as_str().map_or_else(|| NodeAddr::from_value(value), str::parse);
+                    let read = value.as_str().map_or_else(|| NodeAddr::from_value(value), NodeAddr::parse_lenient);
                     config.advertise = Some(read.map_err(ConfigError::Advertise)?);
                 }
                 "onStart" if value.is_nullish() => {}
@@ -220,7 +220,7 @@ impl Config {
         Ok(config)
     }
 
-    /// Adds a node to join through, `HOST:PORT`.
+    /// Adds a node to join through, `HOST:PORT` or its URL.
     ///
     /// # Errors
     /// [`ConfigError::Seed`], which quotes the rejected text.
@@ -232,8 +232,8 @@ impl Config {
     /// # Ok::<(), chinwag::ConfigError>(())
     /// ```
     pub fn join(&mut self, seed: &str) -> Result<(), ConfigError> {
-        let read = seed.parse().map_err(|why: AddrError| ConfigError::Seed(shown(seed), why.to_string()))?;
-        self.settings.membership.seeds.push(read);
+        let read = NodeAddr::parse_lenient(seed).map_err(|why| ConfigError::Seed(shown(seed), why.to_string()))?;
+        self.settings.membership.seeds.push((&read).into());
         Ok(())
     }
 

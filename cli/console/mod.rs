@@ -34,7 +34,7 @@ use crate::{
     ending::{Ended, Ending, fail},
     files, memory, node,
     outputs::Outputs,
-    typed,
+    typed, values,
 };
 
 /// How long a script waits until its node has joined. A guess: a seed that runs answers within a second.
@@ -48,7 +48,7 @@ const PROCESSOR_TIME: Duration = Duration::from_secs(60);
 #[command(after_help = "Examples:\n  chinwag repl\n  chinwag repl --connect 127.0.0.1:8080")]
 pub(super) struct ReplArgs {
     /// Use the services of a running node
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = values::address)]
     connect: Option<NodeAddr>,
     #[command(flatten)]
     node: NodeArgs,
@@ -61,9 +61,10 @@ pub(super) struct ReplArgs {
 )]
 pub(super) struct RunArgs {
     /// Script to run; - reads it from standard input
+    #[arg(value_parser = values::path())]
     file: PathBuf,
     /// Use the services of a running node
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = values::address)]
     connect: Option<NodeAddr>,
     #[command(flatten)]
     node: NodeArgs,

@@ -11,9 +11,14 @@ use chinwag_simulation::{
 use clap::Args;
 
 use super::output::{OutputFile, SimulateError};
+use crate::values;
 
 /// The arguments of the experiment with a rumor. They conflict with other kinds of simulation.
 const MEASURED: [&str; 8] = ["nodes", "fanout", "payload_bytes", "loss", "latency", "overlay", "runs", "plot"];
+
+/// Extensions from which other programs conclude how to open a file.
+const FORMATS: [&str; 13] =
+    ["svg", "html", "png", "jpg", "jpeg", "gif", "webp", "bmp", "tiff", "pdf", "eps", "gz", "zip"];
 
 /// The arguments of `simulate`.
 #[derive(Debug, Args)]
@@ -26,19 +31,19 @@ pub(crate) struct SimulateArgs {
     #[arg(long, default_value_t = 100, allow_negative_numbers = true)]
     pub(super) nodes: usize,
     /// Number of peers that a rumor is first sent to: a number, log, log+N, sqrt, all
-    #[arg(long, default_value = "log")]
+    #[arg(long, default_value = "log", value_parser = values::word::<Fanout>)]
     pub(super) fanout: Fanout,
     /// Size of the message
-    #[arg(long, value_name = "BYTES", default_value_t = 4_096, allow_negative_numbers = true)]
+    #[arg(long, value_name = "BYTES", value_parser = values::size, default_value_t = 4_096, allow_negative_numbers = true)]
     pub(super) payload_bytes: usize,
-    /// Share of one-way messages to lose, 0 to less than 1
-    #[arg(long, value_name = "SHARE", default_value_t = 0.0, allow_negative_numbers = true)]
+    /// Share of one-way messages to lose, 0 to less than 1, such as 0.1 or 10%
+    #[arg(long, value_name = "SHARE", value_parser = values::share, default_value_t = 0.0, allow_negative_numbers = true)]
     pub(super) loss: f64,
     /// Latency of a message in ms: constant:MS, uniform:MS..MS, lognormal:MEDIAN,SIGMA
-    #[arg(long, default_value = "constant:1")]
+    #[arg(long, default_value = "constant:1", value_parser = values::word::<Latency>)]
     pub(super) latency: Latency,
     /// Which nodes know each other: clique, ring, line, star, torus, hypercube, regular:K
-    #[arg(long, default_value = "clique")]
+    #[arg(long, default_value = "clique", value_parser = values::word::<Overlay>)]
     pub(super) overlay: Overlay,
     /// Number of runs; run r has the seed SEED + r
     #[arg(long, default_value_t = 100, allow_negative_numbers = true)]
@@ -50,13 +55,13 @@ pub(crate) struct SimulateArgs {
     #[arg(long)]
     pub(super) json: bool,
     /// Plot how the rumor spread, or how soon dead nodes were removed, as SVG
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(super) plot: Option<PathBuf>,
     /// Write a line for every message of the first run
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(super) trace: Option<PathBuf>,
     /// Write the first run as a page for browsers, with every message and its content
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["membership", "trace"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["membership", "trace"], value_parser = values::path())]
     pub(super) html: Option<PathBuf>,
     #[command(flatten)]
     pub(super) membership: MembershipArgs,
@@ -70,7 +75,7 @@ pub(crate) struct SimulateArgs {
     #[arg(long, value_name = "KINDS", requires = "swarm", value_parser = kinds, default_value = "usual")]
     pub(super) kinds: Kinds,
     /// Run the scenario in this JSON file, instead of spreading a rumor
-    #[arg(long, value_name = "FILE", conflicts_with_all = MEASURED, conflicts_with = "seed")]
+    #[arg(long, value_name = "FILE", conflicts_with_all = MEASURED, conflicts_with = "seed", value_parser = values::path())]
     pub(super) scenario: Option<PathBuf>,
 }
 
@@ -89,6 +94,16 @@ impl SimulateArgs {
         if written.is_some() && written == self.scenario.as_ref() {
             return Err(SimulateError::Invalid("the trace would overwrite the scenario".to_owned()));
         }
+        for (file, option, format) in
+            [(&self.plot, "--plot", "svg"), (&self.html, "--html", "html"), (&self.trace, "--trace", "txt")]
+        {
+            let extension = file.as_ref().and_then(|file| file.extension()?.to_str()).map(str::to_lowercase);
+            if let Some(other) = extension.filter(|other| other != format && FORMATS.contains(&other.as_str())) {
+                return Err(SimulateError::Invalid(format!(
+                    "{option} cannot write .{other}; name a file that ends in .{format}"
+                )));
+            }
+        }
         let trace = written.map(|file| OutputFile::open(file)).transpose()?;
         Ok((trace, self.plot.as_deref().map(OutputFile::open).transpose()?))
     }
@@ -100,11 +115,11 @@ pub(super) struct Kinds(pub(super) BTreeSet<Kind>);
 
 /// Parses a list of kinds.
 fn kinds(text: &str) -> Result<Kinds, SimulationError> {
-    Ok(Kinds(match text {
+    Ok(Kinds(match text.trim().to_lowercase().as_str() {
         "usual" => usual(),
         "all" => Kind::ALL.iter().copied().collect(),
         "none" => BTreeSet::new(),
-        list => list.split(',').map(str::parse).collect::<Result<_, _>>()?,
+        list => list.split(',').map(values::word).collect::<Result<_, _>>()?,
     }))
 }
 
@@ -124,7 +139,7 @@ pub(super) struct MembershipArgs {
     #[arg(long, value_name = "COUNT", requires = "membership", allow_negative_numbers = true)]
     pub(super) kills: Option<u32>,
     /// How nodes die: refused (the port refuses connections) or silent (nothing answers) [default: refused]
-    #[arg(long, value_name = "KIND", requires = "membership")]
+    #[arg(long, value_name = "KIND", value_parser = values::word::<Death>, requires = "membership")]
     pub(super) death: Option<Death>,
     /// Number of idle protocol periods before the kills [default: 60]
     #[arg(long, value_name = "COUNT", requires = "membership", allow_negative_numbers = true)]
@@ -133,11 +148,12 @@ pub(super) struct MembershipArgs {
     #[arg(
         long,
         value_name = "SECONDS",
+        value_parser = seconds,
         requires = "membership",
         conflicts_with = "periods",
         allow_negative_numbers = true
     )]
-    pub(super) seconds: Option<u64>,
+    pub(super) seconds: Option<Duration>,
     /// Protocol period of membership; all of its times are in proportion to it [default: 1s]
     #[arg(long, value_name = "DURATION", requires = "membership", value_parser = duration, allow_hyphen_values = true)]
     pub(super) protocol_period: Option<Duration>,
@@ -150,16 +166,18 @@ pub(super) struct MembershipArgs {
     #[arg(requires_all = ["membership", "pause"])]
     pub(super) pause_every: Option<Duration>,
     /// Share of nodes to pause in each cycle, drawn anew for each: more than 0, less than 1
-    #[arg(long, value_name = "SHARE", allow_negative_numbers = true, requires_all = ["membership", "pause"])]
+    #[arg(long, value_name = "SHARE", value_parser = values::share, allow_negative_numbers = true, requires_all = ["membership", "pause"])]
     pub(super) paused: Option<f64>,
 }
 
 /// Parses `1s`, `200ms`, `1m 30s`.
 fn duration(text: &str) -> Result<Duration, String> {
-    if text.trim_start().starts_with('-') {
-        return Err("a duration is not negative".to_owned());
-    }
-    humantime::parse_duration(text).map_err(|why| why.to_string())
+    values::duration(text, None)
+}
+
+/// Parses the same, or a number of seconds.
+fn seconds(text: &str) -> Result<Duration, String> {
+    values::duration(text, Some(Duration::from_secs(1)))
 }
 
 impl MembershipArgs {
@@ -169,10 +187,9 @@ impl MembershipArgs {
         if !period.subsec_nanos().is_multiple_of(1_000_000) || period.is_zero() {
             return impossible("a protocol period is a whole number of milliseconds, from 10 on");
         }
-        let in_periods = |seconds: u64| {
-            let milliseconds = u128::from(seconds) * 1_000;
+        let in_periods = |time: Duration| {
             // a value that is out of range is refused later
-            u64::try_from(milliseconds.div_ceil(period.as_millis())).unwrap_or(u64::MAX)
+            u64::try_from(time.as_millis().div_ceil(period.as_millis())).unwrap_or(u64::MAX)
         };
         let asked = self.periods.or(self.seconds.map(in_periods));
         let kills = self.kills.unwrap_or(if asked.is_some() { 0 } else { KILLS });

@@ -9,9 +9,10 @@ use tokio::time::Instant;
 
 use crate::{
     call::arguments,
-    client::{Client, ConnectArgs, Failure, named, time},
+    client::{Client, ConnectArgs, Failure, named},
     ending::fail,
     listing::{Listing, Tone, millis, print_json},
+    values,
     waiting::waiting,
 };
 
@@ -24,7 +25,7 @@ use crate::{
 This program runs on one processor, and can be slower than the node.")]
 pub(crate) struct BenchArgs {
     /// Node to call, as with --connect
-    #[arg(value_name = "HOST:PORT")]
+    #[arg(value_name = "HOST:PORT", value_parser = values::address)]
     node: Option<NodeAddr>,
     /// Service to call
     #[arg(default_value = "status")]
@@ -42,7 +43,7 @@ pub(crate) struct BenchArgs {
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=1024))]
     in_flight: u16,
     /// How long to call
-    #[arg(long = "for", value_name = "TIME", default_value = "5s", value_parser = time)]
+    #[arg(long = "for", value_name = "TIME", default_value = "5s", value_parser = values::TIME)]
     duration: Duration,
     #[command(flatten)]
     connect: ConnectArgs,

@@ -26,12 +26,13 @@ use tokio::{
 };
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, is_silent, named, print, time},
+    client::{Client, ConnectArgs, Failure, is_silent, named, print},
     cluster::{self, Member},
     ending::{fail, note},
     files,
     listing::{Listing, Tone, print_json},
     up::NUMBER,
+    values,
     waiting::waiting,
 };
 
@@ -57,7 +58,7 @@ pub(crate) struct ChaosArgs {
 #[derive(Debug, Args)]
 struct Common {
     /// How long to wait for what the nodes notice
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = values::TIME)]
     watch: Duration,
     #[command(flatten)]
     connect: ConnectArgs,
@@ -76,7 +77,7 @@ enum Verb {
     /// Lose a share of all messages
     #[command(after_help = "Examples:\n  chinwag chaos loss 0.3")]
     Loss {
-        /// Share of the messages, from 0 to less than 1
+        /// Share of the messages, from 0 to less than 1, such as 0.3 or 30%
         #[arg(value_parser = share)]
         share: f64,
         #[command(flatten)]
@@ -86,7 +87,7 @@ enum Verb {
     #[command(after_help = "Examples:\n  chinwag chaos delay 50ms")]
     Delay {
         /// Delay in each direction
-        #[arg(value_parser = time)]
+        #[arg(value_parser = values::TIME)]
         delay: Duration,
         #[command(flatten)]
         common: Common,
@@ -97,7 +98,7 @@ enum Verb {
         /// Node
         node: String,
         /// Length of the pause
-        #[arg(long = "for", value_name = "TIME", default_value = "10s", value_parser = time)]
+        #[arg(long = "for", value_name = "TIME", default_value = "10s", value_parser = values::TIME)]
         length: Duration,
         #[command(flatten)]
         common: Common,
@@ -123,6 +124,7 @@ enum Verb {
     )]
     Run {
         /// Scenario, as `chinwag simulate` takes it
+        #[arg(value_parser = values::path())]
         file: PathBuf,
         #[command(flatten)]
         common: Common,
@@ -131,8 +133,8 @@ enum Verb {
 
 /// Reads a share of messages.
 fn share(text: &str) -> Result<f64, String> {
-    let share = text.parse().ok().filter(|share| (0.0..1.0).contains(share));
-    share.ok_or_else(|| "expected a share from 0 to less than 1, such as 0.3".to_owned())
+    let share = Some(values::share(text)?).filter(|share| (0.0..1.0).contains(share));
+    share.ok_or_else(|| "expected a share from 0 to less than 1, such as 0.3 or 30%".to_owned())
 }
 
 pub(super) async fn run(args: ChaosArgs) -> Result<(), Failure> {

@@ -42,7 +42,7 @@ pub(crate) struct EventsArgs {
     #[arg(long, short)]
     follow: bool,
     /// Print only events with these names
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = NAMES)]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = NAMES, ignore_case = true)]
     only: Vec<String>,
     /// Print only events of the member with this SID
     #[arg(long, value_name = "SID")]
@@ -62,7 +62,8 @@ pub(super) async fn run(args: EventsArgs) -> Result<(), Failure> {
     let is_wanted = |event: &Value| {
         let name = text(event, "event").unwrap_or_default();
         let is_about = |sid: &String| text(event, "sid").is_some_and(|about| about == *sid);
-        (only.is_empty() || only.contains(&name)) && member.as_ref().is_none_or(is_about)
+        (only.is_empty() || only.iter().any(|only| only.eq_ignore_ascii_case(&name)))
+            && member.as_ref().is_none_or(is_about)
     };
     let mut events = client.events().await?;
     loop {

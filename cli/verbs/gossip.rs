@@ -9,10 +9,11 @@ use chinwag::{
 use clap::{Args, Subcommand};
 
 use crate::{
-    call::{arguments, tag},
-    client::{Client, ConnectArgs, Failure, print, time},
+    call::arguments,
+    client::{Client, ConnectArgs, Failure, print},
     escape::plain,
     listing::{Listing, Tone, print_json},
+    values,
 };
 
 #[derive(Debug, Args)]
@@ -41,8 +42,8 @@ enum GossipVerb {
         #[arg(allow_negative_numbers = true)]
         args: Vec<String>,
         /// Let only members with this tag perform it, if the service is an offered actor; may be repeated
-        #[arg(long, value_name = "TAG=VALUE", value_parser = tag)]
-        with: Vec<(String, Value)>,
+        #[arg(long, value_name = "TAG=VALUE", value_parser = values::tags)]
+        with: Vec<values::List<(String, Value)>>,
         /// Let nodes that enter the group later perform it, too
         #[arg(long)]
         replay: bool,
@@ -56,7 +57,7 @@ enum GossipVerb {
         /// Group
         gid: Gid,
         /// Interval, such as 500ms or 10s
-        #[arg(value_parser = time)]
+        #[arg(value_parser = values::TIME)]
         interval: Duration,
         /// Function without arguments
         function: String,
@@ -91,7 +92,7 @@ pub(super) async fn run(args: GossipArgs) -> Result<(), Failure> {
                 options.insert("replay", true);
             }
             if !with.is_empty() {
-                options.insert("with", with.into_iter().collect::<Object>());
+                options.insert("with", with.into_iter().flatten().collect::<Object>());
             }
             send(gid, &Remote::new(service, method), arguments(&args)?, options, connect).await
         }

@@ -1,5 +1,7 @@
 //! `chinwag groups`: the groups that a node knows, and changes of groups on all their members.
 
+use std::convert::Infallible;
+
 use chinwag::{
     Gid, GroupConfig, NodeAddr, Remote, Value,
     protocol::{
@@ -13,12 +15,11 @@ use clap::{Args, Subcommand};
 use futures_util::stream;
 
 use crate::{
-    call::tag,
     client::{Client, ConnectArgs, Failure},
     cluster::{self, Outcome, Target},
     escape::plain,
     listing::{Listing, Tone, print_json},
-    typed,
+    typed, values,
 };
 
 #[derive(Debug, Args)]
@@ -54,14 +55,14 @@ enum GroupsVerb {
         /// Group
         gid: Gid,
         /// SIDs of members, or addresses
-        #[arg(value_name = "NODE", required = true)]
+        #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
         nodes: Vec<String>,
         /// Option of the group, such as subset=log or tick=100; may be repeated
-        #[arg(long, value_name = "NAME=VALUE", value_parser = tag)]
-        option: Vec<(String, Value)>,
+        #[arg(long, value_name = "NAME=VALUE", value_parser = options)]
+        option: Vec<values::List<(String, Value)>>,
         /// Overlay, which decides which members each node knows: line, ring, star, torus, hypercube, regular:K, or clique for
         /// everybody
-        #[arg(long, value_name = "OVERLAY", default_value = "clique")]
+        #[arg(long, value_name = "OVERLAY", default_value = "clique", value_parser = values::word::<Overlay>)]
         overlay: Overlay,
         #[command(flatten)]
         connect: ConnectArgs,
@@ -96,11 +97,23 @@ enum GroupsVerb {
     },
 }
 
+/// Reads options of a group. Unlike that of a tag, a number is a number in any spelling.
+fn options(text: &str) -> Result<values::List<(String, Value)>, Infallible> {
+    let option = |text: &str| {
+        let (name, value) = values::tag(text);
+        let number = text.split_once('=').and_then(|(_, typed)| serde_json::from_str::<f64>(typed).ok());
+        (name, number.map_or(value, Value::from))
+    };
+    Ok(values::tag_texts(text).into_iter().map(option).collect())
+}
+
 pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
     match args.verb {
         GroupsVerb::Ls { connect } => list(connect).await,
         GroupsVerb::Get { gid, connect } => get(&gid, connect).await,
-        GroupsVerb::Put { gid, nodes, option, overlay, connect } => put(gid, &nodes, option, overlay, connect).await,
+        GroupsVerb::Put { gid, nodes, option, overlay, connect } => {
+            put(gid, &nodes, option.concat(), overlay, connect).await
+        }
         GroupsVerb::Add { gid, node, connect } => add(&gid, &node, connect).await,
         GroupsVerb::Rem { gid, sid, connect } => {
             change(&gid, "rem", vec![gid.as_str().into(), sid.as_str().into()], &format!("have removed {sid}"), connect)

@@ -10,6 +10,7 @@ use crate::{
     client::{Client, ConnectArgs, Failure, named, print},
     cluster::{self, Member},
     listing::print_json,
+    values,
     waiting::waiting,
 };
 
@@ -24,7 +25,7 @@ const POLL: Duration = Duration::from_millis(50);
 Two clusters of one name become one. A node that is started with --join tries again until the other one answers; this command tries once.")]
 pub(crate) struct JoinArgs {
     /// Any node of the other cluster
-    #[arg(value_name = "HOST:PORT")]
+    #[arg(value_name = "HOST:PORT", value_parser = values::address)]
     other: NodeAddr,
     #[command(flatten)]
     connect: ConnectArgs,

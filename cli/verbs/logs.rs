@@ -16,6 +16,7 @@ use crate::{
     escape::OneLine,
     listing::{Tone, print_json, toned},
     log_lines::SERVICE,
+    values,
 };
 
 /// How long a call of this program waits for a line, as a share of the timeout.
@@ -40,7 +41,7 @@ pub(crate) struct LogsArgs {
     #[arg(long, short)]
     follow: bool,
     /// Least important lines to show: error, warn, info, debug or trace [default: those that the node writes]
-    #[arg(long, short, value_name = "LEVEL")]
+    #[arg(long, short, value_name = "LEVEL", value_parser = values::level::<Level>)]
     level: Option<Level>,
     /// Number of recent lines to print first
     #[arg(long, short = 'n', value_name = "N")]

@@ -6,14 +6,17 @@ use chinwag::{Value, protocol::value::Object};
 use clap::Args;
 
 use crate::{
-    call::tag,
     client::{Client, ConnectArgs, Failure, write},
     cluster::{self, Member},
     listing::{Listing, age, millis, print_json},
+    values,
 };
 
 /// How often the list is read again.
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// What a node can think of a member.
+const STATUSES: [&str; 7] = ["alive", "suspect", "failed", "left", "pending", "unreachable", "expelled"];
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -25,10 +28,10 @@ LIFE is how long the node has been running, RTT how long it took to answer the l
 calls it had under way.")]
 pub(crate) struct MembersArgs {
     /// Show only members with this tag; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = tag)]
-    tag: Vec<(String, Value)>,
-    /// Show only members with this status, such as alive, suspect, failed or left; may be repeated
-    #[arg(long, value_name = "STATUS")]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
+    tag: Vec<values::List<(String, Value)>>,
+    /// Show only members with this status; may be repeated
+    #[arg(long, value_name = "STATUS", value_delimiter = ',', value_parser = STATUSES, ignore_case = true)]
     status: Vec<String>,
     /// Run until Ctrl-C: redraw the list on a terminal, or print each member that changes
     #[arg(long, short)]
@@ -39,9 +42,12 @@ pub(crate) struct MembersArgs {
 
 pub(super) async fn run(args: MembersArgs) -> Result<(), Failure> {
     let MembersArgs { tag, status, watch, connect } = args;
-    let json = connect.json;
+    let (json, tag) = (connect.json, tag.concat());
     let client = Client::new(connect)?;
-    let is_wanted = |member: &Member| member.has(&tag) && (status.is_empty() || status.contains(&member.status));
+    let is_wanted = |member: &Member| {
+        member.has(&tag)
+            && (status.is_empty() || status.iter().any(|status| status.eq_ignore_ascii_case(&member.status)))
+    };
     let redraws = watch && !json && std::io::stdout().is_terminal();
     let mut shown: BTreeMap<String, Member> = BTreeMap::new();
     loop {

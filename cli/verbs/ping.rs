@@ -24,7 +24,7 @@ Without a target, this measures calls from here to the node that --connect names
 that it takes to answer itself is subtracted.")]
 pub(crate) struct PingArgs {
     /// SIDs or addresses of nodes that the connected node is to call
-    #[arg(value_name = "NODE")]
+    #[arg(value_name = "NODE", value_delimiter = ',')]
     nodes: Vec<String>,
     /// Let the connected node call each member of this group
     #[arg(long, value_name = "GID", conflicts_with = "nodes")]

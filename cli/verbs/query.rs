@@ -4,9 +4,9 @@ use chinwag::{Gid, NodeAddr, Remote, Value};
 use clap::Args;
 
 use crate::{
-    call::{arguments, print_each, tag},
+    call::{arguments, print_each},
     client::{Client, ConnectArgs, Failure},
-    cluster,
+    cluster, values,
 };
 
 #[derive(Debug, Args)]
@@ -24,8 +24,8 @@ pub(crate) struct QueryArgs {
     #[arg(allow_negative_numbers = true)]
     args: Vec<String>,
     /// Ask only members with this tag; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = tag)]
-    tag: Vec<(String, Value)>,
+    #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
+    tag: Vec<values::List<(String, Value)>>,
     /// Ask only members of this group
     #[arg(long, value_name = "GID", default_value = "all")]
     group: Gid,
@@ -41,7 +41,7 @@ pub(super) async fn run(args: QueryArgs) -> Result<(), Failure> {
     let (message, json) = (arguments(&args)?, connect.json);
     let client = Client::new(connect)?;
     let members = cluster::members(&client).await?;
-    let targets = cluster::targets_with(&client, &group, &members, &tag).await?;
+    let targets = cluster::targets_with(&client, &group, &members, &tag.concat()).await?;
     let alive = members.into_iter().filter(|member| member.status == "alive").map(|member| member.node);
     let relays: Vec<NodeAddr> = alive.filter(|node| !node.is_same_node(&client.node)).collect();
     let remote = Remote::new(service, method);

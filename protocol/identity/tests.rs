@@ -141,3 +141,19 @@ fn parsed_addresses_keep_their_spelling() {
         assert!(error.contains(says), "{text}: {error}");
     }
 }
+
+#[test]
+fn an_address_is_read_from_a_url_and_with_spaces_around_it() {
+    for (typed, address) in [
+        (" 127.0.0.1:8080\r", "127.0.0.1:8080"),
+        ("127.0.0.1:8080/", "127.0.0.1:8080"),
+        ("http://127.0.0.1:8080", "127.0.0.1:8080"),
+        ("HTTPS://[::1]:8080/?gid=town#top", "[::1]:8080"),
+        ("http://node.example/cluster/", "node.example:80/cluster"),
+        ("https://[::1]", "[::1]:443"),
+    ] {
+        assert_eq!(NodeAddr::parse_lenient(typed).unwrap().to_string(), address, "{typed}");
+    }
+    assert_eq!(NodeAddr::parse_lenient("tcp://a:1"), Err(AddrError::Scheme("tcp".to_owned())));
+    assert_eq!(NodeAddr::parse_lenient("node.example"), Err(AddrError::Missing("port")));
+}

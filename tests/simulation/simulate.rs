@@ -81,7 +81,7 @@ fn membership_figures_always_have_the_same_keys_and_follow_from_the_seed() {
         assert_eq!((code, error.as_str()), (Some(0), ""));
         serde_json::from_str(&out).unwrap()
     };
-    let kills = ["--kills", "2", "--seconds", "1", "--loss", "0.1", "--plot", picture.to_str().unwrap()];
+    let kills = ["--kills", "2", "--seconds", "1s", "--loss", "10%", "--plot", picture.to_str().unwrap()];
     let machine = [
         "wall_seconds",
         "start_wall_seconds",
@@ -204,6 +204,9 @@ fn invalid_arguments_print_one_line() {
         (&["--membership", "--protocol-period", "9ms"], "9ms"),
         (&["--membership", "--protocol-period", "-1s"], "not negative"),
         (&["--membership", "--protocol-period", "soon"], "'soon'"),
+        (&["--plot", "x.PNG"], "--plot cannot write .png"),
+        (&["--html", "x.pdf"], "--html cannot write .pdf"),
+        (&["--loss", "10"], "did you mean 10%?"),
         (&["--trace", "same.out", "--plot", "same.out"], "a file each"),
         (&["--scenario", "/nowhere/at/all"], "/nowhere/at/all"),
     ] {

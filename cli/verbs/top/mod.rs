@@ -22,9 +22,10 @@ use self::{
     screen::Screen,
 };
 use crate::{
-    client::{Client, ConnectArgs, Failure, time},
+    client::{Client, ConnectArgs, Failure},
     ending::{Cause, Ended, Ending},
     listing::print_json,
+    values,
 };
 
 #[derive(Debug, Args)]
@@ -41,7 +42,7 @@ Keys: s and m sort members and methods by another column, the space bar pauses, 
 prints the figures of one interval.")]
 pub(crate) struct TopArgs {
     /// How often the figures are read
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = values::TIME)]
     every: Duration,
     /// Print the figures of one interval, and end, as --json does
     #[arg(long)]
