@@ -142,7 +142,7 @@ pub(super) async fn run(args: ChaosArgs) -> Result<(), Failure> {
     match args.verb {
         Verb::Partition { sides, common } => {
             let cluster = Cluster::find(common).await?;
-            let side = |names: &str| names.split(',').map(|name| cluster.number(name.trim())).collect();
+            let side = |names: &str| names.split(',').map(|name| cluster.place(name.trim())).collect();
             let sides = sides.split('/').map(side).collect::<Result<Vec<Vec<usize>>, Failure>>()?;
             cluster.experiment(now(Fault::Partition(sides))).await
         }
@@ -150,12 +150,12 @@ pub(super) async fn run(args: ChaosArgs) -> Result<(), Failure> {
         Verb::Delay { delay, common } => Cluster::find(common).await?.experiment(now(Fault::Delay(delay))).await,
         Verb::Pause { node, length, common } => {
             let cluster = Cluster::find(common).await?;
-            let node = cluster.number(&node)?;
+            let node = cluster.place(&node)?;
             cluster.experiment(now(Fault::Pause(node, length))).await
         }
         Verb::Kill { node, common } => {
             let cluster = Cluster::find(common).await?;
-            let node = cluster.number(&node)?;
+            let node = cluster.place(&node)?;
             cluster.experiment(now(Fault::Kill(node))).await
         }
         Verb::Heal { common } => Cluster::find(common).await?.experiment(now(Fault::Heal)).await,
@@ -175,12 +175,15 @@ pub(super) async fn run(args: ChaosArgs) -> Result<(), Failure> {
                 let (has, wants) = (cluster.nodes.len(), scenario.nodes);
                 return Err(Failure::Refused(format!("the scenario is for {wants} nodes, and {has} take part")));
             }
+            let place = |number: usize| cluster.place(&number.to_string());
+            let steps = steps.into_iter().map(|Step { at, what }| Ok(Step { at, what: what.placed(place)? }));
+            let steps = steps.collect::<Result<_, Failure>>()?;
             cluster.experiment(steps).await
         }
     }
 }
 
-/// What happens to real nodes. They are numbered.
+/// What happens to real nodes. They are named by their places in [`Cluster::nodes`], or in a scenario by their numbers.
 #[derive(Clone, Debug, PartialEq)]
 enum Fault {
     Partition(Vec<Vec<usize>>),
@@ -193,6 +196,24 @@ enum Fault {
     /// A node spreads a message.
     Tell(usize),
     Heal,
+}
+
+impl Fault {
+    /// Replaces the numbers of nodes by their places.
+    fn placed(self, place: impl Fn(usize) -> Result<usize, Failure> + Copy) -> Result<Fault, Failure> {
+        Ok(match self {
+            Fault::Partition(sides) => {
+                let side = |side: Vec<usize>| side.into_iter().map(place).collect();
+                Fault::Partition(sides.into_iter().map(side).collect::<Result<_, _>>()?)
+            }
+            Fault::Cut(from, to) => Fault::Cut(place(from)?, place(to)?),
+            Fault::Pause(node, length) => Fault::Pause(place(node)?, length),
+            Fault::Kill(node) => Fault::Kill(place(node)?),
+            Fault::Stop(node) => Fault::Stop(place(node)?),
+            Fault::Tell(node) => Fault::Tell(place(node)?),
+            Fault::Loss(_) | Fault::Delay(_) | Fault::Heal => self,
+        })
+    }
 }
 
 /// A fault, and when it happens.
@@ -241,9 +262,18 @@ fn steps(scenario: &Scenario) -> Result<Vec<Step>, String> {
 /// A node that takes part.
 struct Participant {
     sid: String,
+    /// The number by which people name it. It does not change when another node ends.
+    number: Option<u64>,
     client: Client,
     /// The nodes to which it sends nothing.
     cut: Vec<NodeAddr>,
+}
+
+impl Participant {
+    /// Its number and its SID, for people.
+    fn name(&self) -> String {
+        self.number.map_or_else(|| self.sid.clone(), |number| format!("{number} ({})", self.sid))
+    }
 }
 
 /// The nodes that take part, and how their user follows what they notice.
@@ -268,13 +298,16 @@ impl Cluster {
         let client = Client::new(connect)?;
         let first = client.stated_address().await?;
         let mut asked = BTreeSet::from([first.authority()]);
-        let mut found = Vec::new();
+        let (mut found, mut absent) = (Vec::new(), BTreeSet::new());
         let mut next = vec![first];
         while !next.is_empty() {
             let asking = next.drain(..).map(|node| participant(client.of(node)));
             for answer in join_all(asking).await.into_iter().flatten() {
-                next.extend(answer.others.into_iter().chain(answer.node.cut.iter().cloned()));
-                found.push((answer.number, answer.node));
+                absent.extend(
+                    answer.others.iter().filter(|other| other.status != "alive").map(|other| other.sid.clone()),
+                );
+                next.extend(answer.others.into_iter().map(|other| other.node).chain(answer.node.cut.iter().cloned()));
+                found.push(answer.node);
             }
             next.retain(|node| asked.insert(node.authority()));
         }
@@ -282,19 +315,30 @@ impl Cluster {
             let why = "no node allows this; start nodes with --chaos, or with `chinwag up`";
             return Err(Failure::Refused(why.to_owned()));
         }
-        found.sort_by_key(|(number, node)| (number.unwrap_or(u64::MAX), node.sid.clone()));
-        Ok(Cluster { nodes: found.into_iter().map(|(_, node)| node).collect(), watch, json })
+        // Nodes without tags are numbered in the order of their SIDs. Those that have failed keep their numbers.
+        if found.iter().all(|node| node.number.is_none()) {
+            let all: BTreeSet<String> = found.iter().map(|node| node.sid.clone()).chain(absent).collect();
+            found
+                .iter_mut()
+                .for_each(|node| node.number = Some(all.iter().take_while(|sid| **sid != node.sid).count() as u64));
+        }
+        found.sort_by_key(|node| (node.number.unwrap_or(u64::MAX), node.sid.clone()));
+        Ok(Cluster { nodes: found, watch, json })
     }
 
-    /// The number of a node that somebody has named by its number or its SID.
-    fn number(&self, name: &str) -> Result<usize, Failure> {
-        let by_sid = self.nodes.iter().position(|node| node.sid == name);
-        let number = by_sid.or_else(|| name.parse().ok().filter(|number| *number < self.nodes.len()));
-        number.ok_or_else(|| {
-            let all: Vec<String> =
-                self.nodes.iter().enumerate().map(|(number, node)| format!("{number} ({})", node.sid)).collect();
-            Failure::Misuse(format!("no node {name:?} takes part; these do: {}", all.join(", ")))
-        })
+    /// The place of a node that somebody has named by its number or its SID.
+    fn place(&self, name: &str) -> Result<usize, Failure> {
+        if let Some(place) = self.nodes.iter().position(|node| node.sid == name) {
+            return Ok(place);
+        }
+        let is_named = |place: &usize| name.parse().is_ok_and(|number| self.nodes[*place].number == Some(number));
+        let why = match (0..self.nodes.len()).filter(is_named).collect::<Vec<usize>>()[..] {
+            [place] => return Ok(place),
+            [] => format!("no node {name:?} takes part; these do"),
+            _ => format!("several nodes have the number {name}; name one by its SID"),
+        };
+        let all: Vec<String> = self.nodes.iter().map(Participant::name).collect();
+        Err(Failure::Misuse(format!("{why}: {}", all.join(", "))))
     }
 
     /// Lets the steps happen, and reports what the nodes notice.
@@ -330,7 +374,7 @@ impl Cluster {
     /// Causes a fault, and returns what was done, for people.
     async fn cause(&mut self, fault: Fault) -> Result<String, Failure> {
         let name = |nodes: &[Participant], number: usize| {
-            nodes.get(number).map_or_else(String::new, |node| format!("node {number} ({})", node.sid))
+            nodes.get(number).map_or_else(String::new, |node| format!("node {}", node.name()))
         };
         match fault {
             Fault::Partition(sides) => {
@@ -470,8 +514,7 @@ fn cut(node: &Participant) -> Value {
 /// What a node has said of itself.
 struct Answer {
     node: Participant,
-    number: Option<u64>,
-    others: Vec<NodeAddr>,
+    others: Vec<Member>,
 }
 
 /// Asks a node whether it takes part, and whom it knows.
@@ -487,8 +530,8 @@ async fn participant(client: Client) -> Option<Answer> {
     let cut = faults.get("cut").and_then(Value::as_array).into_iter().flat_map(Array::iter).flatten();
     let cut = cut.filter_map(|cut| NodeAddr::from_value(cut).ok()).collect();
     let number = me.tags.get(NUMBER).and_then(Value::as_f64).map(|number| number as u64);
-    let others = others.into_iter().filter(|member| member.status != "left").map(|member| member.node).collect();
-    Some(Answer { node: Participant { sid: me.sid, client, cut }, number, others })
+    let others = others.into_iter().filter(|member| member.status != "left").collect();
+    Some(Answer { node: Participant { sid: me.sid, number, client, cut }, others })
 }
 
 #[cfg(test)]

@@ -66,7 +66,7 @@ fn a_query_reaches_a_member_through_another_one() {
 
 #[test]
 fn nodes_are_cut_off_reunited_paused_and_killed() {
-    let [first, second, mut third] = three_nodes();
+    let [first, mut second, third] = three_nodes();
     let at = [&first.node, &second.node, &third.node];
 
     // the first node alone, and the others on one side
@@ -81,9 +81,15 @@ fn nodes_are_cut_off_reunited_paused_and_killed() {
     assert!(paused.contains("pauses for 1s") && paused.contains("suspected"), "{paused}");
     at.iter().for_each(|node| until_alive(node, 3));
 
-    on(at[0], &["chaos", "kill", "2", "--watch", "1ms"]);
-    assert!(!third.ended().success());
+    on(at[0], &["chaos", "kill", "1", "--watch", "1ms"]);
+    assert!(!second.ended().success());
     until_alive(&first.node, 2);
+
+    // the others keep their numbers
+    let again = run(&["chaos", "kill", "1", "--connect", &first.node.to_string()]);
+    assert!(text(&again.stderr).contains("no node \"1\" takes part"), "{again:?}");
+    let paused = on(&first.node, &["chaos", "pause", "2", "--for", "1ms", "--watch", "1ms"]);
+    assert!(paused.contains(&format!("node 2 ({})", third.node.sid())), "{paused}");
 }
 
 /// The program `chinwag up` with four nodes, and the address of the first one.
