@@ -247,7 +247,7 @@ async fn run_group(
         }
         say(&format_args!(
             "\nto try next:\n  open {page} in a browser\n  chinwag call {gid} status get heapTotal --connect {node}\n  \
-             curl -X PUT {page}{gid}/status/get -d '[\"sid\"]'"
+             curl -X POST {page}{gid}/status/get -d '[\"sid\"]'"
         ));
     }
     Ok(heard == everyone)

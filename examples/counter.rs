@@ -23,7 +23,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         });
     // port 0 takes a free one
     let node = Node::builder().port(0).service(counter).start().await?;
-    println!("curl -X PUT http://{}/local/counter/add -d '[3]'", node.addr());
+    println!("curl -X POST http://{}/local/counter/add -d '[3]'", node.addr());
 
     // the same call as that of curl, without a socket
     let total = node.call(Gid::local(), "counter", "add", (3,)).await?.into_value();

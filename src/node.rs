@@ -104,8 +104,9 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     ///
-    /// A node without a prefix is the application's default service: it gets every `PUT` for which the application has no route,
-    /// whatever was registered first. An application that has a default service of its own mounts the node under a prefix (see
+    /// A node without a prefix is the application's default service: it gets every `POST` and `PUT` for which the application has no
+    /// route, whatever was registered first. A `POST` that names no service of the node is answered with status 404.
+    /// An application that has a default service of its own mounts the node under a prefix (see
     /// [`Builder::mounted`](crate::Builder::mounted)), because the default service that is registered last replaces the others.
     /// So does one with a route for all paths, such as a directory of files at `/`, and it registers the node first.
     ///

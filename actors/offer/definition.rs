@@ -155,7 +155,7 @@ impl<I: Instance> Offer<I> {
     /// # run(async |node, shop| {
     /// let stock = Offer::new("stock", Inventory(5).start());
     /// node.offer(stock.handles::<Total>("total").handles::<Restock>("restock")).await?;
-    /// // programs in other languages call it by these names: PUT /shop/stock/total
+    /// // programs in other languages call it by these names: POST /shop/stock/total
     /// assert_eq!(node.call("shop".parse()?, "stock", "total", ()).await?.into_value(), 5.into());
     /// # Ok(()) });
     /// ```

@@ -7,8 +7,8 @@
 //!
 //! ```text
 //! a call                                                   performed by
-//! PUT /local/inventory/reserve [{"item": …}]               the actor of the node that is called
-//! PUT /shop/inventory/reserve [{"item": …}]                the actor of one member of `shop` that offers it
+//! POST /local/inventory/reserve [{"item": …}]              the actor of the node that is called
+//! POST /shop/inventory/reserve [{"item": …}]               the actor of one member of `shop` that offers it
 //! shop.actor::<Reserve>("inventory", "reserve").any()      the same
 //! RemoteRecipient::send(Reserve { .. })                    the actor of one certain node
 //! ```

@@ -9,14 +9,14 @@
 //! their `Host` and their signature are, and the answer says nothing else. An application that hosts a node says it in its own way, with
 //! [`NodeHandle::health`].
 
-use actix_web::{HttpResponse, http::Method};
+use actix_web::HttpResponse;
 use chinwag_actors::handle::NodeHandle;
 
 use super::request::Head;
 
 /// Answers a request if it asks for the health of the node.
 pub(super) async fn answer(request: Head<'_>, node: &NodeHandle) -> Option<HttpResponse> {
-    if request.method() != Method::GET {
+    if !request.is_read() {
         return None;
     }
     let is_well = match request.path() {

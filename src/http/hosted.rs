@@ -20,9 +20,10 @@ use chinwag_protocol::{
 use super::{
     events::EVENTS,
     link::CALLS,
+    reading::is_path_of_call,
     request::Head,
     response::refuse,
-    server::{Answer, Served, answer_call, answer_other},
+    server::{Answer, Served, Unrouted, answer_call, answer_other},
     state::ServerState,
 };
 use crate::tls::Tls;
@@ -65,13 +66,16 @@ pub(crate) fn service(
 /// Answers one request. The application's middleware may read the request afterwards, so it is not cleared.
 async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<ServiceResponse, actix_web::Error> {
     let Hosted { served, guest, .. } = &*hosted;
-    let is_call = request.method() == Method::PUT || [EVENTS, CALLS].contains(&request.path());
-    if !is_call && guest.prefix.is_empty() {
+    let is_call = Head::from(&request).is_call(&guest.prefix);
+    // without a prefix, the node also gets each `POST` to a page that the application does not have
+    let may_be_astray = guest.prefix.is_empty() && request.method() == Method::POST;
+    let is_for_node = is_call && (!may_be_astray || is_path_of_call(request.path()));
+    if guest.prefix.is_empty() && !is_for_node && ![EVENTS, CALLS].contains(&request.path()) {
         // the application has no such page
         return Ok(request.into_response(HttpResponse::NotFound().finish()));
     }
     let is_known = || Head::from(&request).identity().is_some();
-    let response = match request.peer_addr() {
+    let mut response = match request.peer_addr() {
         _ if guest.tls.is_some() && !is_known() => {
             let message = "this node answers only clients with a certificate of its cluster (if there was one, the application's \
                            server lacks Node::on_connect)";
@@ -92,7 +96,7 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
         _ => {
             let body = request.take_payload();
             let (head, prefix) = (Head::from(&request), guest.prefix.as_str());
-            match request.method() == Method::PUT {
+            match is_call {
                 false => {
                     let response = Box::pin(answer_other(head, body, Some(prefix), served)).await;
                     if response.status() == StatusCode::METHOD_NOT_ALLOWED {
@@ -108,6 +112,9 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
             }
         }
     };
+    if may_be_astray && response.extensions().contains::<Unrouted>() {
+        *response.status_mut() = StatusCode::NOT_FOUND;
+    }
     Ok(request.into_response(response))
 }
 

@@ -1,4 +1,4 @@
-//! Calls as HTTP requests: `PUT /GID/SERVICE/METHOD` with an array of arguments, which is answered with `[error, value]`.
+//! Calls as HTTP requests: `POST` or `PUT /GID/SERVICE/METHOD` with an array of arguments, which is answered with `[error, value]`.
 
 mod accepted;
 mod answers;

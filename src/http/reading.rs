@@ -38,26 +38,27 @@ use super::{
 /// in time at 3 Mbit/s.
 pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Why a request is not a call, and the form of the response. The form is typed until the body shows otherwise.
+/// Why a request is not a call, and the form of the response. The form is that of the body, or `None` if it is not known.
 pub(super) struct Refusal {
     pub status: StatusCode,
     pub error: CallError,
-    pub form: Form,
+    pub form: Option<Form>,
     /// The challenge, if the sender has to open another session.
     pub challenge: Option<Challenge>,
 }
 
 impl Refusal {
     fn new(status: StatusCode, message: impl Into<String>) -> Refusal {
-        Refusal { status, error: CallError::new(ErrorKind::BadCall, message), form: Form::Typed, challenge: None }
+        Refusal { status, error: CallError::new(ErrorKind::BadCall, message), form: None, challenge: None }
     }
 
-    pub(super) fn response(self) -> HttpResponse {
+    pub(super) fn response(self, request: Head<'_>) -> HttpResponse {
+        let form = self.form.unwrap_or(request.form());
         match self {
-            Refusal { error, form, challenge: Some(challenge), .. } => {
+            Refusal { error, challenge: Some(challenge), .. } => {
                 Unauthorized { error: Box::new(error), challenge: Some(challenge) }.response(form)
             }
-            Refusal { status, error, form, .. } => refuse(status, error, form),
+            Refusal { status, error, .. } => refuse(status, error, form),
         }
     }
 }
@@ -87,13 +88,18 @@ pub(super) fn call_of(
     node: &NodeHandle,
     state: &ServerState,
 ) -> Result<Call, Box<Refusal>> {
-    let bad = |message: String| Refusal::new(StatusCode::BAD_REQUEST, message);
+    // nodes make no such mistakes, and people cannot read the typed form
+    let bad = |message: String| Refusal { form: Some(Form::Plain), ..Refusal::new(StatusCode::BAD_REQUEST, message) };
     let (gid, service, method) = path(request.path(), prefix).map_err(bad)?;
     let call = Call::new(gid, service, method, Vec::new());
     // this comes before the body, so that a node that is stopping does not wait for the body
     let stopping = |error| Refusal { error, ..Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "") };
     node.check_admits(&call).map_err(stopping)?;
-    let mut context = context(stated, state.longest).map_err(|error| Refusal { error, ..bad(String::new()) })?;
+    let mut context = context(stated, state.longest).map_err(|error| Refusal {
+        form: (error.kind == ErrorKind::BadCall).then_some(Form::Plain),
+        error,
+        ..bad(String::new())
+    })?;
     context.rights = admitted.rights;
     context.peer = request.peer_addr();
     context.identity = request.proven();
@@ -146,7 +152,7 @@ fn take<'a>(
     let (body, charge) = match arrived {
         None => return Err(bad("the body did not arrive in time".to_owned()).into()),
         Some(Err(Unread::TooLarge)) => return Err(too_large(state).into()),
-        Some(Err(Unread::Busy)) => return Err(no_room(Form::Typed).into()),
+        Some(Err(Unread::Busy)) => return Err(no_room(None).into()),
         Some(Err(Unread::BrokeOff(why))) => return Err(bad(format!("the body broke off: {why}")).into()),
         Some(Ok(body)) => body,
     };
@@ -161,7 +167,7 @@ fn take<'a>(
         // Small arguments are bounded by the number of calls under way. But a short text can stand for megabytes of values.
         let bytes = memory_bytes(&values);
         let charge = (bytes > LARGE).then(charge);
-        charge.iter().try_for_each(|charge| charge.settle(bytes)).map_err(|_| no_room(form))?;
+        charge.iter().try_for_each(|charge| charge.settle(bytes)).map_err(|_| no_room(Some(form)))?;
         call.arguments = values;
         return Ok(Taken::Now(Asked { form, large: false, charge }));
     }
@@ -172,7 +178,7 @@ fn take<'a>(
     })))
 }
 
-fn no_room(form: Form) -> Refusal {
+fn no_room(form: Option<Form>) -> Refusal {
     let message = "this node has no room for another large body at present";
     let error = CallError::new(ErrorKind::Busy, message);
     Refusal { error, form, ..Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "") }
@@ -180,7 +186,9 @@ fn no_room(form: Form) -> Refusal {
 
 /// Reads the arguments in a body.
 fn decode(body: &[u8], limits: &Limits) -> Result<Arguments, DecodeError> {
-    if body.is_empty() {
+    // a file that an editor on Windows has saved begins with a byte order mark
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    if body.trim_ascii_start().is_empty() {
         return Ok(Arguments { form: Form::Plain, values: Vec::new() });
     }
     wire::decode_arguments(body, limits)
@@ -188,19 +196,27 @@ fn decode(body: &[u8], limits: &Limits) -> Result<Arguments, DecodeError> {
 
 /// Refuses a body that cannot be decoded.
 fn malformed(body: &[u8], why: &DecodeError) -> Box<Refusal> {
-    let typed = body.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'{');
-    let form = if typed { Form::Typed } else { Form::Plain };
-    Refusal { form, ..Refusal::new(StatusCode::BAD_REQUEST, why.to_string()) }.into()
+    let start = &body[..body.len().min(1_024)];
+    let has = |key: &str| memchr::memmem::find(start, key.as_bytes()).is_some();
+    let (form, message) = match start.trim_ascii_start().first() {
+        Some(b'{') if has("\"type\"") && has("\"value\"") => (Form::Typed, why.to_string()),
+        Some(b'[') => (Form::Plain, why.to_string()),
+        _ => (
+            Form::Plain,
+            r#"the body of a call is a JSON array of its arguments, such as ["sid"] or [{"item": "nut"}]"#.to_owned(),
+        ),
+    };
+    Refusal { form: Some(form), ..Refusal::new(StatusCode::BAD_REQUEST, message) }.into()
 }
 
 /// Reads the arguments in a large body on another thread. The values take more memory than their text, which `charge` counts from then
 /// on.
 async fn decode_elsewhere(body: Bytes, charge: Charge, limits: Limits) -> Result<(Arguments, Charge), Box<Refusal>> {
     // a body that waits for its turn has not stalled
-    charge.settle(bytes_while_waiting(body.len(), &limits)).map_err(|_| no_room(Form::Typed))?;
+    charge.settle(bytes_while_waiting(body.len(), &limits)).map_err(|_| no_room(None))?;
     let decoding = charge.decode(move |charge| {
         let arguments = decode(&body, &limits).map_err(|why| malformed(&body, &why))?;
-        charge.settle(memory_bytes(&arguments.values)).map_err(|_| no_room(arguments.form))?;
+        charge.settle(memory_bytes(&arguments.values)).map_err(|_| no_room(Some(arguments.form)))?;
         Ok((arguments, charge))
     });
     decoding.await.ok_or_else(|| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "the body was not read"))?
@@ -304,6 +320,7 @@ fn path(path: &str, prefix: &str) -> Result<(Gid, Text, Text), String> {
         }
     };
     let rest = path.strip_prefix(prefix).unwrap_or(path);
+    let rest = rest.strip_suffix('/').unwrap_or(rest);
     let mut rest = Some(rest.strip_prefix('/').unwrap_or(rest));
     let mut segment = || {
         let text = rest?;
@@ -317,9 +334,14 @@ fn path(path: &str, prefix: &str) -> Result<(Gid, Text, Text), String> {
             (Gid::new(decode(gid)?).map_err(|why| why.to_string())?, service, method)
         }
         [Some(service), Some(method), None, None] if prefix.is_empty() => (Gid::local(), service, method),
-        _ => return Err(format!("a call is PUT {prefix}/GID/SERVICE/METHOD, not {}", shown())),
+        _ => return Err(format!("a call is POST or PUT {prefix}/GID/SERVICE/METHOD, not {}", shown())),
     };
     Ok((gid, decode(service)?.into(), decode(method)?.into()))
+}
+
+/// Whether a path without a prefix has the form of a call.
+pub(super) fn is_path_of_call(text: &str) -> bool {
+    path(text, "").is_ok()
 }
 
 /// Reads the context of a call from the headers of its request.
@@ -346,6 +368,7 @@ mod tests {
     fn a_path_names_a_group_or_means_local() {
         let named = |text: &str| path(text, "").map(|(gid, service, method)| format!("{gid} {service} {method}"));
         assert_eq!(named("/all/status/get").unwrap(), "all status get");
+        assert_eq!(named("/all/status/get/").unwrap(), "all status get");
         assert_eq!(named("/status/get").unwrap(), "local status get");
         assert_eq!(named("/a%20b/c%2Bd/e").unwrap(), "a b c+d e");
         for text in ["", "/", "/x", "/a/b/c/d", "/%ff/b/c", "//b/c", "/a%2fb/c/d"] {

@@ -7,7 +7,7 @@ use actix_web::{
     dev::ServiceRequest,
     http::{Method, Uri, header::HeaderMap},
 };
-use chinwag_protocol::call::Client;
+use chinwag_protocol::{call::Client, wire::Form};
 
 use super::{identity::Identity, kept::Connection};
 
@@ -62,6 +62,25 @@ impl<'a> Head<'a> {
         &self.head.method
     }
 
+    /// Whether the request only reads a page. actix-http leaves out the body of the response to `HEAD`.
+    pub(super) fn is_read(self) -> bool {
+        matches!(*self.method(), Method::GET | Method::HEAD)
+    }
+
+    /// Whether the request makes a call. Nodes send `PUT`. Others should send `POST`, which proxies do not repeat.
+    pub(super) fn is_call(self, prefix: &str) -> bool {
+        match *self.method() {
+            Method::PUT => true,
+            Method::POST => !is_of_dashboard(self.path().strip_prefix(prefix).unwrap_or_default()),
+            _ => false,
+        }
+    }
+
+    /// The form of a refusal that comes before the body. Nodes of the JavaScript reference send `PUT`, and read only the typed form.
+    pub(super) fn form(self) -> Form {
+        if self.method() == Method::PUT { Form::Typed } else { Form::Plain }
+    }
+
     pub(super) fn uri(self) -> &'a Uri {
         &self.head.uri
     }
@@ -78,4 +97,10 @@ impl<'a> Head<'a> {
     pub(super) fn peer_addr(self) -> Option<SocketAddr> {
         self.head.peer_addr
     }
+}
+
+/// Whether the dashboard takes a `POST` to this path. A group with the name `dashboard` can still be called.
+fn is_of_dashboard(path: &str) -> bool {
+    let relayed = path.strip_prefix("/dashboard/on/");
+    ["/dashboard/session", "/dashboard/session/end"].contains(&path) || relayed.is_some_and(|call| call.contains('/'))
 }

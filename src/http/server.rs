@@ -1,8 +1,9 @@
 //! The HTTP server: each request becomes a [`Call`], and each reply a response.
 //!
 //! ```text
-//! PUT /GID/SERVICE/METHOD   [argument, …]  -> 200  [error, value]
-//! PUT /SERVICE/METHOD                      -> the same on `local`
+//! POST /GID/SERVICE/METHOD  [argument, …]  -> 200  [error, value]
+//! POST /SERVICE/METHOD                     -> the same on `local`
+//! PUT                                      -> the same as POST; nodes send it, as those of the JavaScript reference do
 //! GET /local/membership/events             -> 200  server-sent events, see `events.rs`
 //! GET /local/comm/calls                    -> 101  a link of another node, see `link/`
 //! GET /healthz, GET /readyz                -> 200  or 503, see `health.rs`
@@ -34,12 +35,15 @@ use actix_service::{ServiceFactory, fn_service};
 use actix_web::{
     HttpResponse,
     dev::Payload,
-    http::{Method, StatusCode, Uri},
+    http::{
+        Method, StatusCode, Uri,
+        header::{ALLOW, HeaderValue},
+    },
 };
 use chinwag_actors::{crossing::Crossing, handle::NodeHandle, request::Response};
 use chinwag_protocol::{
     auth::BodyHasher,
-    call::{Call, CallError, ErrorKind, Reply},
+    call::{Call, CallError, ErrorKind, Performed as Ran, Reply},
     identity::NodeAddr,
     wire::Form,
 };
@@ -97,7 +101,7 @@ pub(crate) fn service(
 async fn serve(request: Request, served: Rc<Served>) -> Result<Sent, Infallible> {
     let mut request = Cleared(request);
     let body = request.0.take_payload();
-    if request.0.method() != Method::PUT {
+    if !Head::from(&request.0).is_call("") {
         let response = Box::pin(answer_other(Head::from(&request.0), body, None, &served)).await;
         return Ok(response.into());
     }
@@ -157,7 +161,7 @@ pub(super) async fn answer_call<'a>(request: Head<'_>, body: Payload, prefix: &s
     };
     let Asked { form, large, charge } = match read(&mut call, &admitted, body, state).await {
         Ok(asked) => asked,
-        Err(refusal) => return Answer::Now(refusal.response()),
+        Err(refusal) => return Answer::Now(refusal.response(request)),
     };
     asking.iter().for_each(Asking::complete);
     if let Err(refused) = check_arrived(request, &call, node, form) {
@@ -203,7 +207,7 @@ fn enter(request: Head<'_>, prefix: &str, node: &NodeHandle, state: &ServerState
     let admitted = state.gate.check(request, &stated, prefix);
     let admitted = admitted.map_err(|refused| NoCall::Unauthorized(Box::new(refused)))?;
     let call = call_of(request, &stated, prefix, &admitted, node, state);
-    let call = call.map_err(|refusal| NoCall::Refused(Box::new(refusal.response())))?;
+    let call = call.map_err(|refusal| NoCall::Refused(Box::new(refusal.response(request))))?;
     Ok((admitted, call))
 }
 
@@ -228,13 +232,22 @@ pub(super) struct Performed<'a> {
     _held: (UnderWay<'a>, Option<Asking>, Option<Charge>),
 }
 
+/// Marks the response to a call on a group or a service that the node does not have.
+pub(super) struct Unrouted;
+
 impl Performed<'_> {
     /// Answers the request of the call.
     pub(super) fn respond(self, reply: Reply, request: Head<'_>, served: &Served) -> HttpResponse {
         if let Some((peer, connection)) = self.keeper.filter(|_| reply.is_ok()).zip(request.connection()) {
             connection.keeper().keep_for(&served.node, peer);
         }
-        respond(StatusCode::OK, reply, self.form, self.large, &served.state.limits)
+        let is_unknown = |why: &CallError| matches!(why.kind, ErrorKind::UnknownGroup | ErrorKind::UnknownService);
+        let is_unrouted = reply.as_ref().is_err_and(|why| is_unknown(why) && why.performed() == Ran::No);
+        let mut response = respond(StatusCode::OK, reply, self.form, self.large, &served.state.limits);
+        if is_unrouted {
+            response.extensions_mut().insert(Unrouted);
+        }
+        response
     }
 }
 
@@ -251,10 +264,10 @@ fn refuse_at_once(
     }
     if state.closed.load(Ordering::Acquire) {
         let error = CallError::stopping("the node is stopping");
-        return Some(refuse(StatusCode::SERVICE_UNAVAILABLE, error, Form::Typed));
+        return Some(refuse(StatusCode::SERVICE_UNAVAILABLE, error, request.form()));
     }
     let too_old = stated.version.first.and_then(|version| check_version(version).err())?;
-    Some(refuse(StatusCode::UPGRADE_REQUIRED, too_old, Form::Typed))
+    Some(refuse(StatusCode::UPGRADE_REQUIRED, too_old, request.form()))
 }
 
 /// Answers a request that is no call. `prefix` is `None` on the node's own server.
@@ -301,8 +314,7 @@ pub(super) async fn answer_other(
         Err(refused) => return refuse_unauthorized(refused, body, state).await,
     };
     if !is_events {
-        let message = format!("Method {} not allowed: a call is PUT {prefix}/GID/SERVICE/METHOD", request.method());
-        return refuse(StatusCode::METHOD_NOT_ALLOWED, CallError::new(ErrorKind::BadCall, message), Form::Plain);
+        return not_allowed(request, prefix);
     }
     if node.is_stopping() {
         let error = CallError::stopping("the node is stopping");
@@ -314,6 +326,24 @@ pub(super) async fn answer_other(
     // nothing follows the stream
     asking.iter().for_each(Asking::complete);
     events::stream(node, request.client(), state.heartbeat, asking).await
+}
+
+/// Refuses the method of a request, and names those that its path allows.
+fn not_allowed(request: Head<'_>, prefix: &str) -> HttpResponse {
+    let allowed = match request.path().strip_prefix(prefix).unwrap_or_default() {
+        // without a dashboard, or in an application's server, nothing is there
+        "" | "/" | "/healthz" | "/readyz" | "/metrics" if request.is_read() => "",
+        "" | "/" | "/healthz" | "/readyz" | "/metrics" => "GET, HEAD",
+        EVENTS | CALLS => "GET, POST, PUT",
+        _ => "POST, PUT",
+    };
+    let message = format!(
+        "Method {} not allowed: a call is PUT {prefix}/GID/SERVICE/METHOD, or better POST, which proxies do not repeat",
+        request.method()
+    );
+    let mut response = refuse(StatusCode::METHOD_NOT_ALLOWED, CallError::new(ErrorKind::BadCall, message), Form::Plain);
+    response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
+    response
 }
 
 /// Refuses a request whose sender may not call the node.

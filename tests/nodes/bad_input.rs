@@ -42,7 +42,19 @@ fn refused() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         ("an unknown method", put("/local/status/nothing", "[]"), "UnknownMethod"),
         ("a property of every object", put("/local/status/constructor", "[]"), "UnknownMethod"),
         ("GET", head("GET /local/status/get"), "405"),
-        ("POST", head("POST /local/status/get"), "405"),
+        ("PATCH", head("PATCH /local/status/get"), "allow: POST, PUT\r\n"),
+        ("DELETE on a page", head("DELETE /healthz"), "allow: GET, HEAD\r\n"),
+        (
+            "an object from a person",
+            put("/local/status/get", r#"{"type":"nut"}"#),
+            r#"[{"name":"BadCall","message":"the body of"#,
+        ),
+        ("a path from a person", put("/a/b/c/d", "[]"), r#"[{"name":"BadCall""#),
+        (
+            "a form of another site",
+            b"POST /local/status/stop HTTP/1.1\r\nHost: localhost\r\nOrigin: null\r\n\r\n".to_vec(),
+            "403",
+        ),
         ("OPTIONS", head("OPTIONS /local/status/get"), "405"),
         ("a stranger's name", host("evil.example"), "403"),
         ("a stranger's name that looks like ours", host("localhost.evil.example"), "403"),
@@ -101,6 +113,23 @@ fn invalid_requests_are_refused_and_the_node_keeps_serving() {
     });
 }
 
+#[tokio::test]
+async fn head_is_answered_like_get_and_without_a_body() {
+    let node = node().await;
+    let address = node.server().address();
+    for path in ["/healthz", "/readyz", "/metrics"] {
+        let answer = off_thread(move || {
+            let mut stream = TcpStream::connect(address).unwrap();
+            let request = format!("HEAD {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+            stream.write_all(request.as_bytes()).unwrap();
+            std::io::read_to_string(stream).unwrap()
+        });
+        let answer = answer.await;
+        assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("\r\n\r\n"), "{path}: {answer}");
+    }
+    node.stop().await;
+}
+
 #[test]
 fn plain_json_is_answered_in_plain_json_and_the_typed_form_in_the_typed_form() {
     actix_web::rt::System::new().block_on(async {
@@ -120,6 +149,10 @@ fn plain_json_is_answered_in_plain_json_and_the_typed_form_in_the_typed_form() {
         // people omit the body
         let none = off_thread(move || raw(address, &put("/local/counter/count", ""))).await;
         assert!(none.ends_with("[null,1]"), "{none}");
+        // they send POST, end a path with a slash, and save a body with a byte order mark
+        let post = "POST /local/status/get/ HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\n\u{feff}[\"sid\"]";
+        let posted = off_thread(move || raw(address, post.as_bytes())).await;
+        assert!(posted.ends_with(&format!(r#"[null,"{sid}"]"#)), "{posted}");
         node.stop().await;
     });
 }

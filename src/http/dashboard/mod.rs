@@ -84,7 +84,7 @@ pub(super) async fn answer(
 ) -> Option<HttpResponse> {
     let dashboard = gate.dashboard()?;
     let path = request.path().strip_prefix(prefix)?;
-    let is_get = request.method() == Method::GET;
+    let is_get = request.is_read();
     let response = match path {
         // the page's own addresses are relative to its folder
         "" if is_get => {

@@ -12,7 +12,7 @@ mod families;
 use actix_web::{
     HttpResponse,
     http::{
-        Method, StatusCode,
+        StatusCode,
         header::{ACCEPT, Accept, from_comma_delimited},
     },
     mime,
@@ -35,7 +35,7 @@ const OPEN_METRICS: &str = "application/openmetrics-text";
 
 /// Answers a request for the figures of a node, or returns `None` for any other request.
 pub(super) async fn answer(request: Head<'_>, prefix: &str, node: &NodeHandle, gate: &Gate) -> Option<HttpResponse> {
-    if request.method() != Method::GET || request.path().strip_prefix(prefix) != Some(PATH) {
+    if !request.is_read() || request.path().strip_prefix(prefix) != Some(PATH) {
         return None;
     }
     let admitted = gate.check_reader(request, prefix);

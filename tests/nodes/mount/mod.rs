@@ -110,6 +110,12 @@ async fn the_applications_own_routes_win_in_either_order() {
         assert!(ask(address, put("/counter/count", "[]")).await.ends_with("[null,2]"));
         let unknown = ask(address, get("/favicon.ico")).await;
         assert!(unknown.starts_with("HTTP/1.1 404"), "{unknown}");
+        for (path, status) in
+            [("/local/counter/read", 200), ("/orders", 404), ("/orders/7", 404), ("/api/orders/7", 404)]
+        {
+            let answer = ask(address, format!("POST {path} HTTP/1.1\r\nHost: localhost\r\n\r\n")).await;
+            assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {answer}");
+        }
         node.stop().await;
         let stopped = ask(address, put("/local/counter/count", "[]")).await;
         assert!(stopped.starts_with("HTTP/1.1 503") && stopped.contains("Stopping"), "{stopped}");
