@@ -99,7 +99,7 @@ fn generate(file: Option<&Path>) -> Result<(), String> {
     options.write(true).create_new(true);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let written = options.open(file).and_then(|mut file| writeln!(file, "{secret}"));
+    let written = options.open(file).and_then(|mut file| writeln!(file, "{secret}").and_then(|()| file.sync_all()));
     written.map_err(|why| format!("cannot write {}: {why}", file.display()))
 }
 

@@ -1,4 +1,6 @@
-//! Replacing a file as a whole: the keys of a node, its state, and the values of its store.
+//! Changes to files that outlast a crash of the machine: the keys of a node, its state, and the values of its store.
+//!
+//! A name is on the disk only once its folder is synchronized.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -29,6 +31,20 @@ pub(crate) fn replace_file(file: &Path, new: &Path, options: &OpenOptions, conte
     replaced
 }
 
+/// Removes a file, so that it does not return after a crash.
+pub(crate) fn remove_file(file: &Path) -> io::Result<()> {
+    fs::remove_file(file)?;
+    sync_folder(file)
+}
+
+/// Creates a folder and those above it, unless they exist, so that a crash does not lose them with the files in them.
+pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
+    let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !folder.exists();
+    let missing: Vec<&Path> = folder.ancestors().take_while(is_missing).collect();
+    fs::create_dir_all(folder)?;
+    missing.into_iter().try_for_each(sync_folder)
+}
+
 /// Brings the names in the folder of a file to the disk.
 fn sync_folder(file: &Path) -> io::Result<()> {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -44,7 +60,7 @@ mod tests {
     #[test]
     fn a_file_that_cannot_be_replaced_stays_and_nothing_else_is_left() {
         let folder = std::env::temp_dir().join(format!("chinwag-replace-{}", std::process::id()));
-        fs::create_dir_all(folder.join("folder")).unwrap();
+        create_folder(&folder.join("folder")).unwrap();
         let (file, new) = (folder.join("file"), folder.join("file.new"));
         let options = OpenOptions::new().write(true).create(true).truncate(true).clone();
         // a crash has left the second one
@@ -55,6 +71,8 @@ mod tests {
         }
         assert!(replace_file(&folder.join("folder"), &new, &options, b"text").is_err());
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 2);
+        remove_file(&file).unwrap();
+        assert_eq!(remove_file(&file).unwrap_err().kind(), io::ErrorKind::NotFound);
         fs::remove_dir_all(&folder).unwrap();
     }
 }

@@ -51,6 +51,7 @@ use crate::{
     mount::Mount,
     node::Node,
     plan::{Plan, seed_of},
+    replace::create_folder,
     server_handle::ServerHandle,
     store,
     tls::Tls,
@@ -74,7 +75,7 @@ impl Setup {
     /// Creates the folder for values, if the node keeps any, and adds the service that uses it.
     pub(crate) fn open_store(&mut self) -> Result<Option<store::StoreLoad>, StartError> {
         let Some(folder) = &self.config.store else { return Ok(None) };
-        std::fs::create_dir_all(folder).map_err(|why| StartError::Store(folder.clone(), why))?;
+        create_folder(folder).map_err(|why| StartError::Store(folder.clone(), why))?;
         let (service, load) = store::service(folder);
         // a service of the application can take its place
         self.services.insert(0, service);

@@ -3,7 +3,7 @@
 use std::{
     fs::OpenOptions,
     io,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{Arc, mpsc},
     time::{SystemTime, UNIX_EPOCH},
 };
@@ -17,6 +17,7 @@ use fd_lock::RwLock;
 use tokio::sync::oneshot;
 
 use super::folder::{DataError, Folder};
+use crate::replace::create_folder;
 
 /// The stack of the thread, in bytes. Reading a state nests as deeply as a message may.
 const STACK: usize = 2 << 20;
@@ -97,14 +98,14 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
 }
 
 /// Opens the file whose lock keeps other nodes away.
-fn lock_file(folder: &PathBuf) -> Result<RwLock<std::fs::File>, DataError> {
-    let opened = std::fs::create_dir_all(folder).and_then(|()| {
+fn lock_file(folder: &Path) -> Result<RwLock<std::fs::File>, DataError> {
+    let opened = create_folder(folder).and_then(|()| {
         let path = folder.join("lock");
         let created = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
         // on a disk that takes no changes, the lock of an earlier start will do
         created.or_else(|why| OpenOptions::new().read(true).open(&path).map_err(|_| why))
     });
-    opened.map(RwLock::new).map_err(|why| DataError::Folder { folder: folder.clone(), why })
+    opened.map(RwLock::new).map_err(|why| DataError::Folder { folder: folder.to_owned(), why })
 }
 
 /// Reads the state, and reserves the life of the process that begins.

@@ -22,7 +22,7 @@ use chinwag_protocol::{
     wire::{self, Limits},
 };
 
-use crate::replace::replace_file;
+use crate::replace::{create_folder, remove_file, replace_file};
 
 /// The longest value, in bytes of its text. A message cannot be longer either.
 const VALUE: usize = 8 << 20;
@@ -142,9 +142,13 @@ impl Folder {
     /// Removes the value at a place, and returns it.
     pub(super) fn del(&mut self, place: &Place) -> Result<Value, CallError> {
         let value = self.get(place)?;
-        fs::remove_file(self.file(place)).map_err(|why| self.failed(&why))?;
-        self.contents()?.remove(place);
-        Ok(value)
+        let file = self.file(place);
+        let removed = remove_file(&file);
+        // the file is gone also if only its folder could not be synchronized
+        if !file.exists() {
+            self.contents()?.remove(place);
+        }
+        removed.map(|()| value).map_err(|why| self.failed(&why))
     }
 
     fn file(&self, place: &Place) -> PathBuf {
@@ -164,7 +168,7 @@ impl Folder {
     }
 
     fn read(&self) -> io::Result<Contents> {
-        fs::create_dir_all(&self.path)?;
+        create_folder(&self.path)?;
         let mut contents = Contents::default();
         for entry in fs::read_dir(&self.path)? {
             let path = entry?.path();
