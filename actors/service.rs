@@ -154,6 +154,20 @@ impl Scope {
         self.context()?.trace.as_ref()
     }
 
+    /// The header `tracestate` of the answered call, which is passed on with its [trace](Scope::trace).
+    ///
+    /// ```
+    /// use chinwag_actors::service::{Scope, Service};
+    /// use chinwag_protocol::call::CallError;
+    /// let traced = Service::new("traced", |_| ()).async_method("state", |_: &mut (), scope: Scope, ()| async move {
+    ///     Ok::<_, CallError>(scope.trace_state().map(str::to_owned))
+    /// });
+    /// # let _ = traced;
+    /// ```
+    pub fn trace_state(&self) -> Option<&str> {
+        Some(self.context()?.trace_state.as_ref()?.as_str())
+    }
+
     /// The context of the call that is answered. `None` while the state of a service is constructed.
     fn context(&self) -> Option<&CallContext> {
         self.node.caller().served()

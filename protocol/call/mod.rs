@@ -30,7 +30,7 @@ pub use self::{
     outcome::{reply_from_result, result_from_reply},
     reply::{Aggregate, Answer, GroupReply, Reply, reply_from_pair, reply_to_pair},
     rights::Rights,
-    trace::{TraceParent, TraceParentError},
+    trace::{TraceParent, TraceParentError, TraceState},
 };
 use crate::{
     identity::{Gid, NodeAddr, is_path_segment},
@@ -131,6 +131,8 @@ pub struct CallContext {
     pub request: Option<Text>,
     /// The place of the call in a distributed trace, which calls that serve it inherit.
     pub trace: Option<TraceParent>,
+    /// What tracing systems have added to that trace.
+    pub trace_state: Option<TraceState>,
     /// Whether the call came from another node or program, or serves a call that did. It is not sent; the entry point
     /// of outside calls sets it.
     pub outside: bool,
@@ -156,6 +158,7 @@ impl CallContext {
             depth: 0,
             request: None,
             trace: None,
+            trace_state: None,
             outside: false,
             peer: None,
             identity: None,

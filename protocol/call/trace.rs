@@ -8,7 +8,7 @@
 //! Nodes pass it on unchanged with the calls that a call makes, as the recommendation asks of programs that take no part in a
 //! trace. A malformed one is ignored, and never an error.
 
-use std::{fmt, str::FromStr};
+use std::{fmt, str::FromStr, sync::Arc};
 
 /// The trace that a call belongs to, and the operation in it that made the call.
 ///
@@ -85,6 +85,49 @@ fn bytes<const N: usize>(digits: &str) -> Result<[u8; N], TraceParentError> {
     }
 }
 
+/// What tracing systems add to a trace: the header `tracestate`. Nodes pass it on with the [`TraceParent`], and do not interpret it.
+///
+/// ```
+/// use chinwag_protocol::call::TraceState;
+/// let state = TraceState::of_headers(["rojo=00f067aa0ba902b7", "congo=t61rcWkgMzE"]).unwrap();
+/// assert_eq!(state.as_str(), "rojo=00f067aa0ba902b7,congo=t61rcWkgMzE");
+/// ```
+// the pointer is thin, because the context is a part of the future of every call
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TraceState(Arc<String>);
+
+impl TraceState {
+    /// The length in bytes that the recommendation asks every program to pass on.
+    const MAX_BYTES: usize = 512;
+
+    /// Joins the values of the headers, in their order. Malformed entries are left out, and so are those that do not fit into 512
+    /// bytes. Returns `None` if no entry remains.
+    ///
+    /// ```
+    /// assert_eq!(chinwag_protocol::call::TraceState::of_headers([" , nonsense"]), None);
+    /// ```
+    pub fn of_headers<'a>(values: impl IntoIterator<Item = &'a str>) -> Option<TraceState> {
+        let is_entry = |entry: &&str| entry.contains('=') && entry.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+        let mut state = String::new();
+        for entry in values.into_iter().flat_map(|value| value.split(',')).map(str::trim).filter(is_entry) {
+            let comma = if state.is_empty() { "" } else { "," };
+            if state.len() + comma.len() + entry.len() <= TraceState::MAX_BYTES {
+                state.extend([comma, entry]);
+            }
+        }
+        (!state.is_empty()).then(|| TraceState(Arc::new(state)))
+    }
+
+    /// Returns the value of the header.
+    ///
+    /// ```
+    /// assert_eq!(chinwag_protocol::call::TraceState::of_headers(["a=1 , b=2"]).unwrap().as_str(), "a=1,b=2");
+    /// ```
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
 /// A text that is not version 00 of `traceparent`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a traceparent of version 00 (00-TRACE-PARENT-FLAGS in lower-case hexadecimal)")]
@@ -120,6 +163,13 @@ mod tests {
         ] {
             assert_eq!(text.parse::<TraceParent>(), Err(TraceParentError), "{text}");
         }
+    }
+
+    #[test]
+    fn a_long_state_loses_whole_entries() {
+        let (long, fitting) = (format!("long={}", "x".repeat(600)), format!("b={}", "x".repeat(506)));
+        let state = TraceState::of_headers(["a=1", &long, &fitting, "c=3"]).unwrap();
+        assert_eq!(state.as_str(), format!("a=1,{fitting}"));
     }
 
     proptest! {

@@ -53,6 +53,8 @@ pub(crate) static RIGHTS: HeaderName = HeaderName::from_static("chinwag-rights")
 static SIGNED: [&HeaderName; 4] = [&DEADLINE, &DEPTH, &REQUEST, &RIGHTS];
 /// The place of the call in a distributed trace (W3C Trace Context).
 pub(crate) static TRACE: HeaderName = HeaderName::from_static("traceparent");
+/// What tracing systems have added to that trace.
+pub(crate) static TRACE_STATE: HeaderName = HeaderName::from_static("tracestate");
 /// The version of the protocol that the sender speaks. Requests of people and of reference nodes state none.
 pub(crate) static VERSION: HeaderName = HeaderName::from_static("chinwag-version");
 /// [`CURRENT_VERSION`], as the value of a header.

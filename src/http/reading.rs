@@ -15,7 +15,7 @@ use chinwag_actors::{
 };
 use chinwag_protocol::{
     auth::{BodyHasher, Challenge},
-    call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind},
+    call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, TraceState},
     identity::Gid,
     value::{Text, memory_bytes},
     wire::{self, Arguments, DecodeError, Form, Limits},
@@ -24,7 +24,7 @@ use futures_util::{FutureExt as _, StreamExt as _, future::LocalBoxFuture};
 use percent_encoding::percent_decode_str;
 
 use super::{
-    DEADLINE, DEPTH,
+    DEADLINE, DEPTH, TRACE_STATE,
     decoding::{bytes_while_waiting, decode_short},
     gate::{Admitted, Unauthorized},
     request::Head,
@@ -100,6 +100,10 @@ pub(super) fn call_of(
         error,
         ..bad(String::new())
     })?;
+    if context.trace.is_some() {
+        let values = request.headers().get_all(&TRACE_STATE).filter_map(|value| value.to_str().ok());
+        context.trace_state = TraceState::of_headers(values);
+    }
     context.rights = admitted.rights;
     context.peer = request.peer_addr();
     context.identity = request.proven();

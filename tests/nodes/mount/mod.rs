@@ -463,7 +463,7 @@ async fn events_are_streamed_under_the_prefix() {
 async fn a_trace_and_a_request_id_follow_nested_calls_and_malformed_ones_do_not() {
     const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     let told = Service::new("told", |_| ()).async_method("context", |(), scope: Scope, ()| async move {
-        let trace = scope.trace().map(ToString::to_string);
+        let trace = scope.trace().map(|trace| format!("{trace}{}", scope.trace_state().unwrap_or_default()));
         Ok::<_, CallError>((trace, scope.request_id().map(str::to_owned), scope.peer().is_some()))
     });
     let far = Node::builder().port(0).service(told).start().await.unwrap();
@@ -480,6 +480,7 @@ async fn a_trace_and_a_request_id_follow_nested_calls_and_malformed_ones_do_not(
     let server = serve(listener, 1, near.mount());
     for (headers, trace) in [
         (format!("traceparent: {TRACE}"), format!("\"{TRACE}\"")),
+        (format!("traceparent: {TRACE}\r\ntracestate: a=1, b=2\r\ntracestate: c=3"), format!("\"{TRACE}a=1,b=2,c=3\"")),
         (format!("traceparent: {TRACE}\r\ntraceparent: {TRACE}"), "null".to_owned()),
         (format!("traceparent: {}", TRACE.to_uppercase()), "null".to_owned()),
     ] {
