@@ -1,4 +1,5 @@
 # Alert rules for Prometheus, which asks each node for /metrics. The times and bounds are guesses: adapt them to your cluster.
+# Give each cluster a job of its own.
 groups:
   - name: chinwag
     rules:
@@ -15,7 +16,7 @@ groups:
           summary: "Members fail and return, says {{ $labels.instance }}"
           description: "Their machines are overloaded, or the network loses connections. Look at their load, or raise --probe-interval on all nodes."
       - alert: ChinwagViewsDiffer
-        expr: max(chinwag_members{status="alive"}) - min(chinwag_members{status="alive"}) > 0
+        expr: max by (job) (chinwag_members{status="alive"}) - min by (job) (chinwag_members{status="alive"}) > 0
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -28,6 +29,13 @@ groups:
         annotations:
           summary: "{{ $labels.part }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
           description: "At 100%, the node refuses more. The operating guide says what each part is."
+      - alert: ChinwagCertificateExpires
+        # the last quarter of its lifetime, and at most its last 30 days
+        expr: chinwag_certificate_remaining_seconds <= clamp_max(chinwag_certificate_lifetime_seconds / 4, 30 * 86400)
+        labels: { severity: critical }
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Renew it. The node reads the new files by itself; its log says so, or why it cannot use them."
       - alert: ChinwagStateNotSaved
         expr: chinwag_load_entries{part="data.failing"} > 0
         for: 1m
@@ -44,7 +52,8 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.service }} on {{ $labels.instance }} fail"
       - alert: ChinwagCallsSlow
-        expr: histogram_quantile(0.99, sum by (le, service) (rate(chinwag_call_duration_seconds_bucket[5m]))) > 1
+        # `chinwag logs -f` waits for lines on purpose
+        expr: histogram_quantile(0.99, sum by (le, service) (rate(chinwag_call_duration_seconds_bucket{service!="log"}[5m]))) > 1
         for: 10m
         labels: { severity: warning }
         annotations:

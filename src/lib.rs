@@ -83,6 +83,8 @@ mod text;
 mod tls {
     use std::any::Any;
 
+    use chinwag_actors::{handle::NodeHandle, load::Fill};
+
     use crate::http::identity::Identity;
 
     /// What TLS needs. Without the feature `tls` there is no value of this type.
@@ -96,6 +98,14 @@ mod tls {
 
         pub(crate) fn identity_of_any(&self, _: &dyn Any) -> Option<Identity> {
             match *self {}
+        }
+
+        pub(crate) fn validity(&self) -> Option<Fill> {
+            match *self {}
+        }
+
+        pub(crate) async fn watch(self, _: NodeHandle) {
+            match self {}
         }
     }
 }

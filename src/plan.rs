@@ -6,6 +6,7 @@ use chinwag_actors::{
     durable::Durable,
     environment::{Environment, GroupServices},
     handle::NodeHandle,
+    load::CERTIFICATE,
     node,
     offer::AnyOffer,
     service::AnyService,
@@ -66,6 +67,7 @@ impl Plan {
         let Plan { me, limits, tls, settings, services, distributed, children, seed, durable, stop, .. } = self;
         let (reachable, lost, keys, server, faults) = (self.reachable, self.lost, self.keys, self.server, self.faults);
         let peers = server.peers.clone();
+        let (watched, certified) = (tls.clone(), tls.clone());
         let transport = move || -> Rc<dyn Transport> {
             let transport =
                 HttpTransport::new(limits.clone()).sharing(peers.clone()).with_keys(keys.clone()).secured(tls.clone());
@@ -81,7 +83,9 @@ impl Plan {
         environment.heap = heap;
         environment.about = about;
         let stored = move || self.store.as_ref().map(|load| load.borrow().clone()).unwrap_or_default();
-        environment.load = Some(Box::new(move || [server.load(), stored()].concat()));
+        let certificate =
+            move || Vec::from_iter(certified.as_ref().and_then(Tls::validity).map(|fill| (CERTIFICATE, fill)));
+        environment.load = Some(Box::new(move || [server.load(), stored(), certificate()].concat()));
         let life = durable.as_ref().map_or_else(incarnation, |(_, life)| *life);
         environment.incarnation = life;
         environment.durable = durable.map(|(durable, _)| durable);
@@ -99,7 +103,11 @@ impl Plan {
             // an error means that the node is gone already
             let _ = stop.send(());
         });
-        node::start(environment)
+        let node = node::start(environment);
+        if let Some(tls) = watched {
+            tokio::spawn(tls.watch(node.clone()));
+        }
+        node
     }
 }
 

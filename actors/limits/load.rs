@@ -27,6 +27,9 @@
 //! | `http.connections`, `http.slowBytes` | connections of clients, and the memory of bodies that have not arrived, of calls with large bodies and of answers that are not read; not in a simulation | [`Settings`](crate::settings::Settings), 32 of the largest bodies |
 //! | `http.peerBytes` | the memory of large answers that arrive, and of large requests of gossip under way | 32 of the largest bodies |
 //! | `membership.members` … `membership.subscribers` | this node's view | [`swim::SwimConfig`](chinwag_protocol::swim::SwimConfig) |
+//! | `tls.secondsLeft` | with TLS: how long the node's certificate is still valid | its whole lifetime |
+//!
+//! Not every entry is a [limit](is_limit). Those that are none have `limit: false`.
 //!
 //! An operator sees which queue refuses with `Busy`, and what takes a node's memory. A simulation checks that no bound is
 //! exceeded, and that everything under way comes to an end.
@@ -67,6 +70,55 @@ impl Fill {
     pub fn share(self) -> f64 {
         self.held as f64 / self.most.max(1) as f64
     }
+}
+
+/// The caches. A full one drops its oldest entries, so a healthy node fills them in time.
+const CACHES: [&str; 14] = [
+    "gossip.retained",
+    "gossip.retainedBytes",
+    "gossip.totalBytes",
+    "gossip.deletedGroupBytes",
+    "gossip.outcomes",
+    "gossip.outcomeBytes",
+    "gossip.lives",
+    "gossip.earlierLives",
+    "gossip.opaqueIds",
+    "gossip.earlierOpaqueIds",
+    "gossip.strangers",
+    "membership.gone",
+    "membership.addresses",
+    "sessions",
+];
+
+/// Returns whether an entry of the [`Load`] is a limit: the node refuses or delays work when it is full. Only then is its
+/// [share](Fill::share) a reason for an alarm. The other entries are caches, counts and times.
+///
+/// ```
+/// use chinwag_actors::load::is_limit;
+/// assert!(is_limit("calls") && is_limit("gossip.queued"));
+/// assert!(!is_limit("gossip.retained"));
+/// ```
+pub fn is_limit(name: &str) -> bool {
+    !CACHES.contains(&name) && !name.starts_with("data.") && !["unauthorizedRequests", CERTIFICATE].contains(&name)
+}
+
+/// The entry of the [`Load`] that has the seconds for which the node's certificate is still valid, out of those of its lifetime.
+///
+/// ```
+/// assert!(!chinwag_actors::load::is_limit(chinwag_actors::load::CERTIFICATE));
+/// ```
+pub const CERTIFICATE: &str = "tls.secondsLeft";
+
+/// Returns whether a [certificate](CERTIFICATE) should have been renewed: it is in the last quarter of its lifetime, and in its last 30
+/// days. Tools that renew certificates do so earlier, when a third or a half is left.
+///
+/// ```
+/// use chinwag_actors::load::{Fill, is_expiring};
+/// let days = |left: u64, of: u64| Fill { held: left * 86_400, most: of * 86_400 };
+/// assert!(is_expiring(days(20, 90)) && !is_expiring(days(30, 90)) && !is_expiring(days(40, 3_650)));
+/// ```
+pub fn is_expiring(certificate: Fill) -> bool {
+    certificate.held <= (certificate.most / 4).min(30 * 86_400)
 }
 
 /// The fills of one node, by name. The [module](self) lists the names.

@@ -4,13 +4,13 @@ use std::{cell::RefCell, rc::Rc, sync::Arc};
 
 use chinwag_protocol::{
     group::{MAX_GROUPS, MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES},
-    value::Value,
+    value::{Object, Value},
 };
 
 use super::{gossip::GossipState, membership::SharedMembership};
 use crate::{
     dispatch::table::Table,
-    limits::load::{Fill, Load},
+    limits::load::{Fill, Load, is_limit},
     outbound::lanes::Lanes,
     wiring::{doors::Doors, state::NodeState},
 };
@@ -81,7 +81,13 @@ impl LoadSources {
 
     /// Reads the load as the answer of `status.get("load")`.
     pub(crate) fn to_value(&self, state: &NodeState) -> Value {
-        let fill = |fill: Fill| Value::Object([("held", fill.held), ("most", fill.most)].into_iter().collect());
-        Value::Object(self.read(state).iter().map(|(name, of)| (name.as_str(), fill(*of))).collect())
+        let entry = |name: &str, fill: &Fill| {
+            let mut entry = Object::from_iter([("held", fill.held), ("most", fill.most)]);
+            if !is_limit(name) {
+                entry.insert("limit", false);
+            }
+            Value::Object(entry)
+        };
+        Value::Object(self.read(state).iter().map(|(name, fill)| (name.as_str(), entry(name, fill))).collect())
     }
 }

@@ -1,9 +1,10 @@
 //! `chinwag doctor`: looks for what commonly goes wrong in a cluster, and says what to do about it.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use chinwag::{
-    Gid, NodeAddr, Remote, Value,
+    CallError, ErrorKind, Gid, NodeAddr, Remote, Value,
+    actors::load::{CERTIFICATE, Fill, is_expiring, is_limit},
     protocol::{group::Group, identity::Nid, value::Object},
 };
 use clap::Args;
@@ -12,7 +13,7 @@ use crate::{
     client::{Client, ConnectArgs, Failure, named, print, print_styled},
     cluster::{self, Member, Outcome, Target},
     escape::plain,
-    listing::{is_coloured, print_json, width, wrapped},
+    listing::{age, is_coloured, print_json, width, wrapped},
     waiting::waiting,
 };
 
@@ -25,14 +26,15 @@ const FILES: f64 = 8_192.0;
 /// The share of a limit from which on it is reported.
 const FULL: f64 = 0.9;
 
-/// Entries of the load without a limit, whose `most` is what they have counted.
-const COUNTED: [&str; 2] = ["data.unsaved", "data.skipped"];
-
 /// The spaces before what is said of a finding, below its mark.
 const INDENT: usize = 4;
 
 /// How many members are asked to call the node back.
 const CALLERS: usize = 3;
+
+/// How many members that count as gone are called, and how long they may take. Guesses: one that runs refuses at once.
+const MOST_GONE: usize = 64;
+const GONE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -74,7 +76,12 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     let members = cluster::members(&client).await?;
     about(&client, &members, &mut findings).await?;
     reachable(&client, &me, &members, &mut findings).await;
-    statuses(&members, &mut findings);
+    // the advice for a member that has failed does not help one that runs
+    let others = shut_out(&client, &members, &mut findings).await;
+    if others.len() == members.len() || others.iter().any(is_gone) {
+        statuses(&others, &mut findings);
+    }
+    certificates(&client, &members, &mut findings).await;
     views(&client, &me, &mut findings).await?;
     limits(&client, &mut findings).await?;
     drop(shown);
@@ -103,7 +110,7 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
     // a node has read its clock at some time in between
     let answered = cluster::now();
-    if let Some((_, why)) = outcome.failed.iter().find(|(_, why)| why.kind == chinwag::ErrorKind::Forbidden) {
+    if let Some((_, why)) = outcome.failed.iter().find(|(_, why)| why.kind == ErrorKind::Forbidden) {
         let needs = "doctor lets the members call each other, which needs the rights of a tool";
         return Err(Failure::Refused(format!("{needs}: {why}")));
     }
@@ -134,11 +141,13 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     }
     for (target, why) in &outcome.failed {
         let sid = target.sids.join(", ");
-        match why.is_answer() {
+        match why.is_answer() && remedy_for_access(why).is_none() {
             true => findings.wrong(format!("{sid} does not say its version"), "It is an older one, or of the JavaScript reference. Upgrade it."),
             false => findings.wrong(
                 format!("{} cannot call {sid} at {}: {}", client.node, target.node, named(why)),
-                "Look whether it is overloaded or hangs (`chinwag call local status get load`), and whether a firewall is between them.",
+                remedy_for_access(why).unwrap_or(
+                    "Look whether it is overloaded or hangs (`chinwag call local status get load`), and whether a firewall is between them.",
+                ),
             ),
         }
     }
@@ -170,7 +179,7 @@ async fn reachable(client: &Client, me: &NodeAddr, members: &[Member], findings:
                 target.sids.join(", "),
                 named(why)
             ),
-            "Correct --advertise, or open the port between the machines.",
+            remedy_for_access(why).unwrap_or("Correct --advertise, or open the port between the machines."),
         );
     }
     if outcome.failed.is_empty() {
@@ -233,7 +242,9 @@ async fn views(client: &Client, me: &NodeAddr, findings: &mut Findings) -> Resul
                 );
             }
         }
-        for (target, why) in outcome.failed.iter().filter(|(_, why)| why.is_answer()) {
+        for (target, why) in
+            outcome.failed.iter().filter(|(_, why)| why.is_answer() && remedy_for_access(why).is_none())
+        {
             agrees = false;
             findings.wrong(
                 format!("{} is in the group {gid} and does not know it: {why}", target.sids.join(", ")),
@@ -250,6 +261,66 @@ async fn views(client: &Client, me: &NodeAddr, findings: &mut Findings) -> Resul
     Ok(())
 }
 
+/// What to do about a call that failed because of a certificate or a secret.
+fn remedy_for_access(why: &CallError) -> Option<&'static str> {
+    match why.kind {
+        ErrorKind::Unauthorized => Some(
+            "The nodes have different secrets. If one was down while the secret was changed, copy the secret file of another member to \
+             it, and restart it.",
+        ),
+        // the error has crossed the wire, where only its text tells a refused handshake from a closed port
+        ErrorKind::Unreachable if why.message.contains("certificate") => {
+            Some("Renew or correct the certificate. The node reads the new files by itself.")
+        }
+        _ => None,
+    }
+}
+
+fn is_gone(member: &Member) -> bool {
+    ["suspect", "failed", "unreachable"].contains(&member.status.as_str())
+}
+
+/// Whether members that count as gone still run, and have only lost their access. Returns all other members.
+async fn shut_out(client: &Client, members: &[Member], findings: &mut Findings) -> Vec<Member> {
+    let (gone, mut others) = (members.iter().filter(|member| is_gone(member)), members.to_vec());
+    let mut quick = client.of(client.node.clone());
+    quick.timeout = quick.timeout.min(GONE);
+    let (remote, arguments) = (Remote::new("status", "get"), ["sid".into()]);
+    let targets = gone.take(MOST_GONE).map(Member::target).collect();
+    for (target, why) in Outcome::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await.failed {
+        if let Some(remedy) = remedy_for_access(&why) {
+            findings.wrong(format!("{} runs, and is shut out: {}", target.sids.join(", "), named(&why)), remedy);
+            others.retain(|member| !target.sids.contains(&member.sid));
+        }
+    }
+    others
+}
+
+/// Whether the certificates of the members last, if they have any.
+async fn certificates(client: &Client, members: &[Member], findings: &mut Findings) {
+    let read = |load: &Value| load.get(CERTIFICATE)?.clone().deserialize::<Fill>().ok();
+    let (remote, arguments) = (Remote::new("status", "get"), ["load".into()]);
+    if !client.ask("status", "get", arguments.to_vec()).await.is_ok_and(|load| read(&load).is_some()) {
+        return;
+    }
+    let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
+    let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
+    let mut is_well = true;
+    for (target, load) in &outcome.done {
+        let Some(Fill { held, .. }) = read(load).filter(|certificate| is_expiring(*certificate)) else { continue };
+        let when =
+            if held == 0 { "has expired".to_owned() } else { format!("expires in {}", age(held as f64 * 1_000.0)) };
+        is_well = false;
+        findings.wrong(
+            format!("the certificate of {} {when}", target.sids.join(", ")),
+            "Renew it. The node reads the new files by itself; its log says so, or why it cannot use them.",
+        );
+    }
+    if is_well {
+        findings.well("the certificates of the members that answer are far from their end");
+    }
+}
+
 /// Whether the node is close to one of its limits.
 async fn limits(client: &Client, findings: &mut Findings) -> Result<(), Failure> {
     let load = client.ask("status", "get", vec!["load".into()]).await?;
@@ -263,7 +334,7 @@ async fn limits(client: &Client, findings: &mut Findings) -> Result<(), Failure>
                 "the disk does not take the state of the node",
                 "Look at its log, and at the disk of --data-dir.",
             );
-        } else if most > 1.0 && held >= FULL * most && !COUNTED.contains(&name) {
+        } else if most > 1.0 && held >= FULL * most && is_limit(name) {
             is_well = false;
             findings.wrong(
                 format!("{name} is at {held} of {most}"),

@@ -2,10 +2,15 @@
 
 use std::{
     fmt,
+    ops::Range,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
+use chinwag_actors::{
+    handle::NodeHandle,
+    load::{Fill, is_expiring},
+};
 use chinwag_protocol::identity::NodeAddr;
 use tokio_rustls::rustls::{
     self, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme,
@@ -26,8 +31,14 @@ use super::{
     tickets::Tickets,
 };
 
-/// How often the files are checked for changes at most. They are checked only when there is a new connection.
+/// How often the files are checked for changes at most. They are checked for each new connection, and by [`Tls::watch`].
 const LOOK: Duration = Duration::from_secs(1);
+
+/// How often a node checks its certificate and its files without a new connection.
+const WATCH: Duration = Duration::from_secs(10);
+
+/// How often the log repeats that the certificate expires.
+const REMINDER: Duration = Duration::from_secs(3_600);
 
 /// How long the hosts of a name may present certificates for the name. Joining takes a few requests.
 const NAMED: Duration = Duration::from_secs(30);
@@ -51,6 +62,8 @@ struct Loaded {
     credentials: Arc<Credentials>,
     stamp: Stamp,
     looked: Instant,
+    /// Why the files could not be used when they were last read.
+    failure: Option<String>,
 }
 
 impl fmt::Debug for Tls {
@@ -69,7 +82,7 @@ impl Tls {
         // it is taken first, so that a file that changes now is read again
         let stamp = files.stamp();
         let credentials = Arc::new(Credentials::read(files)?);
-        let loaded = Mutex::new(Loaded { credentials, stamp, looked: Instant::now() });
+        let loaded = Mutex::new(Loaded { credentials, stamp, looked: Instant::now(), failure: None });
         let uri = files.uri.as_deref().map(Arc::from);
         Ok(Tls(Arc::new(Inner { files: files.clone(), uri, loaded, named: Mutex::default() })))
     }
@@ -106,21 +119,58 @@ impl Tls {
         if loaded.looked.elapsed() >= LOOK {
             loaded.looked = Instant::now();
             let stamp = self.0.files.stamp();
-            if stamp != loaded.stamp {
+            // files can become usable without a change: a certificate becomes valid, or their permissions are corrected
+            if stamp != loaded.stamp || loaded.failure.is_some() {
                 loaded.stamp = stamp;
                 match Credentials::read(&self.0.files) {
                     Ok(credentials) => {
-                        loaded.credentials = Arc::new(credentials);
+                        (loaded.credentials, loaded.failure) = (Arc::new(credentials), None);
                         log::info!(target: "chinwag::tls", "the files for TLS have changed, and new connections use them");
                     }
-                    Err(why) => log::error!(
-                        target: "chinwag::tls", cause:% = why;
-                        "the files for TLS have changed and cannot be used, so the previous ones stay in use: {why}"
-                    ),
+                    Err(why) => {
+                        let why = why.to_string();
+                        if loaded.failure.as_ref() != Some(&why) {
+                            log::error!(
+                                target: "chinwag::tls", cause:% = why;
+                                "the files for TLS have changed and cannot be used, so the previous ones stay in use: {why}"
+                            );
+                        }
+                        loaded.failure = Some(why);
+                    }
                 }
             }
         }
         loaded.credentials.clone()
+    }
+
+    /// Returns for how many seconds the certificate in use is still valid, out of those of its lifetime.
+    pub(crate) fn validity(&self) -> Option<Fill> {
+        let valid = self.credentials().valid.clone()?;
+        let (left, lifetime) =
+            (valid.end.saturating_sub(UnixTime::now().as_secs()), valid.end.saturating_sub(valid.start));
+        Some(Fill { held: left.min(lifetime), most: lifetime })
+    }
+
+    /// Logs that the certificate expires soon or has expired, until the node stops.
+    pub(crate) async fn watch(self, node: NodeHandle) {
+        let mut said: Option<(bool, Instant)> = None;
+        while !node.is_stopping() {
+            let left = self.validity().filter(|validity| is_expiring(*validity)).map(|validity| validity.held);
+            let is_said = |left| said.is_some_and(|(expired, at)| expired == (left == 0) && at.elapsed() < REMINDER);
+            if let Some(left) = left.filter(|left| !is_said(*left)) {
+                said = Some((left == 0, Instant::now()));
+                let file = self.0.files.certificate.display();
+                match left {
+                    0 => {
+                        log::error!(target: "chinwag::tls", "the certificate {file} has expired, and new connections fail; renew it")
+                    }
+                    left => {
+                        log::warn!(target: "chinwag::tls", "the certificate {file} expires in {}; renew it", roughly(left))
+                    }
+                }
+            }
+            tokio::time::sleep(WATCH).await;
+        }
     }
 
     /// Logs why other nodes will refuse this node, if its certificate is not for its address.
@@ -140,10 +190,41 @@ impl Tls {
     }
 }
 
+/// A number of seconds in the largest unit of which there are two.
+fn roughly(seconds: u64) -> String {
+    let units = [(86_400, "days"), (3_600, "hours"), (60, "minutes")];
+    let (unit, name) = units.into_iter().find(|(unit, _)| seconds >= 2 * unit).unwrap_or((1, "s"));
+    format!("{} {name}", seconds / unit)
+}
+
+/// Returns the seconds since 1970 in which all certificates of a chain are valid.
+///
+/// rustls shows these times only in its errors. A check at a time outside of them names the bound of one certificate, and the next
+/// check is made at that bound.
+fn valid_times(chain: &[CertificateDer<'_>], verifier: &dyn ClientCertVerifier) -> Option<Range<u64>> {
+    use rustls::{CertificateError as Wrong, Error::InvalidCertificate};
+    let (certificate, intermediates) = chain.split_first()?;
+    let nearest_valid = |mut time: UnixTime| {
+        for _ in 0..=chain.len() {
+            time = match verifier.verify_client_cert(certificate, intermediates, time) {
+                Ok(_) => return Some(time.as_secs()),
+                Err(InvalidCertificate(Wrong::ExpiredContext { not_after, .. })) => not_after,
+                Err(InvalidCertificate(Wrong::NotValidYetContext { not_before, .. })) => not_before,
+                Err(_) => return None,
+            };
+        }
+        None
+    };
+    let [earliest, latest] = [Duration::ZERO, Duration::MAX].map(UnixTime::since_unix_epoch);
+    Some(nearest_valid(earliest)?..nearest_valid(latest)?)
+}
+
 /// What connections need.
 pub(super) struct Credentials {
     /// This program's certificate, and the intermediate ones.
     chain: Vec<CertificateDer<'static>>,
+    /// When they are all valid, in seconds since 1970.
+    valid: Option<Range<u64>>,
     pub server: Arc<ServerConfig>,
     /// It is cloned for each connection, which has tickets of its own.
     pub client: ClientConfig,
@@ -197,7 +278,8 @@ impl Credentials {
             .dangerous()
             .with_custom_certificate_verifier(servers.clone())
             .with_client_cert_resolver(own);
-        Ok(Credentials { chain, server: Arc::new(server), client, tickets: Arc::default(), clients, servers })
+        let valid = valid_times(&chain, &*clients);
+        Ok(Credentials { chain, valid, server: Arc::new(server), client, tickets: Arc::default(), clients, servers })
     }
 
     /// Checks the certificate of a client. rustls does not do that when a session is resumed.

@@ -5,6 +5,7 @@
 //! the client                  the certificate must be for the address that it has dialled
 //! the server                  a request of the protocols that says `from: HOST:PORT` needs a certificate for that node
 //! a file changes              new connections use it, open ones go on; a broken file is logged, and the previous one stays in use
+//! the certificate expires     the log, the load and the metrics say so beforehand
 //! ```
 //!
 //! **What a certificate is for.** Without `--tls-uri`, it is for the hosts that it names, as IP addresses or as DNS names: for each

@@ -7,6 +7,7 @@ use std::{
     net::{SocketAddr, TcpListener, TcpStream},
     path::PathBuf,
     sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use actix_web::{App, HttpServer, web};
@@ -364,6 +365,42 @@ async fn an_error_names_the_file_that_cannot_be_used() {
     assert!(matches!(why, TlsError::Uri(_)), "{why}");
 }
 
+/// Makes a certificate valid between these numbers of seconds from now.
+fn valid(params: &mut CertificateParams, from: i64, until: i64) {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+    let at = |offset| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(now.saturating_add_signed(offset));
+    (params.not_before, params.not_after) = (at(from), at(until));
+}
+
+#[tokio::test]
+async fn the_log_the_metrics_and_the_doctor_warn_of_a_certificate_that_expires() {
+    const DAY: i64 = 86_400;
+    let (authority, log) = (Authority::new(), Logged::from_now());
+    let files = authority.signs_with("old", &["127.0.0.1"], |params| valid(params, -80 * DAY, 10 * DAY - 60));
+    let node = at("127.0.0.1", files).start().await.unwrap();
+    let warning = format!("{} expires in 9 days", authority.file("old.pem").display());
+    until("the node warns", async || log.contains(&warning)).await;
+    let client = stranger(&authority, Some(signed(&authority.issuer, &[], |_| {})));
+    let to = node.server().address();
+    let scraping = off_thread(move || {
+        let (mut stream, mut metrics) = (connect(&client, to), Vec::new());
+        stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+        // however the connection ends, the figures have arrived
+        let _ = stream.read_to_end(&mut metrics);
+        text(&metrics)
+    });
+    let metrics = scraping.await;
+    assert!(metrics.contains(&format!("chinwag_certificate_lifetime_seconds {}\n", 90 * DAY - 60)), "{metrics}");
+    let (address, files) = (node.addr().to_string(), authority.arguments("old"));
+    let said = off_thread(move || {
+        let files: Vec<&str> = files.iter().map(String::as_str).collect();
+        text(&run(&[&["doctor", "--connect", &address], &files[..]].concat()).stdout)
+    });
+    let said = said.await;
+    assert!(said.contains(&format!("!!  the certificate of {} expires in 9d23h", node.sid())), "{said}");
+    node.stop().await;
+}
+
 #[tokio::test]
 async fn changed_files_are_used_and_broken_ones_are_not() {
     let authority = Authority::new();
@@ -389,7 +426,8 @@ async fn changed_files_are_used_and_broken_ones_are_not() {
     })
     .await;
     assert_eq!(presented(), first);
-    authority.signs("node", &["127.0.0.1"]);
+    // it cannot be used when it is first read
+    authority.signs_with("node", &["127.0.0.1"], |params| valid(params, 2, 3_600));
     let second = CertificateDer::from_pem_file(&certificate).unwrap();
     assert_ne!(first, second);
     until("the node presents the new certificate", async || presented() == second).await;

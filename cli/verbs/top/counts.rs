@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, rc::Rc};
 
-use chinwag::{Remote, Value, protocol::value::Object};
+use chinwag::{Remote, Value, actors::load::is_limit, protocol::value::Object};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -142,9 +142,10 @@ impl Interval {
         called
     }
 
-    /// What the node holds of everything that it bounds, and the most of it, the fullest first.
+    /// What the node holds of each of its limits, and the most of it, the fullest first.
     pub(super) fn limits(&self) -> Vec<&(String, f64, f64)> {
-        let mut limits: Vec<_> = self.now.limits.iter().filter(|(_, held, most)| *held > 0.0 && *most < 1e15).collect();
+        let mut limits: Vec<_> =
+            self.now.limits.iter().filter(|(name, held, _)| *held > 0.0 && is_limit(name)).collect();
         limits.sort_by(|(_, held, most), (_, other_held, other_most)| {
             (other_held / other_most).total_cmp(&(held / most))
         });

@@ -6,6 +6,7 @@
 use std::fmt;
 
 use chinwag_actors::{
+    load::{CERTIFICATE, is_limit},
     meters::{BOUNDS, MeteredMethod},
     metrics::{Change, Metrics, Traffic},
 };
@@ -21,8 +22,6 @@ use crate::heap::resident_memory;
 /// Every second bound of the node's own classes, because each bound is one more series for each method.
 const STEP: usize = 2;
 
-/// How the names of load entries without a limit begin. They have no share of a limit.
-const UNBOUNDED: &str = "data.";
 /// A load entry that counts events, and is therefore exported as a counter of its own.
 const UNAUTHORIZED: &str = "unauthorizedRequests";
 
@@ -134,7 +133,13 @@ impl Families {
         let refused = load.get(UNAUTHORIZED).map_or(0, |fill| fill.held);
         let help = "Requests without a valid signature, on a node with a secret.";
         counter(to, "chinwag_unauthorized_requests", help, None, one(refused))?;
-        let parts = || load.iter().filter(|(part, _)| *part != UNAUTHORIZED);
+        let certificate = load.get(CERTIFICATE);
+        let (left, lifetime) = certificate.map(|fill| ((Labels::new(), fill.held), (Labels::new(), fill.most))).unzip();
+        let help = "How long the certificate of a node with TLS is still valid.";
+        gauge(to, "chinwag_certificate_remaining", help, Some(Unit::Seconds), left)?;
+        let help = "How long the certificate of a node with TLS is valid in all.";
+        gauge(to, "chinwag_certificate_lifetime", help, Some(Unit::Seconds), lifetime)?;
+        let parts = || load.iter().filter(|(part, _)| ![UNAUTHORIZED, CERTIFICATE].contains(&part.as_str()));
         let label = |part: &str| vec![("part", part.to_owned())];
         let is_bytes = |part: &str| part.ends_with("Bytes");
         let held = |bytes| {
@@ -143,9 +148,9 @@ impl Families {
         gauge(to, "chinwag_load_entries", "How much each bounded part of the node holds.", None, held(false))?;
         let help = "The memory of each part of the node whose memory is bounded.";
         gauge(to, "chinwag_load", help, Some(Unit::Bytes), held(true))?;
-        let bounded = parts().filter(|(part, _)| !part.starts_with(UNBOUNDED));
+        let bounded = parts().filter(|(part, _)| is_limit(part));
         let shares = bounded.map(|(part, fill)| (label(part), fill.share()));
-        let help = "How full each bounded part of the node is. At 1, the node refuses more of it.";
+        let help = "How near the node is to each of its limits. At 1, it refuses more. Caches are left out.";
         gauge(to, "chinwag_load", help, Some(Unit::Other("ratio".to_owned())), shares)
     }
 }

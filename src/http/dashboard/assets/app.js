@@ -141,7 +141,7 @@ async function holds() {
   const load = await status("load");
   await frame();
   const make = () => h("tr", {}, h("td"), h("td", { class: "n" }), h("td", { class: "n still" }), h("td", { class: "n" }));
-  list($("#holds tbody"), Object.entries(load), ([name]) => name, make, (row, [name, { held, most }]) => {
+  list($("#holds tbody"), Object.entries(load), ([name]) => name, make, (row, [name, { held, most, limit }]) => {
     const [label, now, bound, share] = row.children;
     const written = (count) => (/bytes/i.test(name) ? bytes(count) : whole(count));
     text(label, name);
@@ -150,7 +150,8 @@ async function holds() {
     attribute(row, "title", `${name}: ${held} of at most ${most}`);
     attribute(label, "class", held ? "" : "still");
     attribute(now, "class", held ? "n" : "n still");
-    const part = held / most;
+    // a full cache is no cause for alarm
+    const part = limit === false ? 0 : held / most;
     text(share, part >= 0.01 ? `${Math.round(100 * part)}%` : "");
     attribute(share, "class", part >= 0.8 ? "n bad" : part >= 0.5 ? "n warn" : "n");
   });
