@@ -7,7 +7,8 @@
 //! chinwag keys remove OLD           every member accepts the old one no longer
 //! ```
 //!
-//! Each command says how many members of how many have done it, and can be repeated for those that have not.
+//! Each command says how many members of how many have done it, and can be repeated for those that have not. Members that have
+//! failed count among them, because they return with their old keys.
 
 use std::{
     collections::BTreeMap,
@@ -26,10 +27,14 @@ use clap::{Args, Subcommand};
 
 use crate::{
     client::{Client, ConnectArgs, Failure, named, print},
-    ending::fail,
+    cluster::{self, Member},
+    ending::{fail, note},
     listing::print_json,
     values,
 };
+
+/// The most members that a message names.
+const LISTED: usize = 10;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -60,6 +65,9 @@ enum KeysCommand {
     Use {
         /// Id of the key, or the file with its secret
         key: String,
+        /// Go on although members are down; each then needs a new secret file before it starts
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         cluster: ConnectArgs,
     },
@@ -67,6 +75,9 @@ enum KeysCommand {
     Remove {
         /// Id of the key, or the file with its secret
         key: String,
+        /// Go on although members are down; each then needs a new secret file before it starts
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         cluster: ConnectArgs,
     },
@@ -82,8 +93,8 @@ pub(super) async fn run(args: KeysArgs) -> Result<(), Failure> {
     let done = match args.command {
         KeysCommand::Generate { file } => return generate(file.as_deref()).map_err(Failure::from),
         KeysCommand::Install { file, cluster } => install(&file, cluster).await,
-        KeysCommand::Use { key, cluster } => change("use", "sign with", &key, cluster).await,
-        KeysCommand::Remove { key, cluster } => change("remove", "refuse", &key, cluster).await,
+        KeysCommand::Use { key, force, cluster } => change("use", "sign with", &key, force, cluster).await,
+        KeysCommand::Remove { key, force, cluster } => change("remove", "refuse", &key, force, cluster).await,
         KeysCommand::List { cluster } => list(cluster).await,
     };
     if done? { Ok(()) } else { Err(Failure::Printed) }
@@ -108,17 +119,33 @@ struct Cluster {
     client: Client,
     ring: Keyring,
     json: bool,
+    /// The members that have failed. No call on a group reaches them.
+    down: Vec<Member>,
 }
 
 impl Cluster {
-    fn new(args: ConnectArgs) -> Result<Cluster, Failure> {
+    async fn new(args: ConnectArgs) -> Result<Cluster, Failure> {
         let json = args.json;
         let mut client = Client::new(args)?;
         // only a client with the nodes' secret can change keys
         client.rights = Rights::ALL;
         let ring =
             client.ring.clone().ok_or_else(|| "--secret-file has to name the secret of the cluster".to_owned())?;
-        Ok(Cluster { client, ring, json })
+        let members = match cluster::members(&client).await {
+            Err(unreached @ Failure::NotReached(_)) => return Err(unreached),
+            // a node without membership lists nobody, and any other refusal is also that of the next call
+            members => members.unwrap_or_default(),
+        };
+        let (down, others): (Vec<Member>, Vec<Member>) =
+            members.into_iter().partition(|member| member.status == "failed");
+        let left: Vec<Member> = others.into_iter().filter(|member| member.status == "left").collect();
+        if !left.is_empty() {
+            note(&format_args!(
+                "these members have left, and need the current secret file if they return: {}",
+                listed(&left)
+            ));
+        }
+        Ok(Cluster { client, ring, json, down })
     }
 
     /// Calls a method of every member's key ring.
@@ -146,6 +173,16 @@ impl Cluster {
     }
 }
 
+/// Names the first few members.
+fn listed(members: &[Member]) -> String {
+    let named: Vec<String> =
+        members.iter().take(LISTED).map(|member| format!("{} at {}", member.sid, member.node)).collect();
+    match members.len().saturating_sub(LISTED) {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
+
 /// Prints the errors of members.
 fn report(reply: &GroupReply) {
     for (sid, why) in &reply.errors {
@@ -153,21 +190,24 @@ fn report(reply: &GroupReply) {
     }
 }
 
-/// Prints how many members have changed their keys. Returns whether all have.
-fn changed(reply: &GroupReply, what: &str, json: bool) -> Result<bool, Failure> {
-    let (done, all) = (reply.values.len(), reply.values.len() + reply.errors.len());
+/// Prints how many members have changed their keys. Returns whether all have that were asked.
+fn changed(reply: &GroupReply, what: &str, Cluster { json, down, .. }: &Cluster) -> Result<bool, Failure> {
+    let (done, all) = (reply.values.len(), reply.values.len() + reply.errors.len() + down.len());
     let unsaved = reply.values.values().filter(|answer| answer.get("saved") != Some(&Value::Boolean(true))).count();
     report(reply);
-    if json {
+    if !down.is_empty() {
+        note(&format_args!("these members are down, and keep their old keys: {}", listed(down)));
+    }
+    if *json {
         print_json(&serde_json::json!({"done": done, "members": all, "unsaved": unsaved}))?;
-        return Ok(done == all);
+        return Ok(reply.errors.is_empty());
     }
     let mut line = format!("{done} of {all} members {what}");
     if unsaved > 0 {
         line.push_str(&format!("; {unsaved} could not write the change to a file, and forget it when they end"));
     }
     print(&line)?;
-    Ok(done == all)
+    Ok(reply.errors.is_empty())
 }
 
 /// The first key of a file.
@@ -192,16 +232,23 @@ fn id_of(key: &str) -> Result<KeyId, String> {
 
 async fn install(file: &Path, args: ConnectArgs) -> Result<bool, Failure> {
     let new = key_of(file)?;
-    let cluster = Cluster::new(args)?;
+    let cluster = Cluster::new(args).await?;
     let key = new.signing().ok_or_else(|| "there is no secret".to_owned())?;
     let sealed = cluster.ring.seal(key, rand::random()).map_err(|why| why.to_string())?;
     let reply = cluster.ask("install", vec![sealed.into()]).await?;
-    changed(&reply, &format!("accept the key {}", key.id()), cluster.json)
+    Ok(changed(&reply, &format!("accept the key {}", key.id()), &cluster)? && cluster.down.is_empty())
 }
 
-async fn change(method: &str, what: &str, key: &str, args: ConnectArgs) -> Result<bool, Failure> {
+async fn change(method: &str, what: &str, key: &str, force: bool, args: ConnectArgs) -> Result<bool, Failure> {
     let id = id_of(key)?;
-    let cluster = Cluster::new(args)?;
+    let cluster = Cluster::new(args).await?;
+    if !cluster.down.is_empty() && !force {
+        return Err(Failure::Refused(format!(
+            "members that are down could be shut out when they return: {}; start them and repeat `chinwag keys install`, or add --force \
+             and give them a new secret file",
+            listed(&cluster.down)
+        )));
+    }
     let (keys, all) = cluster.keys().await?;
     let (accepts, uses) = keys.get(&id.to_string()).copied().unwrap_or_default();
     if method == "use" && accepts < all {
@@ -221,12 +268,13 @@ async fn change(method: &str, what: &str, key: &str, args: ConnectArgs) -> Resul
         )));
     }
     let reply = cluster.ask(method, vec![id.to_string().into()]).await?;
-    changed(&reply, &format!("{what} the key {id}"), cluster.json)
+    changed(&reply, &format!("{what} the key {id}"), &cluster)
 }
 
 async fn list(args: ConnectArgs) -> Result<bool, Failure> {
-    let cluster = Cluster::new(args)?;
+    let cluster = Cluster::new(args).await?;
     let (keys, all) = cluster.keys().await?;
+    let all = all + cluster.down.len();
     for (id, (accepts, uses)) in keys {
         match cluster.json {
             true => print_json(&serde_json::json!({"id": id, "accepted": accepts, "used": uses, "members": all}))?,

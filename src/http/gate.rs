@@ -200,7 +200,11 @@ impl Gate {
         let stamp = header.as_bytes().strip_prefix(SCHEME.as_bytes()).and_then(Stamp::parse);
         let Some(stamp) = stamp else { return Err(self.refuse("the header Authorization is not a signature")) };
         let Some(key) = keys.find(stamp.key) else {
-            return Err(self.refuse(format!("this node does not know the key {} that signed the request", stamp.key)));
+            return Err(self.refuse(format!(
+                "this node does not know the key {} that signed the request; if the secret was changed while one of the two was down, \
+                 give it the secret file of the other",
+                stamp.key
+            )));
         };
         let path = request.uri().path_and_query().map_or("", |path| path.as_str());
         let host = stated.host.bytes();

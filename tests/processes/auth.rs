@@ -453,6 +453,43 @@ async fn a_key_is_not_removed_while_a_member_does_not_answer() {
     node.stop().await;
 }
 
+#[test]
+fn a_member_that_is_down_counts_when_keys_change() {
+    let folder = Folder::new("down");
+    let (own, old, new) = (file(&folder, "own", SECRET), file(&folder, "old", SECRET), file(&folder, "new", OTHER));
+    let common = ["--port", "0", "--probe-interval", "100ms", "--secret-file"];
+    let first = Process::start(&[&common[..], &[&own]].concat());
+    let at = first.node.to_string();
+    let second = Process::start(&[&common[..], &[&old, "--join", &at]].concat());
+    let sid = second.node.sid().to_string();
+    let command = |words: &[&str]| with_secret(&old, &[words, &["--connect", &at]].concat());
+    let until_it_is = |status| {
+        wait_for(|| match text(&command(&["members", "--status", status]).stdout) {
+            listed if listed.contains(&sid) => Ok(()),
+            listed => Err(listed),
+        })
+    };
+    until_it_is("alive");
+    second.signal("-KILL");
+    until_it_is("failed");
+    for (words, code, says) in [
+        (&["keys", "install", &new][..], 1, "1 of 2 members accept"),
+        (&["keys", "use", &new], 1, ""),
+        (&["keys", "use", &new, "--force"], 0, "1 of 2 members sign"),
+    ] {
+        let output = command(words);
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert!(text(&output.stdout).starts_with(says) && text(&output.stderr).contains(&sid), "{output:?}");
+    }
+    // it returns without the new key
+    let port = second.node.port().to_string();
+    drop(second);
+    let _again = Process::start(&["--port", &port, "--secret-file", &old]);
+    let said = text(&command(&["doctor"]).stdout);
+    assert!(said.contains(&format!("{sid} runs, and is shut out")) && said.contains("copy the secret file"), "{said}");
+    assert!(!said.contains("Start it again"), "{said}");
+}
+
 /// Keys change on real nodes while they call each other. The run by hand has `CHINWAG_ROTATING_NODES=99` and `--release`, because so
 /// many nodes of a debug build answer too slowly.
 #[tokio::test]
