@@ -1,8 +1,8 @@
 //! The arguments that describe a node.
 
-use std::{net::IpAddr, path::PathBuf, time::Duration};
+use std::{net::IpAddr, num::NonZeroU16, path::PathBuf, time::Duration};
 
-use chinwag::Value;
+use chinwag::{NodeAddr, Value};
 use clap::Args;
 
 use crate::{
@@ -30,7 +30,13 @@ pub(crate) struct NodeArgs {
     pub(crate) config_file: Option<PathBuf>,
     /// Address at which other nodes reach this one, if it differs from the bound address
     #[arg(long, value_name = "HOST:PORT", value_parser = values::address)]
-    pub(crate) advertise: Option<chinwag::NodeAddr>,
+    pub(crate) advertise: Option<NodeAddr>,
+    /// Also answer under this host name, such as that of a load balancer; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = host_names)]
+    pub(crate) allow_host: Vec<List<String>>,
+    /// Also answer /healthz and /readyz on this port, without TLS, for watchers that have no certificate
+    #[arg(long, value_name = "PORT")]
+    pub(crate) health_port: Option<NonZeroU16>,
     /// Join the cluster of this node; may be repeated, the first node that answers is used
     #[arg(long, value_name = "HOST:PORT", value_parser = values::words::<String>)]
     pub(crate) join: Vec<List<String>>,
@@ -105,6 +111,15 @@ pub(crate) struct NodeArgs {
     /// Print the address as JSON once the node is up
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+/// Reads host names. A name is allowed with every port, so the port of an address or a URL is dropped.
+fn host_names(text: &str) -> Result<List<String>, String> {
+    let host = |name: &String| {
+        let address = values::address(name).or_else(|_| values::address(&format!("{name}:80")));
+        address.map(|address| address.ip().to_owned()).map_err(|_| format!("{name:?} is not a host name"))
+    };
+    values::words::<String>(text)?.iter().map(host).collect()
 }
 
 fn probe_interval(text: &str) -> Result<Duration, String> {

@@ -202,6 +202,7 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     config.ip = args.ip.or(config.ip);
     config.port = args.port.or(config.port);
     config.advertise = args.advertise.or(config.advertise);
+    (config.allowed_hosts, config.health_port) = (args.allow_host.concat(), args.health_port.map(u16::from));
     config.store = args.store;
     args.access.secret.apply(&mut config.secrets);
     (config.secrets.tools, config.secrets.readers) = (args.tool_secret_file, args.reader_secret_file);

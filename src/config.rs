@@ -18,6 +18,8 @@
 //! | secrets | none | files of the secrets with which requests are signed; only the node's owner can set them |
 //! | callers on other machines | no code, no `spawn`, no `stop` | what each of them may do; only the node's owner can set it |
 //! | `chaos` | off | whether callers may disturb the node and what it sends; only the node's owner can set it |
+//! | `allowed_hosts` | none | further names that the header `Host` may have; only the node's owner can set them |
+//! | `health_port` | none | a port for health checks without TLS; only the node's owner can set it |
 //! | `tls` | none | the files for mutual TLS; only the node's owner can set them |
 //! | `dashboard` | off | whether the node serves a page for browsers; only the node's owner can set it |
 //! | `data_dir` | none | the folder in which the node keeps its state over restarts; only the node's owner can set it, not a text |
@@ -76,6 +78,12 @@ pub struct Config {
     pub port: Option<u16>,
     /// The address at which other nodes reach the node, or `None` for the address that it binds.
     pub advertise: Option<NodeAddr>,
+    /// Further host names under which the node answers, such as that of a load balancer. It refuses other names, because a web page
+    /// could point one at it. No text sets them.
+    pub allowed_hosts: Vec<String>,
+    /// A second port, on which a node with a server of its own answers `/healthz` and `/readyz` without TLS, and nothing else. No text
+    /// sets it.
+    pub health_port: Option<u16>,
     /// Whether the node may bind an address that other machines can reach, although anyone who reaches it can run calls.
     pub insecure: bool,
     /// The secrets with which the requests between nodes are signed.

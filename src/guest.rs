@@ -119,8 +119,9 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let prefix = me.prefix().to_owned();
     let me = me.with_extra(config.extra.clone()).with_prefix(&prefix);
 
-    let names = [me.ip().to_owned(), address.ip().to_string()].map(|name| host::canonical(&name).into_owned());
-    let hosts = Hosts::new(names.into(), false, me.authority());
+    let names = [me.ip().to_owned(), address.ip().to_string()];
+    let names = names.iter().chain(&config.allowed_hosts).map(|name| host::canonical(name).into_owned());
+    let hosts = Hosts::new(names.collect(), false, me.authority());
     let keys = entry.keys.clone();
     let gate = Gate::new(entry, &me, me.port());
     #[cfg(feature = "dashboard")]

@@ -38,6 +38,7 @@ use crate::{
     faults::Faults,
     http::{
         gate::{Entry, Gate},
+        health,
         hosted::Guest,
         hosts::Hosts,
         kept::Report,
@@ -150,12 +151,16 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let faults = setup.allow_faults();
     let Setup { mut config, services, distributed, children, seed, report } = setup;
     let asked = checked_address(&mut config, &entry)?;
-    let bind = |why: io::Error| match why.kind() {
-        io::ErrorKind::AddrInUse => StartError::PortTaken(asked),
-        io::ErrorKind::AddrNotAvailable => StartError::NotOurs(asked.ip()),
-        _ => StartError::Bind(asked, why),
-    };
+    let bind = |why| not_bound(asked, why);
     let listener = open_listener(asked).map_err(bind)?;
+    let running = Arc::new(OnceLock::new());
+    let checks = config.health_port.map(|port| {
+        let address = SocketAddr::new(asked.ip(), port);
+        open_listener(address)
+            .and_then(|listener| health::listen(listener, running.clone()))
+            .map_err(|why| not_bound(address, why))
+    });
+    let checks = checks.transpose()?;
     let address = listener.local_addr().map_err(bind)?;
     let me = config.advertise.clone().unwrap_or_else(|| {
         NodeAddr::new(config.ip.clone().unwrap_or_else(|| Config::DEFAULT_IP.to_owned()), address.port())
@@ -200,12 +205,11 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let mount = Mount::new(state.clone(), guest, watch::Sender::new(false));
     let http = serve(listener, tls, state.clone(), Start { plan, ready, closed }, report).map_err(bind)?;
     let (gone, going) = watch::channel(false);
-    let running = Arc::new(OnceLock::new());
     let (alive, ended) = mpsc_std::channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::Thread)?;
     let node_running = running.clone();
     let serving = move || {
-        runtime.block_on(until_stopped(http, state, stops, node_running, all_closed, gone));
+        runtime.block_on(until_stopped(http, checks, state, stops, node_running, all_closed, gone));
         runtime.shutdown_background();
         drop(alive);
     };
@@ -221,6 +225,15 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     Ok(Node::new(handle, server, mount))
 }
 
+/// Says why a node cannot listen at an address.
+fn not_bound(address: SocketAddr, why: io::Error) -> StartError {
+    match why.kind() {
+        io::ErrorKind::AddrInUse => StartError::PortTaken(address),
+        io::ErrorKind::AddrNotAvailable => StartError::NotOurs(address.ip()),
+        _ => StartError::Bind(address, why),
+    }
+}
+
 /// What a node tells others in addition to its address.
 fn extra(config: &Config) -> Object {
     let mut extra = config.extra.clone();
@@ -233,7 +246,8 @@ fn extra(config: &Config) -> Object {
 
 fn hosts(me: &NodeAddr, bound: IpAddr, config: &Config) -> Hosts {
     let names = [Some(me.ip().to_owned()), config.ip.clone(), Some(bound.to_string())];
-    let names = names.into_iter().flatten().map(|name| host::canonical(&name).into_owned()).collect();
+    let names =
+        names.iter().flatten().chain(&config.allowed_hosts).map(|name| host::canonical(name).into_owned()).collect();
     Hosts::new(names, bound.is_unspecified(), me.authority())
 }
 
@@ -274,6 +288,7 @@ fn serve(
 /// Serves until the node is told to stop. Then says farewell, lets the calls under way finish, and ends the server.
 async fn until_stopped(
     http: actix_web::dev::Server,
+    checks: Option<actix_web::dev::Server>,
     state: Arc<ServerState>,
     mut stops: mpsc::UnboundedReceiver<()>,
     running: Arc<OnceLock<NodeHandle>>,
@@ -281,6 +296,7 @@ async fn until_stopped(
     gone: watch::Sender<bool>,
 ) {
     let handle: HttpHandle = http.handle();
+    let checks = checks.map(|checks| (checks.handle(), tokio::spawn(checks)));
     let closing = async {
         stops.recv().await;
         let began = Instant::now();
@@ -301,6 +317,9 @@ async fn until_stopped(
     let (served, ()) = tokio::join!(http, closing);
     if let Err(why) = served {
         log::error!(target: "chinwag::http", cause:% = why; "the server ended: {why}");
+    }
+    if let Some((handle, _)) = checks {
+        handle.stop(false).await;
     }
     // the server does not wait for its worker, so this waits until the sender is dropped with the last connection
     let _ = tokio::time::timeout(DRAIN, closed).await;

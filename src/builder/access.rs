@@ -100,6 +100,28 @@ impl Builder {
         self
     }
 
+    /// Answers requests under another host name, too, such as that of a load balancer. A request that was signed for this name is valid
+    /// on every node that allows it. Default: only the node's own addresses, because a web page could point any name at the node.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().allow_host("chinwag.default.svc");
+    /// ```
+    pub fn allow_host(mut self, name: impl Into<String>) -> Builder {
+        self.config.allowed_hosts.push(name.into());
+        self
+    }
+
+    /// Also answers `/healthz` and `/readyz` on this port, without TLS, for watchers that have no certificate. It answers nothing else
+    /// there. A [mounted](Builder::mounted) node ignores it. Default: no such port.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().port(8080).health_port(8081);
+    /// ```
+    pub fn health_port(mut self, port: u16) -> Builder {
+        self.config.health_port = Some(port);
+        self
+    }
+
     /// Sets whether callers on other machines may start nodes by `status.spawn`. Default: no.
     ///
     /// ```no_run

@@ -1,8 +1,8 @@
 //! Requests that a web page can make a browser send.
 //!
-//! The `Host` of a request must be one of the node's own addresses or localhost. Otherwise a web page, which can make a browser
-//! send requests under any name, could control a node. For the same reason, the `Origin` that a browser states must be the
-//! `Host`.
+//! The `Host` of a request must be one of the node's own addresses, localhost, or a name that its owner allows. Otherwise a web page,
+//! which can make a browser send requests under any name, could control a node. For the same reason, the `Origin` that a browser
+//! states must be the `Host`.
 
 use std::{borrow::Cow, net::IpAddr};
 
@@ -78,7 +78,8 @@ pub(super) fn from_browser(
     for (place, name) in [("Host header", &host), ("request line", &authority)] {
         if let Some(name) = name.as_ref().filter(|name| !hosts.admits(name)) {
             let shown: String = name.chars().take(64).collect();
-            let message = format!("the {place} names {shown:?}, which is not this node ({node})");
+            let message =
+                format!("the {place} names {shown:?}, which is not this node ({node}); --allow-host adds a name");
             return Some((StatusCode::FORBIDDEN, message));
         }
     }

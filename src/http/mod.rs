@@ -9,7 +9,7 @@ pub(crate) mod dashboard;
 mod decoding;
 pub(crate) mod events;
 pub(crate) mod gate;
-mod health;
+pub(crate) mod health;
 pub(crate) mod hosted;
 pub(crate) mod hosts;
 pub(crate) mod identity;

@@ -402,6 +402,27 @@ async fn the_log_the_metrics_and_the_doctor_warn_of_a_certificate_that_expires()
 }
 
 #[tokio::test]
+async fn a_node_answers_under_an_allowed_name_and_tells_its_health_without_a_certificate() {
+    let (authority, checks) = (Authority::new(), SocketAddr::from(([127, 0, 0, 1], free().port())));
+    let node = at("127.0.0.1", authority.signs("node", &["127.0.0.1"])).allow_host("Town.default.svc");
+    let node = node.health_port(checks.port()).start().await.unwrap();
+    let request = |line: &str, host: &str| format!("{line} HTTP/1.1\r\nHost: {host}\r\n\r\n").into_bytes();
+    for (line, status) in
+        [("GET /healthz", 200), ("GET /readyz", 200), ("GET /metrics", 404), ("POST /status/stop", 404)]
+    {
+        let answer = off_thread(move || raw(checks, &request(line, "localhost"))).await;
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{line}: {answer}");
+    }
+    let client = stranger(&authority, Some(signed(&authority.issuer, &[], |_| {})));
+    for (host, says) in [("town.default.svc:80", "[null,1]"), ("other.default.svc", "--allow-host")] {
+        let answer = ask(&client, node.server().address(), &request("POST /counter/count", host)).await.unwrap();
+        assert!(answer.contains(says), "{host}: {answer}");
+    }
+    node.stop().await;
+    assert!(TcpStream::connect(checks).is_err(), "the port closes with the node");
+}
+
+#[tokio::test]
 async fn changed_files_are_used_and_broken_ones_are_not() {
     let authority = Authority::new();
     let node = at("127.0.0.1", authority.signs("node", &["127.0.0.1"])).start().await.unwrap();
