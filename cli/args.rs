@@ -101,6 +101,10 @@ pub(crate) struct NodeArgs {
     /// Most nodes that it may spawn and that run at a time; each may spawn a sixteenth as many [default: 1024, which may spawn 4 each]
     #[arg(long, value_name = "N")]
     pub(crate) children: Option<usize>,
+    /// Memory that the node may use; below 3.3GiB, its default limits in bytes and on connections shrink to fit [default: that of the
+    /// container or the machine]
+    #[arg(long, value_name = "BYTES", value_parser = memory, help_heading = "Limits")]
+    pub(crate) memory: Option<usize>,
     #[command(flatten)]
     pub(crate) limits: LimitArgs,
     #[command(flatten)]
@@ -120,6 +124,10 @@ fn host_names(text: &str) -> Result<List<String>, String> {
         address.map(|address| address.ip().to_owned()).map_err(|_| format!("{name:?} is not a host name"))
     };
     values::words::<String>(text)?.iter().map(host).collect()
+}
+
+fn memory(text: &str) -> Result<usize, String> {
+    Some(values::size(text)?).filter(|bytes| *bytes >= 16 << 20).ok_or_else(|| "expected at least 16MiB".to_owned())
 }
 
 fn probe_interval(text: &str) -> Result<Duration, String> {

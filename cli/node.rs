@@ -38,7 +38,7 @@ use crate::{
     outputs::Outputs,
     reload::{Settings, reload},
     settings::Setting,
-    typed,
+    typed, usage,
 };
 
 /// The timeout for reporting to the parent that a node could not start.
@@ -219,6 +219,9 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     config.chaos = args.chaos;
     config.remote_code = args.scripts == Shippers::Cluster;
     config.settings.children = args.children.unwrap_or(config.settings.children);
+    if let Some(memory) = args.memory.or_else(|| usage::memory_limit()?.try_into().ok()) {
+        config.settings.fit_memory(memory);
+    }
     args.limits.apply(&mut config);
     config.settings.scripts.enabled &= args.scripts != Shippers::Off;
     config.settings.scripts.realm_per_service |= args.realms.eq_ignore_ascii_case("service");

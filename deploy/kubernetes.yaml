@@ -1,8 +1,10 @@
-# Three nodes that find each other by DNS. Make the secret first:
+# Three nodes that find each other by DNS. Make the secrets of the nodes and of Prometheus first:
 #
-#     chinwag keys generate secret
-#     kubectl create secret generic chinwag --from-file=secret
+#     chinwag keys generate secret && chinwag keys generate readers
+#     kubectl create secret generic chinwag --from-file=secret --from-file=readers
 #     kubectl apply -f kubernetes.yaml
+#
+# With the Prometheus Operator, also apply podmonitor.yaml. The operating guide says how to change the secret.
 apiVersion: v1
 kind: Service
 metadata:
@@ -48,25 +50,36 @@ spec:
             - --ip=0.0.0.0
             - --advertise=$(POD_NAME).chinwag:8080
             - --join=chinwag:8080
+            # the names of the Service
+            - --allow-host=chinwag,chinwag.$(NAMESPACE),chinwag.$(NAMESPACE).svc,chinwag.$(NAMESPACE).svc.cluster.local
+            - --allow-host=$(POD_NAME).chinwag.$(NAMESPACE).svc,$(POD_NAME).chinwag.$(NAMESPACE).svc.cluster.local
+            # the kubelet has no client certificate, so its probes work on this port also if you add TLS
+            - --health-port=8081
             - --group=town
             - --secret-file=/run/secrets/chinwag/secret
+            - --reader-secret-file=/run/secrets/chinwag/readers
             - --data-dir=/data
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
           ports:
             - {name: http, containerPort: 8080}
+            - {name: health, containerPort: 8081}
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: health}
             periodSeconds: 2
           livenessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: health}
             periodSeconds: 10
             failureThreshold: 6
           resources:
             requests: {cpu: 50m, memory: 64Mi}
-            limits: {memory: 512Mi}
+            # the node reads this limit, and fits its own bounds into it
+            limits: {memory: 1Gi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -30,20 +30,20 @@ pub(crate) struct Budgets {
 impl Budgets {
     pub(crate) fn new(settings: &Settings) -> Budgets {
         Budgets {
-            timers: Limiter::new(defaults::TIMER_BYTES),
-            arguments: Limiter::new(defaults::GROUP_CALL_BYTES),
-            answers: Limiter::new(defaults::GROUP_CALL_BYTES),
+            timers: Limiter::new(settings.fitted(defaults::TIMER_BYTES)),
+            arguments: Limiter::new(settings.fitted(defaults::GROUP_CALL_BYTES)),
+            answers: Limiter::new(settings.fitted(defaults::GROUP_CALL_BYTES)),
             messages: Limiter::new(defaults::MESSAGES),
-            message_bytes: Limiter::new(defaults::MESSAGE_BYTES),
+            message_bytes: Limiter::new(settings.fitted(defaults::MESSAGE_BYTES)),
             performing: Limiter::new(settings.messages_in_flight.max(1)),
-            unrouted: Limiter::new(defaults::UNROUTED_BYTES),
-            posted: Limiter::new(defaults::POSTED_BYTES),
+            unrouted: Limiter::new(settings.fitted(defaults::UNROUTED_BYTES)),
+            posted: Limiter::new(settings.fitted(defaults::POSTED_BYTES)),
         }
     }
 
     /// Whether the inbox accepts no further messages.
     pub(crate) fn is_inbox_full(&self) -> bool {
-        self.messages.held() >= defaults::MESSAGES || self.message_bytes.held() >= defaults::MESSAGE_BYTES
+        self.messages.held() >= defaults::MESSAGES || self.message_bytes.fill().share() >= 1.0
     }
 
     /// Whether an origin holds less of the inbox than is still free.
@@ -63,13 +63,15 @@ impl Budgets {
 
     /// Returns how full the limiters are.
     pub(crate) fn load(&self) -> [(&'static str, Fill); 8] {
+        const ONE_ANSWER: u64 = (defaults::MOST_MESSAGE_BYTES - defaults::MESSAGE_BYTES) as u64;
+        let inbox = self.message_bytes.fill();
         [
             ("timerBytes", self.timers.fill()),
             ("groupArgumentBytes", self.arguments.fill()),
             ("groupAnswerBytes", self.answers.fill()),
             ("gossip.performing", self.performing.fill()),
             ("gossip.performs", Fill::new(self.messages.held(), defaults::MOST_MESSAGES)),
-            ("gossip.performBytes", Fill::new(self.message_bytes.held(), defaults::MOST_MESSAGE_BYTES)),
+            ("gossip.performBytes", Fill { most: inbox.most + ONE_ANSWER, ..inbox }),
             ("gossip.unroutedBytes", self.unrouted.fill()),
             ("postedBytes", self.posted.fill()),
         ]
@@ -92,6 +94,19 @@ mod tests {
         assert!(budgets.load().iter().all(|(_, fill)| fill.held == 0));
         let _large = budgets.add_to_inbox(Client::origin(8), 1, defaults::MESSAGE_BYTES);
         assert!(budgets.is_inbox_full());
+    }
+
+    #[test]
+    fn the_bounds_shrink_with_the_memory_of_the_node() {
+        let mut settings = Settings::default();
+        settings.fit_memory(832 << 20);
+        let budgets = Budgets::new(&settings);
+        let limiters = [&budgets.timers, &budgets.arguments, &budgets.answers, &budgets.unrouted, &budgets.posted];
+        assert_eq!(limiters.map(|limiter| limiter.fill().most >> 20), [16, 64, 64, 16, 16]);
+        let _large = budgets.add_to_inbox(Client::origin(8), 16 << 20);
+        assert!(budgets.is_inbox_full());
+        settings.fit_memory(usize::MAX);
+        assert_eq!(Budgets::new(&settings).arguments.fill().most, defaults::GROUP_CALL_BYTES as u64);
     }
 
     #[test]

@@ -117,7 +117,8 @@ pub fn start(environment: Environment) -> NodeHandle {
     let state = Rc::new(NodeState::new(me, settings, seed, clock, given));
     let table = Rc::new(RefCell::new(Table::new(state.scripts.directory().clone(), (&state.settings).into())));
     table.borrow_mut().open_group(&Gid::local());
-    let (membership_state, gossip_state) = (membership::create_state(&state), Rc::new(GossipState::new(former, epoch)));
+    let (membership_state, gossip_state) =
+        (membership::create_state(&state), Rc::new(GossipState::new(former, epoch, &state.settings)));
 
     // the addresses exist before the actors, because the actors have each other's addresses
     let routes = Supervised::new("routes");

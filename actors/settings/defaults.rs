@@ -1,5 +1,10 @@
 //! The size of every [`Limiter`](crate::limits::limiter::Limiter) of a node. The sizes are guesses, unless they state a reason.
 
+/// What the bounds add up to that are fitted to the memory: 256 MiB each for slow clients, for slow peers, for the arguments and for the
+/// answers of calls on groups, and for retained rumors; 64 MiB each for the inbox, unrouted rumors, posted messages, timers, services and
+/// scripts. The bounds on the options of groups and on the facts of members stay, because all nodes must accept the same.
+pub(crate) const FITTED_BYTES: usize = (5 * 256 + 6 * 64) << 20;
+
 // The defaults of `Settings`, whose fields explain them.
 
 pub(crate) const CALLS: usize = 1_024;

@@ -64,6 +64,8 @@ pub struct Settings {
     /// The memory that all such services may take together, in bytes. Default: 64 MiB, a guess: eight of the largest services,
     /// or the 4,096 services that a node keeps with 16 KiB each.
     pub bytes_of_services: usize,
+    /// The memory to which the bounds in bytes are [fitted](Settings::fit_memory), or `None` if they have their full sizes.
+    pub(crate) memory: Option<usize>,
     /// What the rumors of other nodes may do on this node, and the fan-out functions of groups. Both travel between nodes, so a node
     /// that other machines can reach gives them no more rights than a caller on another machine has. Default: all.
     pub rumors: Rights,
@@ -74,6 +76,38 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Shrinks the bounds in bytes and the number of connections, all by one factor, so that these bounds take half of this memory. The
+    /// rest is for the program, its connections, its calls, and what it knows of groups and members. From 3.3 GiB on, nothing changes.
+    /// Call this once, before you set single bounds.
+    ///
+    /// ```
+    /// let mut settings = chinwag_actors::settings::Settings::default();
+    /// settings.fit_memory(832 << 20);
+    /// assert_eq!((settings.bytes_of_services, settings.connections), (16 << 20, 2_048));
+    /// ```
+    pub fn fit_memory(&mut self, bytes: usize) {
+        self.memory = Some(bytes);
+        self.connections = self.fitted(self.connections).max(1);
+        self.bytes_of_services = self.fitted(self.bytes_of_services);
+        self.bytes_of_a_service = self.bytes_of_a_service.min(self.bytes_of_services);
+        self.scripts.memory = self.fitted(self.scripts.memory);
+    }
+
+    /// Returns the size of a bound within the [memory](Settings::fit_memory) of the node. It is at least a sixteenth of the full size,
+    /// because a script engine needs as much.
+    ///
+    /// ```
+    /// let mut settings = chinwag_actors::settings::Settings::default();
+    /// assert_eq!(settings.fitted(64 << 20), 64 << 20);
+    /// settings.fit_memory(1 << 20);
+    /// assert_eq!(settings.fitted(64 << 20), 4 << 20);
+    /// ```
+    pub fn fitted(&self, full: usize) -> usize {
+        let Some(memory) = self.memory else { return full };
+        let fitted = full as u128 * (memory / 2).min(defaults::FITTED_BYTES) as u128 / defaults::FITTED_BYTES as u128;
+        (fitted as usize).max(full / 16)
+    }
+
     /// Returns how many nodes each node may spawn that this node spawns: 4 by default, and a sixteenth of any other number of
     /// [`children`](Settings::children). The number falls with each generation, so code that spawns nodes that run the same code
     /// ends soon.
@@ -107,6 +141,7 @@ impl Default for Settings {
             calls_waiting_for_a_peer: defaults::CALLS_WAITING_FOR_A_PEER,
             bytes_of_a_service: defaults::BYTES_OF_A_SERVICE,
             bytes_of_services: defaults::BYTES_OF_SERVICES,
+            memory: None,
             rumors: Rights::ALL,
             scripts: ScriptSettings::default(),
             membership: MembershipSettings::default(),

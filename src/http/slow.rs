@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use chinwag_actors::settings::Settings;
 use chinwag_protocol::{
     backlog::{Backlog, Entry, Full},
     call::Client,
@@ -25,6 +26,9 @@ use tokio::{sync::Semaphore, task::spawn_blocking, time::Instant};
 
 /// The bound, as a number of the longest bodies or answers. This is a guess.
 const BODIES: usize = 32;
+
+/// The same on a node with little memory. One client gets half, and its values take more memory than their text.
+const FEWEST_BODIES: usize = 4;
 
 /// The memory that slow clients of a node take. The workers of an application's server share it.
 #[derive(Debug)]
@@ -52,6 +56,12 @@ impl SlowClients {
     /// Lets slow clients take the memory of some of the longest messages together.
     pub(crate) fn within(limits: &Limits) -> Arc<SlowClients> {
         SlowClients::new(BODIES.saturating_mul(limits.bytes.max(limits.written)))
+    }
+
+    /// The same, within the memory of a node. The longest message fits in any case.
+    pub(crate) fn fitted(limits: &Limits, settings: &Settings) -> Arc<SlowClients> {
+        let longest = limits.bytes.max(limits.written);
+        SlowClients::new(settings.fitted(BODIES.saturating_mul(longest)).max(FEWEST_BODIES.saturating_mul(longest)))
     }
 
     /// Lets slow clients take `most` bytes together.

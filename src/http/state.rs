@@ -61,8 +61,8 @@ impl ServerState {
         ServerState {
             hosts,
             gate,
-            slow: SlowClients::within(&limits),
-            peers: SlowClients::within(&limits),
+            slow: SlowClients::fitted(&limits, settings),
+            peers: SlowClients::fitted(&limits, settings),
             limits,
             ids: format!("{sid}-"),
             under_way: AtomicUsize::new(0),

@@ -107,7 +107,7 @@ impl Gossip {
         let performed = self.carry_out(gid, group, &entry, outputs, context);
         self.release(gid, group, &entry, context);
         if group.retained_bytes() > retained || shared.is_full.get() {
-            shared.is_full.set(bound_retained(&mut groups));
+            shared.is_full.set(bound_retained(&mut groups, shared.most_bytes));
         }
         Ok((result, performed))
     }
@@ -127,7 +127,7 @@ impl Gossip {
                 context.cancel_future(timer);
             }
         }
-        self.shared.is_full.set(bound_retained(&mut self.shared.groups.borrow_mut()));
+        self.shared.is_full.set(bound_retained(&mut self.shared.groups.borrow_mut(), self.shared.most_bytes));
         self.wake();
     }
 

@@ -52,6 +52,8 @@ pub(crate) struct GossipState {
     epoch: i64,
     /// Whether the rumors that still have to be spread take more than [`MAX_RETAINED_BYTES`], so that no group accepts more.
     pub is_full: Cell<bool>,
+    /// [`MAX_RETAINED_BYTES`], fitted to the memory of the node.
+    pub most_bytes: usize,
     /// The instance number of the state machine that was created last.
     last_instance: Cell<u64>,
 }
@@ -68,7 +70,7 @@ pub(crate) struct FormerGossip {
 impl GossipState {
     /// Creates the state of a node that has not started.  `former` is what
     /// a former process has left, and `epoch` when this one started, in microseconds since 1970.
-    pub(crate) fn new(former: FormerGossip, epoch: i64) -> GossipState {
+    pub(crate) fn new(former: FormerGossip, epoch: i64, settings: &crate::settings::Settings) -> GossipState {
         GossipState {
             groups: RefCell::default(),
             requests: RefCell::default(),
@@ -79,6 +81,7 @@ impl GossipState {
             former: RefCell::new(former),
             epoch,
             is_full: Cell::new(false),
+            most_bytes: settings.fitted(MAX_RETAINED_BYTES),
             last_instance: Cell::default(),
         }
     }
@@ -114,7 +117,7 @@ impl GossipState {
     /// Returns how much memory the rumors of all groups take. The bound can be exceeded by what one group accepts at once.
     pub(crate) fn load(&self) -> Fill {
         let at_once = rumor::GossipConfig::default().queue_bytes;
-        Fill::new(retained_bytes(&self.groups.borrow()), MAX_RETAINED_BYTES + at_once)
+        Fill::new(retained_bytes(&self.groups.borrow()), self.most_bytes + at_once)
     }
 
     /// Whether the state machine of a group is the one with this instance number.
@@ -201,8 +204,8 @@ fn retained_bytes(groups: &BTreeMap<Gid, Box<GroupGossip>>) -> usize {
 
 /// Drops old rumors of the groups with the most until all groups together hold no more than they may. Rumors that still have to be
 /// spread stay. Returns whether these alone take more.
-pub(super) fn bound_retained(groups: &mut BTreeMap<Gid, Box<GroupGossip>>) -> bool {
-    let mut excess = retained_bytes(groups).saturating_sub(MAX_RETAINED_BYTES);
+pub(super) fn bound_retained(groups: &mut BTreeMap<Gid, Box<GroupGossip>>, most_bytes: usize) -> bool {
+    let mut excess = retained_bytes(groups).saturating_sub(most_bytes);
     if excess == 0 {
         return false;
     }
