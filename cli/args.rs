@@ -117,6 +117,14 @@ pub(crate) struct NodeArgs {
     pub(crate) json: bool,
 }
 
+impl NodeArgs {
+    /// Whether the node has files that it can read again.
+    pub(crate) fn has_files(&self) -> bool {
+        let files = [&self.config_file, &self.tool_secret_file, &self.reader_secret_file];
+        files.iter().any(|file| file.is_some()) || self.access.secret.is_in_file()
+    }
+}
+
 /// Reads host names. A name is allowed with every port, so the port of an address or a URL is dropped.
 fn host_names(text: &str) -> Result<List<String>, String> {
     let host = |name: &String| {

@@ -191,6 +191,14 @@ pub(super) fn keeping_interrupts<T>(install: impl FnOnce() -> T) -> T {
     install()
 }
 
+/// Whether SIGHUP cannot mean that this program should end with its terminal: it has none, or `nohup` has started it.
+pub(super) fn is_detached() -> bool {
+    #[cfg(unix)]
+    return is_ignored(nix::sys::signal::Signal::SIGHUP) || std::fs::File::open("/dev/tty").is_err();
+    #[cfg(not(unix))]
+    false
+}
+
 /// Whether this program was started with a signal ignored.
 #[cfg(unix)]
 fn is_ignored(which: nix::sys::signal::Signal) -> bool {

@@ -4,8 +4,8 @@
 //! the socket is bound, the actors run   one line on stdout: SID and address
 //! onStart                               called once: with null, or with the error before the program exits
 //! SIGTERM                               finishes its work, while other members get the new messages; then as Ctrl-C, which ends it at once
-//! Ctrl-C, SIGHUP                        leaves its groups, answers the calls under way, and dies by the signal
-//! SIGHUP from a service manager         reads its settings again, see `reload.rs`
+//! Ctrl-C, SIGHUP from a terminal        leaves its groups, answers the calls under way, and dies by the signal
+//! SIGHUP to a daemon                    reads its settings again, see `reload.rs`
 //! status.stop, --end-with-stdin         the same, and exits with 0
 //! ```
 
@@ -30,7 +30,7 @@ use tokio::sync::oneshot;
 use crate::{
     access,
     args::{NodeArgs, Shippers},
-    ending::{Ended, Ending, Hangups, fail},
+    ending::{Ended, Ending, Hangups, fail, is_detached},
     escape::Lines,
     files,
     manager::{Standing, is_managed, tell_manager},
@@ -53,8 +53,8 @@ pub(super) async fn run(
     read_again: fn() -> Result<Settings, String>,
 ) -> Ended {
     chinwag::raise_file_limit();
-    let (mut ending, hangups) =
-        if is_managed() { Ending::of_service() } else { (Ending::listen(), Hangups::default()) };
+    let reloads = is_managed() || (args.has_files() && is_detached());
+    let (mut ending, hangups) = if reloads { Ending::of_service() } else { (Ending::listen(), Hangups::default()) };
     let given = Settings::new(settings, &args, outputs.log.args());
     let (json, detach) = (args.json, args.detach);
     if let Err(why) = read_config(&mut args, end_with_stdin) {

@@ -1,4 +1,4 @@
-//! Reads the settings of a running node again, when its service manager sends SIGHUP (`systemctl reload`).
+//! Reads the settings of a running node again, when it runs as a daemon and gets SIGHUP (`systemctl reload`).
 //!
 //! | what has changed | what happens |
 //! |---|---|

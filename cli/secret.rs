@@ -37,6 +37,11 @@ impl SecretArgs {
         Ok(())
     }
 
+    /// Whether the secret is in a file.
+    pub(crate) fn is_in_file(&self) -> bool {
+        self.secret_file.as_ref().is_some_and(|file| file.as_os_str() != "-")
+    }
+
     /// Says where the secret is, for the configuration of a node.
     pub(crate) fn apply(&self, config: &mut SecretsConfig) {
         match &self.read {

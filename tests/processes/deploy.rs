@@ -8,7 +8,8 @@ use std::{
 };
 
 use crate::support::{
-    process::{PROGRAM, Process, is_unshared, text, unshared},
+    folder::Folder,
+    process::{Process, is_unshared, text, unshared},
     wait_for,
 };
 
@@ -38,12 +39,32 @@ fn the_files_for_running_nodes_elsewhere_and_the_book_are_valid() {
     let folder = std::env::temp_dir().join(format!("chinwag-deploy-{}", std::process::id()));
     fs::create_dir_all(&folder).unwrap();
     let temporary = |name: &str| folder.join(name).to_str().unwrap().to_owned();
-    // it also looks whether the program exists
-    let unit = fs::read_to_string(file("deploy/chinwag.service")).unwrap().replace("/usr/local/bin/chinwag", PROGRAM);
+    let unit = fs::read_to_string(file("deploy/chinwag.service")).unwrap();
     fs::write(temporary("chinwag.service"), unit).unwrap();
     check("systemd-analyze", &["verify", "--man=no", &temporary("chinwag.service")]);
     check("mdbook", &["build", &file("docs"), "--dest-dir", &temporary("book")]);
     fs::remove_dir_all(folder).unwrap();
+}
+
+#[test]
+fn the_unit_keeps_a_changed_secret_over_restarts_until_its_credential_is_replaced() {
+    let folder = Folder::new("unit");
+    let unit = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/chinwag.service")).unwrap();
+    let script =
+        unit.lines().find_map(|line| line.strip_prefix("ExecStart=/bin/sh -ec '")?.split('\'').next()).unwrap();
+    let (credential, copy) = (folder.0.join("credential"), folder.0.join("secret"));
+    // the program of the service prints the secret with which a node would start
+    let start = || {
+        let mut command = Command::new("sh");
+        command.args(["-ec", &script.replace("$$", "$"), "sh"]).args([&credential, &folder.0]).arg("cat").arg(&copy);
+        text(&command.output().unwrap().stdout)
+    };
+    fs::write(&credential, "first").unwrap();
+    assert_eq!(start(), "first");
+    fs::write(&copy, "rotated").unwrap();
+    assert_eq!(start(), "rotated");
+    fs::write(&credential, "replaced").unwrap();
+    assert_eq!(start(), "replaced");
 }
 
 /// The archive that `deploy/build` has made.

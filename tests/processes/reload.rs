@@ -1,13 +1,18 @@
-//! A node reads its settings again when its service manager sends SIGHUP.
+//! A node reads its settings again when it runs as a daemon and gets SIGHUP.
 #![cfg(target_os = "linux")]
 
-use std::{fs, os::unix::net::UnixDatagram, process::Stdio};
+use std::{
+    fs,
+    os::unix::net::UnixDatagram,
+    process::{Command, Stdio},
+};
 
 use crate::{
     support::{
         PATIENCE,
-        process::{Process, StreamReader, node_command, run, text},
-        until,
+        folder::Folder,
+        process::{PROGRAM, Process, StreamReader, node_command, run, text},
+        until, wait_for,
     },
     verbs::typed,
 };
@@ -65,4 +70,21 @@ async fn a_service_reads_its_settings_again_and_says_what_needs_a_restart() {
     assert!(told().contains("STOPPING=1"));
     node.ended();
     fs::remove_dir_all(folder).unwrap();
+}
+
+#[test]
+fn a_node_without_a_terminal_reads_its_file_again() {
+    let folder = Folder::new("daemon");
+    let settings = folder.0.join("node.toml");
+    fs::write(&settings, "port = 0\n[tag]\nzone = 'a'\n").unwrap();
+    let mut command = Command::new("setsid");
+    let node = Process::up(
+        command.args([PROGRAM, "--json"]).env("CHINWAG_CONFIG_FILE", &settings).env_remove("NOTIFY_SOCKET"),
+    );
+    fs::write(&settings, "port = 0\n[tag]\nzone = 'b'\n").unwrap();
+    node.signal("-HUP");
+    wait_for(|| match typed(&format!("members --connect http://{}/", node.node), 120) {
+        printed if printed.out.contains("zone=b") => Ok(()),
+        printed => Err(printed.out + &printed.err),
+    });
 }
