@@ -271,6 +271,10 @@ impl Engine {
         let (used, stopped) = state.meter.finish(task, reading);
         if let Some(reason) = stopped {
             self.end_task(task, reason);
+        } else if no_job_left && task.has_lost_callback() {
+            let message = "the function has ended without calling its last parameter, which is the callback; if that parameter is meant \
+                           for a value, the call lacks an argument";
+            state.answer_by_code(task, Err(CallError::new(ErrorKind::BadArgument, message)));
         }
         if !no_job_left {
             self.replace("its jobs do not end");

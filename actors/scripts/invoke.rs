@@ -63,7 +63,7 @@ fn call<'js>(
     arguments: &[Value],
 ) -> JsResult<()> {
     let ctx = prelude.ctx();
-    let parameters = prelude.parameters(&function)?;
+    let (parameters, uses_last) = prelude.parameters(&function)?;
     let callback_index = parameters.before_callback(arguments.len());
     let passed = JsArray::new(ctx.clone())?;
     for (index, argument) in arguments.iter().enumerate() {
@@ -72,17 +72,29 @@ fn call<'js>(
     for index in arguments.len()..callback_index {
         passed.set(index, Js::new_undefined(ctx.clone()))?;
     }
-    passed.set(callback_index, callback(state, ctx, task)?)?;
+    // A function that lacks an argument gets the callback in its place, and takes it for a value. One that ignores its callback is
+    // meant not to answer.
+    let reachable = Rc::new(());
+    if uses_last && callback_index < parameters.count {
+        task.callback.get_or_init(|| Rc::downgrade(&reachable));
+    }
+    passed.set(callback_index, callback(state, ctx, task, reachable)?)?;
     prelude.function("invoke")?.call((function, this, passed, parameters.declares(callback_index)))
 }
 
-/// Makes the function that answers a task.
-fn callback<'js>(state: &Rc<EngineState>, ctx: &Ctx<'js>, task: Rc<Task>) -> JsResult<JsFunction<'js>> {
+/// Makes the function that answers a task. It holds `reachable` until it is freed.
+fn callback<'js>(
+    state: &Rc<EngineState>,
+    ctx: &Ctx<'js>,
+    task: Rc<Task>,
+    reachable: Rc<()>,
+) -> JsResult<JsFunction<'js>> {
     fn typed<F: for<'js> Fn(Ctx<'js>, Rest<Js<'js>>) + 'static>(f: F) -> F {
         f
     }
     let state = state.clone();
     let answer = typed(move |ctx, arguments| {
+        let _held = &reachable;
         let argument = |index: usize| match arguments.0.get(index) {
             Some(argument) => argument.clone(),
             None => Js::new_undefined(ctx.clone()),
@@ -100,7 +112,7 @@ fn run_source(state: &Rc<EngineState>, prelude: &Prelude<'_>, task: Rc<Task>, sc
         let result = evaluate(ctx, &script.source, &script.name, 1)?;
         return prelude.function("show")?.call((
             result,
-            callback(state, ctx, task.clone())?,
+            callback(state, ctx, task.clone(), Rc::default())?,
             failure(state, ctx, task)?,
         ));
     }
@@ -108,7 +120,7 @@ fn run_source(state: &Rc<EngineState>, prelude: &Prelude<'_>, task: Rc<Task>, sc
     let line: Js = prelude.function("beginLine")?.call((declares,))?;
     let result = evaluate(ctx, &text, &script.name, first);
     prelude.function("lineBegan")?.call::<_, ()>(())?;
-    let (answer, fail) = (callback(state, ctx, task.clone())?, failure(state, ctx, task)?);
+    let (answer, fail) = (callback(state, ctx, task.clone(), Rc::default())?, failure(state, ctx, task)?);
     prelude.function("showLine")?.call((result?, answer, fail, line))
 }
 

@@ -10,7 +10,8 @@
 //!
 //! The arguments are padded with `undefined` up to the number of parameters minus one, and the callback follows them. A
 //! function that declares a parameter in that position, or a rest parameter, answers through the callback; only the
-//! first call of the callback counts. Any other function answers with its return value. A promise is awaited. An
+//! first call of the callback counts. If the function uses that parameter and drops it uncalled, the call fails at once, because
+//! it probably lacks an argument. Any other function answers with its return value. A promise is awaited. An
 //! exception, or the reason for which a promise is rejected, is the error of the call. No function can answer after the
 //! deadline. `this` is the service of a method, and all code on the node shares one `globalThis`, unless each service is
 //! given a realm of its own ([`ScriptSettings::realm_per_service`]).

@@ -81,6 +81,21 @@ pub(super) fn parameters(syntax: &Syntax<'_, '_>, source: &str) -> Option<Parame
     })
 }
 
+/// Returns whether a function does something with its last parameter: it takes it apart, or its name occurs again.
+pub(super) fn uses_last(syntax: &Syntax<'_, '_>, source: &str) -> bool {
+    let is_of_name = |letter: char| letter.is_alphanumeric() || letter == '_' || letter == '$';
+    let list = match form(syntax, source) {
+        Some(Form::ArrowOfOne) => source.split("=>").next().unwrap_or_default(),
+        Some(Form::Function(list) | Form::Arrow(list)) => list,
+        Some(Form::Method(method)) => method.list,
+        None => return false,
+    };
+    let name = list.trim_end().trim_end_matches(',').rsplit(|letter| !is_of_name(letter)).next().unwrap_or_default();
+    // a pattern has no name, and a default may end in anything
+    let is_plain = !name.is_empty() && !list.rsplit(',').next().is_some_and(|last| last.contains('='));
+    !is_plain || source.split(|letter| !is_of_name(letter)).filter(|word| *word == name).count() > 1
+}
+
 /// Returns an expression that is the function, for engines that only read expressions. That is the text itself, unless it
 /// is that of a method in shorthand. Returns `None` for a method that cannot stand alone, because it uses `super` or
 /// private names.

@@ -101,8 +101,33 @@
   // a function in the last position is the callback, except where the method itself takes a function there
   const functionAt = (service, method) => service === 'gossip' && method === 'at' ? 1
     : service === 'membership' && method === 'subscribe' ? 0 : -1;
+  // The groups that the owner's code is putting on this node. A script can use such a group on its next line: the calls on it wait
+  // until the node has it. Shipped code cannot, because a call that waits would be made with the rights of another caller.
+  const putting = create(null);
+  const put = (args) => {
+    const given = typeof args[args.length - 1] === 'function' ? noting(args.pop(), new errors.Error()) : () => {};
+    const config = typeof args[0] === 'object' ? args[0] : { gid: args[0] };
+    const gid = config?.gid;
+    const callback = host.nextNumber();
+    host.call('local', 'groups', 'put', args, callback);
+    if (typeof gid !== 'string' || gid === 'local') return void (callbacks[callback] = given);
+    const entry = putting[gid] ??= { puts: 0, calls: [] };
+    entry.puts++;
+    entry.config = config;
+    callbacks[callback] = (error, value) => {
+      if (--entry.puts === 0) {
+        delete putting[gid];
+        // one that throws must not keep the others from being made
+        for (const call of entry.calls) apply(then, resolve(), [call]);
+        if (entry.calls.length) return void apply(then, resolve(), [() => given(error, value)]);
+      }
+      given(error, value);
+    };
+  };
   const method = (gid, service, name) => {
     const call = (...args) => {
+      if (putting[gid]) return void putting[gid].calls.push(() => call(...args));
+      if (isOwned && gid === 'local' && service === 'groups' && name === 'put') return put(args);
       let callback = 0;
       const last = args.length - 1;
       if (typeof args[last] === 'function' && last > functionAt(service, name)) {
@@ -179,8 +204,10 @@
     apply(weakSet, lookups, [proxy, true]);
     return proxy;
   };
+  // a group that is being put will have the services that every group has
+  const listedAs = (gid) => putting[gid] && !host.groups(gid) ? 'all' : gid;
   const service = (gid, name) =>
-    lookup(`distribution.${gid}.${name}`, (key) => host.methods(gid, name, key), (key) => method(gid, name, key));
+    lookup(`distribution.${gid}.${name}`, (key) => host.methods(listedAs(gid), name, key), (key) => method(gid, name, key));
   // What code assigns to `distribution[gid]` is kept with the group, in an object that shipped code and the prompt share, unless
   // the node takes code from callers with fewer rights than its owner. The node's own services cannot be replaced in this way.
   const opened = create(null);
@@ -205,21 +232,21 @@
       if (!last || getOwnPropertyDescriptor(own, name).value !== last.service) return;
       if (last.make === make && last.version === version) return;
     }
-    const service = make({ ...host.configuration(gid), gid });
+    const service = make({ ...(putting[gid]?.config ?? host.configuration(gid)), gid });
     defineProperty(own, name, { value: service, writable: true, enumerable: true, configurable: true });
     services[name] = { make, version, service };
   };
   const group = (gid) => {
     if (!opened[gid]) {
       const own = assigned[gid] || (assigned[gid] = {});
-      const list = (key) => host.services(gid, key);
+      const list = (key) => host.services(listedAs(gid), key);
       const find = (key) => { if (typeof key === 'string' && gid !== 'local' && makers[key]) provide(gid, own, key); };
       opened[gid] = lookup(`distribution.${gid}`, list, (key) => service(gid, key), undefined, own, find);
     }
     return opened[gid];
   };
   const isGroup = (gid) => {
-    const found = host.groups(gid);
+    const found = host.groups(gid) || gid in putting;
     // what was assigned to a group that has been deleted since goes with it
     if (!found && gid !== '') {
       delete opened[gid];

@@ -106,25 +106,27 @@ impl<'js> Prelude<'js> {
         self.reading(|syntax| parameters::expression(syntax, source).map(Cow::into_owned))
     }
 
-    /// Returns the parameters of a function. They are read from its text once.
-    pub(super) fn parameters(&self, function: &JsFunction<'js>) -> Result<Parameters> {
+    /// Returns the parameters of a function. They are read from its text once. Also returns whether it uses the last one.
+    pub(super) fn parameters(&self, function: &JsFunction<'js>) -> Result<(Parameters, bool)> {
         let known: Option<usize> = self.function("shapeOf")?.call((function.clone(),))?;
         if let Some(shape) = known {
-            return Ok(Parameters { count: shape / 2, rest: shape % 2 == 1 });
+            return Ok((Parameters { count: shape >> 2, rest: shape & 1 != 0 }, shape & 2 != 0));
         }
         let text: String = self.function("sourceOf")?.call((function.clone(),))?;
         let read = match text.strip_prefix('s') {
-            Some(source) => self.reading(|syntax| parameters::parameters(syntax, source))?,
+            Some(source) => self.reading(|syntax| {
+                Some((parameters::parameters(syntax, source)?, parameters::uses_last(syntax, source)))
+            })?,
             None => None,
         };
-        let parameters = match read {
-            Some(parameters) => parameters,
+        let (parameters, uses_last) = match read {
+            Some(read) => read,
             // the text of a native function lists no parameters
-            None => Parameters { count: function.get::<_, usize>("length")?, rest: false },
+            None => (Parameters { count: function.get::<_, usize>("length")?, rest: false }, false),
         };
-        let shape = 2 * parameters.count + usize::from(parameters.rest);
+        let shape = 4 * parameters.count + 2 * usize::from(uses_last) + usize::from(parameters.rest);
         self.function("keepShape")?.call::<_, ()>((function.clone(), shape))?;
-        Ok(parameters)
+        Ok((parameters, uses_last))
     }
 
     /// Asks about the text of a function, while QuickJS calls no code for the texts that it rejects.

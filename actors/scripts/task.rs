@@ -1,6 +1,9 @@
 //! An invocation while it runs.
 
-use std::{cell::Cell, rc::Rc};
+use std::{
+    cell::{Cell, OnceCell},
+    rc::{Rc, Weak},
+};
 
 use tokio::time::Instant;
 
@@ -22,6 +25,8 @@ pub(super) struct Task {
     pub unanswered: Cell<bool>,
     /// Whether its own code answered the caller in time. The code may continue after that.
     pub answered_by_code: Cell<bool>,
+    /// Lives as long as code can reach the callback, if the function is expected to call it.
+    pub callback: OnceCell<Weak<()>>,
     /// Whether it exceeded a limit, so that its code must not run again.
     pub ended: Cell<bool>,
     /// What it has used of the limit, in the unit of the [`Meter`](super::meter::Meter).
@@ -39,10 +44,16 @@ impl Task {
             clock,
             unanswered: Cell::new(true),
             answered_by_code: Cell::new(false),
+            callback: OnceCell::new(),
             ended: Cell::new(false),
             used: Cell::new(0),
             started: Instant::now(),
         })
+    }
+
+    /// Returns whether the code has dropped the callback without calling it, so that no answer can come.
+    pub(super) fn has_lost_callback(&self) -> bool {
+        self.unanswered.get() && self.callback.get().is_some_and(|callback| callback.strong_count() == 0)
     }
 
     /// Returns whether the caller still waits for an answer.

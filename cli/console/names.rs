@@ -30,13 +30,23 @@ fn through(other: &NodeAddr) -> String {
             const stubs = (value) => value !== null && typeof value === 'object'
                 ? Object.fromEntries(Object.entries(value).map(([key, member]) => [key, stub(member)]))
                 : stub(value);
-            const method = (gid, service, method) => (...args) => {{
+            // the last put of each group, until the other node has answered it; calls on the group wait for that
+            const putting = {{__proto__: null}};
+            const method = (gid, service, method) => function call(...args) {{
+                if (putting[gid]) return void putting[gid].push(() => call(...args));
                 const index = kept[`${{service}}.${{method}}`] ?? -1;
                 const isCallback = typeof args[args.length - 1] === 'function' &&
                     (args.length - 1 > index || typeof args[index] !== 'function');
                 const callback = isCallback ? args.pop() : () => {{}};
                 if (index in args) args[index] = stubs(args[index]);
-                here.local.comm.send(args, {{node, gid, service, method}}, callback);
+                const put = `${{gid}}.${{service}}.${{method}}` === 'local.groups.put' ? args[0]?.gid ?? args[0] : undefined;
+                const waiting = [];
+                here.local.comm.send(args, {{node, gid, service, method}}, typeof put !== 'string' ? callback : (error, value) => {{
+                    if (putting[put] === waiting) delete putting[put];
+                    waiting.forEach((call) => call());
+                    callback(error, value);
+                }});
+                if (typeof put === 'string' && put !== 'local') putting[put] = waiting;
             }};
             // what `await`, JSON and printing look up on any object is not a service or method of the other node
             const inherited = new Set(['then', 'toJSON', 'toString', 'valueOf']);

@@ -86,6 +86,10 @@ async fn a_thrown_error_keeps_its_name_message_and_cause() {
         ),
         ("() => { class Odd extends Error { name = 'Odd' }; throw new Odd('no'); }", "Odd", "no"),
         ("() => { throw 'no' }", "Error", "no"),
+        ("(x) => 2 * x", "BadArgument", "lacks an argument"),
+        ("async (x, y) => { await x; return x + y }", "BadArgument", "lacks an argument"),
+        ("function ({item}) { globalThis.item = item }", "BadArgument", "lacks an argument"),
+        ("user => user.age", "BadArgument", "lacks an argument"),
         ("this is no function", "SyntaxError", ""),
         ("42", "TypeError", "the text of the function is not that of a function"),
     ] {

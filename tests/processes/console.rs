@@ -217,6 +217,17 @@ fn run_script(script: &str) -> Output {
 }
 
 #[test]
+fn a_script_uses_a_group_on_the_line_after_its_put() {
+    let script = "local.groups.put('browncs', {[id.getSID(nodeConfig)]: nodeConfig}, () => console.log('put'));
+                  distribution.browncs.status.get('ip', (e, v) => console.log(e, Object.values(v)))";
+    let other = Process::start(&["--port", "0"]);
+    for arguments in [["--port", "0"], ["--connect", &other.node.to_string()]] {
+        let (output, _) = run_file_with(script, &arguments);
+        assert_eq!(text(&output.stdout), "put\n{} [ '127.0.0.1' ]\n", "{output:?}");
+    }
+}
+
+#[test]
 fn a_script_runs_until_nothing_is_pending() {
     for (script, code, stdout, stderr) in [
         ("console.log('a', 1, {b: [2]})", 0, "a 1 { b: [ 2 ] }\n", ""),
@@ -230,6 +241,8 @@ fn a_script_runs_until_nothing_is_pending() {
         ("distribution.node.server.close(() => console.log('closed'))", 0, "closed\n", ""),
         ("await new Promise((r) => distribution.local.status.stop(r))", 0, "", ""),
         ("distribution.local.status.stop(); setInterval(() => distribution.local.status.get('sid'), 1)", 0, "", ""),
+        ("local.groups.put('g', 7, () => console.log(distribution.g))", 0, "undefined\n", ""),
+        ("\u{feff}#!/usr/bin/env chinwag\r\nconsole.log('saved on Windows')", 0, "saved on Windows\n", ""),
         ("console.error('bad')", 0, "", "bad\n"),
         ("throw new TypeError('at once')", 1, "", "TypeError: at once"),
         ("setTimeout(() => { throw new Error('later') }, 5)", 1, "", "Error: later"),
