@@ -2,7 +2,7 @@
 //!
 //! Times are in milliseconds of virtual time since the network started. As JSON it is
 //! `{messages: [[from, to, method, sent, arrived, outcome, returned, reply, body, answer], …], events: [[time, text], …],
-//! names: [SID, …], heard: [[{mid, hop, from, at, …}, …], …]}`. A message that was lost has not arrived.
+//! names: [SID, …], heard: [[{mid, hop, from, at, …}, …], …], begun}`. A message that was lost has not arrived.
 
 use std::time::Duration;
 
@@ -28,6 +28,8 @@ const LONGEST: usize = 1_000;
 pub(super) struct Recording {
     messages: Vec<Message>,
     events: Vec<(u64, String)>,
+    /// When the scenario began, after the nodes had found each other. The page counts its times from here, as the scenario does.
+    begun: u64,
     /// The SIDs of the nodes, by number.
     pub names: Vec<String>,
     /// How the last messages of gossip came to each node, by the node.
@@ -104,6 +106,11 @@ impl Recording {
 
     pub(super) fn event(&mut self, at: Duration, event: String) {
         self.events.push((milliseconds(at), event));
+    }
+
+    /// Notes that the scenario begins.
+    pub(super) fn begin(&mut self, at: Duration) {
+        self.begun = milliseconds(at);
     }
 
     pub(super) fn to_json(&self) -> String {

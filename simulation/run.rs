@@ -135,6 +135,7 @@ impl Scenario {
         let _ = net.set_loss(self.loss);
         self.set_links(&net, true);
         let begun = net.now();
+        net.0.network.recording.iter().for_each(|recording| recording.borrow_mut().begin(begun));
         for event in events {
             net.advance((begun + Duration::from_millis(event.at)).saturating_sub(net.now())).await;
             if let Action::Restart { node } | Action::Join { node, .. } = event.what {

@@ -78,6 +78,9 @@ const tests = {
       return until(page, hasAll, [panel, words]);
     };
     await shows("#members", "zone=b");
+    // the page opens on the group of the latest message
+    await shows("#group-name", "town");
+    await shows("#rumors", "status.get");
     await shows("#calls", "status.get", "membership.list");
     await until(page, () => document.querySelector("#rate").textContent !== "0" && document.querySelector("#tail").textContent.endsWith("s"));
     await shows("#holds", "http.connections", "gossip.performing");
@@ -175,11 +178,20 @@ const tests = {
     assert(frames.length > 30 && most <= FRAME, `${most} ms of script in a frame`);
   },
 
+  // the page of a scenario counts time as the scenario does
+  async scenario(page, file, told) {
+    await page.goto(`file://${file}`);
+    await until(page, drawn, 3);
+    await page.locator("#ring .node").first().click();
+    await until(page, (told) => document.querySelector("#content").textContent.startsWith(`Heard${told}.0 ms`), told);
+  },
+
   // the page of a recorded run works without a network
   async recording(page, file) {
     await page.context().setOffline(true);
     await page.goto(`file://${file}`);
     await until(page, drawn, 100);
+    assert((await page.locator("#legend").innerText()).includes("lost"), "the page has no legend");
     const box = await page.locator("#diagram").boundingBox();
     await page.mouse.click(box.x + 10, box.y + 100);
     await until(page, () => document.querySelector("#title").textContent.startsWith("Node "));

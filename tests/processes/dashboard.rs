@@ -206,6 +206,14 @@ async fn a_page_shows_calls_queues_services_timers_offers_tags_and_disagreements
         let done = process::run(&[command, &["--connect", &at]].concat());
         assert!(done.status.success(), "{command:?}: {}", process::text(&done.stderr));
     }
+    let members = [&at, &third.node.to_string(), &offering.addr().to_string()];
+    for command in [
+        &["groups", "put", "town", members[0], members[1], members[2]][..],
+        &["gossip", "send", "town", "status", "get", "sid"],
+    ] {
+        let done = process::run(&[command, &["--connect", &at]].concat());
+        assert!(done.status.success(), "{command:?}: {}", process::text(&done.stderr));
+    }
     look(&browser, "panels", &[&format!("http://{at}/"), "3", offering.sid().as_str(), third.node.sid().as_str()]);
     offering.stop().await;
 }
@@ -289,6 +297,13 @@ fn a_browser_shows_a_recorded_run_without_a_network() {
     assert!(!page.replace("http://www.w3.org/2000/svg", "").contains("://"), "the page names another host");
     if let Some(browser) = browser() {
         look(&browser, "recording", &[&path]);
+        let scenario = file.with_extension("json");
+        let text = "{seed: 1, nodes: 3, latency: 'constant:1', watch: 1000, events: [{at: 200, do: 'tell', node: 0}]}";
+        std::fs::write(&scenario, text).unwrap();
+        let done = process::run(&["simulate", "--scenario", scenario.to_str().unwrap(), "--html", &path]);
+        assert!(done.status.success(), "{}", process::text(&done.stderr));
+        look(&browser, "scenario", &[&path, "200"]);
+        std::fs::remove_file(scenario).unwrap();
     }
     std::fs::remove_file(file).unwrap();
 }

@@ -10,8 +10,8 @@ import { Rumor } from "./rumor.js";
 // The events that the page keeps.
 const MOST_EVENTS = 200;
 
-// `node` and `gid` are what the page shows, and `own` is the node that serves it.
-const state = { own: "", node: "", gid: "all", members: {}, groups: {} };
+// `node` and `gid` are what the page shows, `own` is the node that serves it, and `first` is the group that the page opens on.
+const state = { own: "", node: "", gid: "all", first: "all", members: {}, groups: {} };
 const ring = new Ring($("#ring"), (sid) => choose({ node: sid }));
 const rumor = new Rumor($("#rumor"), ring, state);
 const matrix = new Matrix($("#views"));
@@ -34,7 +34,7 @@ function choose({ node = state.node, gid = state.gid }, remember = true) {
   rumor.mid = undefined;
   ring.message([]);
   if (remember) {
-    const query = new URLSearchParams({ ...(node !== state.own && { node }), ...(gid !== "all" && { gid }) }).toString();
+    const query = new URLSearchParams({ ...(node !== state.own && { node }), ...((gid !== "all" || gid !== state.first) && { gid }) }).toString();
     history.pushState(null, "", query ? `?${query}` : location.pathname);
   }
   for (const task of tasks) task.now();
@@ -42,7 +42,7 @@ function choose({ node = state.node, gid = state.gid }, remember = true) {
 
 function restore() {
   const asked = new URLSearchParams(location.search);
-  choose({ node: asked.get("node") ?? state.own, gid: asked.get("gid") ?? "all" }, false);
+  choose({ node: asked.get("node") ?? state.own, gid: asked.get("gid") ?? state.first }, false);
 }
 
 // Members
@@ -368,6 +368,9 @@ async function start() {
     });
     return;
   }
+  // the page opens on the group of the latest message
+  const [latest] = await call(state.own, "local", "status", "get", "rumors").catch(() => []);
+  state.first = latest?.gid ?? "all";
   $("#page").hidden = false;
   controls(found);
   listen();

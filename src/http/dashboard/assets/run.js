@@ -18,15 +18,19 @@ async function unpacked(base64) {
   return new Response(stream).json();
 }
 
-function read({ messages, events, heard, names: sids }) {
+// Times count from the beginning of the scenario, so those before it are negative.
+function read({ messages, events, heard, names: sids, begun = 0 }) {
   const names = ["from", "to", "method", "sent", "arrived", "outcome", "returned", "reply", "body", "answer"];
   const all = messages.map((message, number) => ({ number, ...Object.fromEntries(names.map((name, i) => [name, message[i]])) }));
   for (const message of all) {
+    for (const time of ["sent", "arrived", "returned"]) if (message[time] !== null) message[time] -= begun;
     const isPayload = /\.(recv|pull|news)$/.test(message.method) || !message.method.startsWith("local.gossip.");
     // what is under way when the recording ends is not lost
     const isLost = message.arrived === null && message.outcome !== "under way";
     message.kind = isLost ? "lost" : isPayload ? "payload" : "other";
   }
+  for (const event of events) event[0] -= begun;
+  for (const rumor of heard.flat()) rumor.at -= begun;
   return { messages: all, events, heard, names: sids };
 }
 
