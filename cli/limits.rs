@@ -40,6 +40,18 @@ pub(crate) struct LimitArgs {
     /// Longest message that the node reads or writes; give all nodes the same [default: 8MiB]
     #[arg(long, value_name = "BYTES", value_parser = bytes, help_heading = HEADING)]
     max_message: Option<usize>,
+    /// Rumors of each group that the node retains for members that lack them; give all nodes the same [default: 4096]
+    #[arg(long, value_name = "N", value_parser = count(), help_heading = HEADING)]
+    retained_rumors: Option<usize>,
+    /// Most memory of these rumors in each group [default: 32MiB]
+    #[arg(long, value_name = "BYTES", value_parser = bytes, help_heading = HEADING)]
+    retained_bytes: Option<usize>,
+    /// How long the node retains a rumor [default: 10m]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, help_heading = HEADING)]
+    retained_age: Option<Duration>,
+    /// How long the node's rumors wait for a member that makes no progress [default: 10s]
+    #[arg(long, value_name = "TIME", value_parser = values::TIME, help_heading = HEADING)]
+    stall_time: Option<Duration>,
     /// Most memory of one service that callers put on the node [default: 8MiB]
     #[arg(long, value_name = "BYTES", value_parser = bytes, help_heading = HEADING)]
     max_service: Option<usize>,
@@ -93,6 +105,10 @@ impl LimitArgs {
         for limit in [&mut limits.bytes, &mut limits.written, &mut settings.scripts.bytes] {
             set(limit, self.max_message);
         }
+        set(&mut settings.retained_rumors, self.retained_rumors);
+        set(&mut settings.retained_bytes, self.retained_bytes);
+        set(&mut settings.retained_age, self.retained_age);
+        set(&mut settings.stall_time, self.stall_time);
         set(&mut settings.bytes_of_a_service, self.max_service);
         set(&mut settings.bytes_of_services, self.max_services);
         set(&mut settings.scripts.memory, self.script_memory);
@@ -142,7 +158,7 @@ mod tests {
             assert_ne!(told(&configured(&[format!("--{name}={other}")])), told(&before), "--{name}");
             options += 1;
         }
-        assert_eq!(options, 12 + 27);
+        assert_eq!(options, 16 + 27);
     }
 
     #[test]

@@ -10,6 +10,8 @@ use chinwag_protocol::auth::{Challenge, KeyId, KeyRole, Keyring, Refused, Sessio
 use chinwag_protocol::call::{Answer, Call};
 use chinwag_protocol::durable::{self, Change, Memory};
 use chinwag_protocol::identity::{Gid, NodeAddr};
+use chinwag_protocol::link::{self, CallerEnd, Frames, posts::Post};
+use chinwag_protocol::packed::{Packed, read_result};
 use chinwag_protocol::peer::{self, Body, Method, Outgoing, Request};
 use chinwag_protocol::value::Value;
 use chinwag_protocol::wire::{
@@ -213,4 +215,45 @@ pub fn state(bytes: &[u8]) {
         assert!(life > before || before == u64::MAX, "life {life} after {before}");
         assert_eq!(Memory::read(&next).map(|memory| memory.life), Ok(memory.life));
     }
+}
+
+/// Reads the bytes as a packed message, as a post, and as a batch that arrives twice at each end of a link.
+pub fn links(bytes: &[u8]) {
+    const LONGEST: usize = 1 << 10;
+    packed(&Packed::blob(|head| [&head[..], bytes].concat()));
+    let mut node = Frames::new(LONGEST);
+    let mut caller = CallerEnd::new(Duration::ZERO, LONGEST);
+    caller.flush(Duration::ZERO, link::Lane::default(), Duration::ZERO, ());
+    for _ in 0..2 {
+        let answered = caller.receive(Duration::ZERO, bytes.to_vec().into(), |(), _| {});
+        if answered.is_err() {
+            break;
+        }
+    }
+    'link: for _ in 0..2 {
+        node.receive(bytes.to_vec().into());
+        while let Some(message) = node.next_message().transpose() {
+            let Ok(message) = message else { break 'link };
+            if let Ok(link::Request::Call(_, Ok(parcel))) = link::read_request(&message, Duration::from_secs(60)) {
+                assert!(!message.is_too_long && parcel.call.context.time_left <= Duration::from_secs(60));
+                packed(&parcel.body.into());
+            }
+        }
+    }
+    let whole = Packed::blob(|head| [&head[..], bytes].concat()).as_blob();
+    whole.into_iter().for_each(|bytes| packed(&bytes.into()));
+}
+
+/// What is read from a packed message is read again after it has been packed.
+fn packed(message: &Packed) {
+    if let Some(Ok(post)) = message.as_blob().as_ref().map(Post::read) {
+        assert_eq!(post.pack().as_blob().as_ref().map(Post::read), Some(Ok(post)));
+    }
+    if let Ok(json) = message.read::<serde_json::Value>() {
+        let again = Packed::new(&json).and_then(|packed| packed.read::<serde_json::Value>());
+        assert_eq!(again.ok(), Some(json));
+    }
+    drop(message.to_value());
+    drop(message.to_reply());
+    drop(read_result::<BTreeMap<i128, (Option<Value>, Result<Vec<u8>, char>)>>(Ok(message.clone())));
 }

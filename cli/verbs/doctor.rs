@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use chinwag::{
     CallError, ErrorKind, Gid, NodeAddr, Remote, Value,
-    actors::load::{CERTIFICATE, Fill, is_expiring, is_limit},
+    actors::{
+        load::{CERTIFICATE, Fill, is_expiring, is_limit},
+        metrics::Metrics,
+    },
     protocol::{group::Group, identity::Nid, value::Object},
 };
 use clap::Args;
@@ -82,6 +85,7 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
         statuses(&others, &mut findings);
     }
     certificates(&client, &members, &mut findings).await;
+    gaps(&client, &members, &mut findings).await;
     views(&client, &me, &mut findings).await?;
     limits(&client, &mut findings).await?;
     drop(shown);
@@ -204,6 +208,22 @@ fn statuses(members: &[Member], findings: &mut Findings) {
     if is_well {
         let alive = members.iter().filter(|member| member.status == "alive").count();
         findings.well(format!("{alive} of {} members are alive, and none has failed", members.len()));
+    }
+}
+
+/// Whether members have missed rumors.
+async fn gaps(client: &Client, members: &[Member], findings: &mut Findings) {
+    let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
+    let (remote, arguments) = (Remote::new("status", "get"), ["metrics".into()]);
+    for (target, metrics) in Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await.done {
+        let failures = metrics.deserialize::<Metrics>().map(|metrics| metrics.message_failures).unwrap_or_default();
+        if let Some(gap) = failures.iter().find(|failures| failures.reason == "gap") {
+            findings.wrong(
+                format!("{} has missed {} rumors since it started", target.sids.join(", "), gap.count),
+                "Its log names their groups and origins. Restart it if its actors need all of them. If it was slow or cut off, raise \
+                 --stall-time or --retained-rumors on all nodes.",
+            );
+        }
     }
 }
 

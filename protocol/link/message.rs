@@ -5,8 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{call::{Call, CallContext, CallError, ErrorKind, Rights, TraceState}, identity::Gid, value::Value, wire::{self, Limits}};
 use super::frames::{Frames, Lane, Malformed, Received};
+use crate::{
+    call::{Call, CallContext, CallError, ErrorKind, Rights, TraceState},
+    identity::Gid,
+    value::Value,
+    wire::{self, Limits},
+};
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Head<'a> {
@@ -21,9 +26,9 @@ pub(super) enum Head<'a> {
         request: Option<&'a str>,
         #[serde(borrow)]
         trace: Option<&'a str>,
-#[serde(borrow)]
-trace_state: Option<&'a str>,
-is_packed: bool,
+        #[serde(borrow)]
+        trace_state: Option<&'a str>,
+        is_packed: bool,
     },
     Cancel {
         id: u32,
@@ -59,7 +64,8 @@ impl Parcel {
             depth: context.depth,
             rights: context.rights.bits(),
             request: context.request.as_deref(),
-            trace: trace.as_deref(), trace_state: context.trace_state.as_ref().map(|state| state.as_str()),
+            trace: trace.as_deref(),
+            trace_state: context.trace_state.as_ref().map(|state| state.as_str()),
             is_packed: self.is_packed,
         };
         frames.push(lane, id, &head, self.body);
@@ -88,7 +94,17 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
         (Head::Ping { id }, _) => Ok(Request::Ping(id)),
         (Head::Answer { .. }, _) => Err(Malformed),
         (
-            Head::Call { id, names: [gid, service, method], time_left, depth, rights, request, trace, trace_state, is_packed },
+            Head::Call {
+                id,
+                names: [gid, service, method],
+                time_left,
+                depth,
+                rights,
+                request,
+                trace,
+                trace_state,
+                is_packed,
+            },
             body,
         ) => {
             let parcel = || {
@@ -101,7 +117,8 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
                 let mut context =
                     CallContext::stated(Duration::from_millis(time_left).min(longest), depth.into(), request, trace)?;
                 context.rights = Rights::from_bits(rights);
-context.trace_state = trace_state.filter(|_| context.trace.is_some()).and_then(|state| TraceState::of_headers([state]));
+                context.trace_state =
+                    trace_state.filter(|_| context.trace.is_some()).and_then(|state| TraceState::of_headers([state]));
                 let call = Call { gid, service: service.into(), method: method.into(), arguments: Vec::new(), context };
                 Ok(Parcel { call, body: bytes.slice_ref(body), is_packed })
             };

@@ -256,9 +256,11 @@ fn headers(call: &Call, deadline: Instant) -> HeaderMap {
     if let Some(trace) = call.context.trace.and_then(|trace| HeaderValue::from_str(&trace.to_string()).ok()) {
         headers.insert(TRACE.clone(), trace);
     }
-    if let Some(state) = call.context.trace_state.as_ref().and_then(|state| HeaderValue::from_str(state.as_str()).ok()) {
-headers.insert(TRACE_STATE.clone(), state); }
-if call.context.rights != Rights::ALL
+    if let Some(state) = call.context.trace_state.as_ref().and_then(|state| HeaderValue::from_str(state.as_str()).ok())
+    {
+        headers.insert(TRACE_STATE.clone(), state);
+    }
+    if call.context.rights != Rights::ALL
         && let Ok(rights) = HeaderValue::from_str(&call.context.rights.to_string())
     {
         headers.insert(RIGHTS.clone(), rights);

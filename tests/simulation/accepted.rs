@@ -193,7 +193,7 @@ fn every_accepted_one_way_message_is_performed_and_a_full_queue_refuses() {
             let to = work.on(&net.addr(node));
             // twice, so that the inbox of the other node is full, too
             for _ in 0..2 {
-                let refusal = std::iter::repeat_with(|| to.do_send(Work(20)))
+                let refusal = std::iter::repeat_with(|| to.do_send(Work(4)))
                     .inspect(|_| accepted[node] += 1)
                     .find_map(Result::err);
                 assert_eq!(refusal.map(|why| (why.performed(), why.kind)), Some((Performed::No, ErrorKind::Busy)));
@@ -216,6 +216,8 @@ fn a_one_way_message_that_is_lost_or_cannot_be_read_is_counted() {
         let node = net.node(0);
         node.recipient::<Work>(&net.addr(2), "worker", "work").do_send(Work(0)).unwrap();
         node.recipient::<Work>(&net.addr(1), "worker", "wrok").do_send(Work(0)).unwrap();
+        // in a batch with others, the receiver would report it
+        net.advance(SECOND).await;
         node.recipient::<Other>(&net.addr(1), "worker", "work").do_send(Other("new".into())).unwrap();
         net.advance(SECOND).await;
         assert_eq!(failures(&net, 0).await, ["message missing 1", "message refused 1"]);

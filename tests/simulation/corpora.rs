@@ -48,6 +48,11 @@ fn messages_between_nodes_are_written_as_they_were_read() {
 }
 
 #[test]
+fn messages_of_links_are_written_as_they_were_read() {
+    all_hold("links", checks::links);
+}
+
+#[test]
 fn the_state_of_a_node_is_stored_as_it_was_read() {
     all_hold("state", checks::state);
 }
