@@ -66,11 +66,13 @@ impl Plan {
     pub(crate) fn start(self) -> NodeHandle {
         let Plan { me, limits, tls, settings, services, distributed, children, seed, durable, stop, .. } = self;
         let (reachable, lost, keys, server, faults) = (self.reachable, self.lost, self.keys, self.server, self.faults);
-        let peers = server.peers.clone();
+
         let (watched, certified) = (tls.clone(), tls.clone());
+        let (peers, resolver) = (server.peers.clone(), crate::http::resolve::Resolver::default());
         let transport = move || -> Rc<dyn Transport> {
             let transport =
                 HttpTransport::new(limits.clone()).sharing(peers.clone()).with_keys(keys.clone()).secured(tls.clone());
+            let transport = transport.resolving(resolver.clone());
             match faults.clone() {
                 Some(faults) => Rc::new(FaultyTransport::new(transport, faults)),
                 None => Rc::new(transport),

@@ -35,7 +35,7 @@ use futures_util::FutureExt as _;
 use lru::LruCache;
 use tokio::time::Instant;
 
-use super::{requests::Requests, signer::Signer, slow::SlowClients};
+use super::{requests::Requests, resolve::Resolver, signer::Signer, slow::SlowClients};
 use crate::{keys::Keys, tls::Tls};
 
 #[cfg(feature = "tls")]
@@ -124,6 +124,11 @@ impl HttpTransport {
     #[must_use]
     pub(crate) fn with_keys(self, keys: Option<Arc<Keys>>) -> HttpTransport {
         self.with(|requests| requests.signer = keys.map(|keys| Rc::new(Signer::new(keys))))
+    }
+
+    /// Shares the addresses of names with the other transports of a node.
+    pub(crate) fn resolving(self, resolver: Resolver) -> HttpTransport {
+        self.with(|requests| requests.resolver = resolver)
     }
 
     /// Shares the memory for large messages with the other transports of a node.

@@ -217,12 +217,6 @@ impl<W: Wire> ActixStream for Socket<W> {
 #[derive(Clone)]
 pub(super) struct Connect<S>(pub S);
 
-/// Returns the service that opens connections as awc does.
-pub(super) fn tcp()
--> impl Service<ConnectInfo<Uri>, Response = Connected<Uri, TcpStream>, Error = ConnectError, Future: 'static> + Clone {
-    actix_tls::connect::Connector::default().service()
-}
-
 impl<S> fmt::Debug for Connect<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Connect")

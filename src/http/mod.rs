@@ -23,6 +23,7 @@ pub(crate) mod reading;
 mod remote_events;
 mod request;
 mod requests;
+pub(crate) mod resolve;
 mod response;
 pub mod server;
 mod signer;

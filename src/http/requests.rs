@@ -38,8 +38,9 @@ use tokio::time::{Instant, timeout_at};
 use super::{
     DEADLINE, DEPTH, JSON, REQUEST, RIGHTS, THIS_VERSION, TRACE, TRACE_STATE, VERSION,
     answers::{AnswerBytes, PeerBounds},
-    connection::{Connect, Exchange, NotAdmitted, Wire, tcp},
+    connection::{Connect, Exchange, NotAdmitted, Wire},
     identity::{Identity, check_answerer},
+    resolve::Resolver,
     response::LARGE,
     signer::{self, Signer},
     slow::{Charge, SlowClients},
@@ -82,20 +83,21 @@ pub(super) struct Requests {
     pub bounds: Rc<PeerBounds>,
     pub signer: Option<Rc<Signer>>,
     pub tls: Option<Tls>,
+    pub resolver: Resolver,
 }
 
 impl Requests {
     pub(super) fn new(limits: Limits) -> Requests {
         let bounds = Rc::new(PeerBounds { memory: SlowClients::within(&limits), limits });
-        Requests { pool: Rc::default(), life: POOL, bounds, signer: None, tls: None }
+        Requests { pool: Rc::default(), life: POOL, bounds, signer: None, tls: None, resolver: Resolver::default() }
     }
 
     /// Returns a client with connections of its own.
     pub(super) fn client(&self) -> awc::Client {
         match &self.tls {
-            None => client(tcp()),
+            None => client(self.resolver.clone()),
             #[cfg(feature = "tls")]
-            Some(tls) => client(tls.over(tcp())),
+            Some(tls) => client(tls.over(self.resolver.clone())),
             #[cfg(not(feature = "tls"))]
             Some(tls) => match *tls {},
         }
