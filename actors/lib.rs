@@ -52,7 +52,7 @@
 //! groups               Reconcile; GroupChanged, Inputs; Enter     lifecycle; membership; gossip
 //! comm                 Inputs                                     membership
 //! gossip               Inputs; Configuration; SetFanout           membership; groups; gossip
-//! membership           Broadcast, Differs, Enter; Enroll, Merge   gossip; groups
+//! membership           Broadcast, Differs, Enter; Merge           gossip; groups
 //! group services       Members, Configuration; Broadcast          groups; gossip
 //!                      NameAndChance; Unreachable                 routes; membership
 //! lifecycle            Ready; Deleted                             the group's supervisor; gossip

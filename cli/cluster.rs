@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// How many members are called at a time. A guess: the node that passes the calls on admits a thousand.
-const CALLS: usize = 64;
+pub(crate) const CALLS: usize = 64;
 
 /// A node that another node knows as a member.
 #[derive(Clone, Debug, PartialEq)]

@@ -15,7 +15,8 @@
 //! | was welcomed, and knows nothing | the member that welcomed it, and from the second round on also others |
 //! | has joined | the members that have welcomed it and know groups that it lacks |
 //!
-//! The exchange with one node is that of [`swim`](crate::swim): a comparison of views.
+//! The exchange with one node is that of [`swim`](crate::swim): a comparison of views. Once a seed has answered, that machine
+//! [watches the seeds](crate::swim::Swim::seed_standing).
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -27,7 +28,7 @@ use crate::Chance;
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 
 /// The longest pause, so that a node that was started before its seed finds the seed soon after it starts.
-const MAX_PAUSE: Duration = Duration::from_secs(15);
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// How many rounds a node waits for silent seeds before it accepts members of any cluster. A guess: about thirty seconds. With 40% of
 /// all requests lost, one join in 1,500 fails that often.
@@ -183,6 +184,11 @@ impl<P: Clone + PartialEq> Join<P> {
         self.waits_for_seeds
     }
 
+    /// Whether the node still tries its seeds, because none has answered.
+    pub const fn tries_seeds(&self) -> bool {
+        matches!(self.goal, Goal::Start(Start::Seeds { .. }))
+    }
+
     /// Whether a member has welcomed the node, or it has joined through another node.
     pub const fn is_welcomed(&self) -> bool {
         self.is_welcomed
@@ -263,7 +269,7 @@ impl<P: Clone + PartialEq> Join<P> {
 
     /// Takes the outcome of a step.
     pub fn report(&mut self, step: &Step<P>, outcome: Outcome) {
-        let has_seeds = matches!(self.goal, Goal::Start(Start::Seeds { .. }));
+        let has_seeds = self.tries_seeds();
         match (step, outcome) {
             // a member welcomes a node only once, so one that may be cut off is asked again
             (Step::Groups(_), Outcome::Silent) => {}
@@ -301,12 +307,6 @@ impl<P: Clone + PartialEq> Join<P> {
         } else if lacks_groups && self.welcoming.len() < MAX_WELCOMING && !self.welcoming.contains(&by) {
             self.welcoming.push(by);
         }
-    }
-
-    /// Ends all attempts, because the node leaves.
-    pub fn give_up(&mut self) {
-        self.welcoming.clear();
-        self.set_goal(Goal::Groups);
     }
 
     fn set_goal(&mut self, goal: Goal<P>) {

@@ -36,8 +36,8 @@ const ANSWER_TIME: Duration = Duration::from_secs(1);
 pub struct Health {
     /// Whether the node's actors answer within a second.
     pub alive: bool,
-    /// Whether the node has joined through one of its seeds, or through another member. A node without seeds has nothing to
-    /// join.
+    /// Whether the node has joined through one of its seeds, or through another member, and has not left. A node without seeds
+    /// has nothing to join.
     pub joined: bool,
     /// Whether the node has been told to stop or to drain.
     pub stopping: bool,

@@ -427,6 +427,26 @@ impl<'a> LocalMembership<'a> {
     pub async fn leave(&self) -> Result<(), CallError> {
         self.0.call_local("membership", "leave", Vec::new()).await.map(drop)
     }
+
+    /// Takes part again after [`leave`](LocalMembership::leave). The members put the node back into the groups that it left. This has
+    /// no effect on a node that has not left.
+    ///
+    /// # Errors
+    /// The errors of [`list`](LocalMembership::list).
+    ///
+    /// ```
+    /// # use chinwag_actors::{environment::Environment, node};
+    /// # actix::System::new().block_on(async {
+    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+    /// node.membership().leave().await?;
+    /// assert!(!node.health().await.is_ready());
+    /// node.membership().rejoin().await?;
+    /// assert!(node.health().await.is_ready());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub async fn rejoin(&self) -> Result<(), CallError> {
+        self.0.call_local("membership", "rejoin", Vec::new()).await.map(drop)
+    }
 }
 
 /// The service `comm` of a node, which calls other nodes. Returned by [`NodeHandle::comm`].

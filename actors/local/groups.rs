@@ -17,7 +17,7 @@ use std::{borrow::Cow, rc::Rc, sync::Arc};
 use actix::{Actor, Context, Handler, MessageResult, ResponseFuture};
 use chinwag_protocol::{
     call::{CallError, Reply, Rights},
-    group::{Entry, Group, GroupConfig, Groups as GroupMap},
+    group::{Entry, Group, GroupConfig},
     identity::{Gid, NodeAddr},
     value::Value,
 };
@@ -30,7 +30,7 @@ use crate::{
     scripts::keep,
     wiring::{
         caller::Caller,
-        messages::{Change, Configuration, Enroll, Enter, GroupChanged, Meet, Members, Merge, OwnGroups, Reconcile},
+        messages::{Change, Configuration, Enter, GroupChanged, Meet, Members, Merge, OwnGroups, Reconcile},
         state::NodeState,
     },
 };
@@ -236,35 +236,6 @@ fn remove_code(config: &mut GroupConfig) {
             "this node takes no code from other members and uses the group {gid} without its option {option:?}"
         );
         config.options = rest.into_iter().map(|(key, value)| (key.to_owned(), value.clone())).collect();
-    }
-}
-
-impl Handler<Enroll> for Groups {
-    type Result = ResponseFuture<()>;
-
-    fn handle(&mut self, Enroll(additions): Enroll, _: &mut Context<Groups>) -> Self::Result {
-        let mut changes = Vec::new();
-        for (gid, nodes) in additions {
-            let mut groups = self.state.groups.borrow_mut();
-            let size = |groups: &GroupMap| groups.get(&gid).map_or(0, |members| members.len());
-            let before = size(&groups);
-            for node in nodes {
-                if let Err(why) = groups.enroll(&gid, node) {
-                    // This node usually just does not know the group.
-                    log::debug!(target: "chinwag::groups", "{why}");
-                    break;
-                }
-            }
-            if size(&groups) != before {
-                changes.push(GroupChanged { gid, change: Change::Added(true) });
-            }
-        }
-        let caller = self.caller.clone();
-        Box::pin(async move {
-            for changed in changes {
-                notify_membership(&caller, Some(changed)).await;
-            }
-        })
     }
 }
 

@@ -39,7 +39,7 @@ use crate::{
     wiring::{
         messages::{
             AddCallback, AddOffer, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs, DispatchPacked,
-            Drain, Enroll, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts,
+            Drain, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts,
             Keep, Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, ScriptsIdle,
             SendCall, SetFanout, StartService, Stop, Subscribe, Unreachable,
         },
@@ -66,7 +66,7 @@ door! {
 }
 door! {
     /// The map of groups.
-    GroupsDoor: Members, OwnGroups, Configuration, Merge, Enroll, Meet
+    GroupsDoor: Members, OwnGroups, Configuration, Merge, Meet
 }
 door! {
     /// The gossip of all groups.

@@ -3,14 +3,7 @@
 //! They are plain structs, so that a sender depends on a message and not on the actor that handles it: [`crate::wiring::doors`]
 //! says which actor handles which. Messages that only one actor and its own tasks use stand beside that actor.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    future::Future,
-    pin::Pin,
-    rc::Rc,
-    sync::Arc,
-};
+use std::{collections::BTreeSet, fmt, future::Future, pin::Pin, rc::Rc, sync::Arc};
 
 use actix::Message;
 use chinwag_protocol::{
@@ -150,11 +143,6 @@ pub(crate) struct Merge {
     /// The member that told this node of the group: it is alive, and is in the group or at least knows it.
     pub through: Option<NodeAddr>,
 }
-
-/// Adds nodes to groups, where this node knows the groups.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) struct Enroll(pub BTreeMap<Gid, Vec<NodeAddr>>);
 
 /// Adds a node to `all` that has called this node or answered it.
 #[derive(Debug, Message)]

@@ -82,7 +82,7 @@ pub(crate) struct NodeState {
     /// Whether there are members that no member has heard from. An answer of such a member is news, and group calls give it
     /// little time.
     pub unheard: Arc<AtomicBool>,
-    /// Whether the node has joined through a seed or a member, or has no seeds.
+    /// Whether the node has joined through a seed or a member, or has no seeds, and has not left.
     pub joined: Arc<AtomicBool>,
     /// Whether other nodes can reach this node. `None` if they can from the start.
     reachable: Option<watch::Receiver<bool>>,

@@ -82,7 +82,7 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     // the advice for a member that has failed does not help one that runs
     let others = shut_out(&client, &members, &mut findings).await;
     if others.len() == members.len() || others.iter().any(is_gone) {
-        statuses(&others, &mut findings);
+        statuses(&others, &me, &mut findings);
     }
     certificates(&client, &members, &mut findings).await;
     gaps(&client, &members, &mut findings).await;
@@ -191,7 +191,7 @@ async fn reachable(client: &Client, me: &NodeAddr, members: &[Member], findings:
     }
 }
 
-fn statuses(members: &[Member], findings: &mut Findings) {
+fn statuses(members: &[Member], me: &NodeAddr, findings: &mut Findings) {
     let mut is_well = true;
     for Member { sid, node, status, .. } in members {
         let remedy = match status.as_str() {
@@ -199,6 +199,9 @@ fn statuses(members: &[Member], findings: &mut Findings) {
             "unreachable" => format!(
                 "It was put into a group, and no member has ever heard from it. Start it, or remove it: `chinwag leave {sid}`."
             ),
+            "left" if node.is_same_node(me) => {
+                "Make it take part again: `chinwag join HOST:PORT`, or stop it.".to_owned()
+            }
             "suspect" => "It does not answer at present. Ask again in a few seconds.".to_owned(),
             _ => continue,
         };

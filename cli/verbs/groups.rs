@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use chinwag::{
-    Gid, GroupConfig, NodeAddr, Remote, Value,
+    Call, Gid, GroupConfig, NodeAddr, Remote, Value,
     protocol::{
         Chance,
         group::Group,
@@ -221,6 +221,7 @@ async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure>
     };
     // the connected node may be no member
     let set = client.ask("groups", "add", vec![gid.as_str().into(), node.to_value()]).await?;
+    defer(&client, gid, "admit", &[gid.as_str().into(), node.to_value()]).await?;
     let (newcomer, members): (Vec<Target>, Vec<Target>) =
         cluster::targets(&client, gid).await?.into_iter().partition(|target| target.node.is_same_node(&node));
     let (put, add) = (Remote::new("groups", "put"), Remote::new("groups", "add"));
@@ -230,6 +231,21 @@ async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure>
     outcome.done.extend(added.done);
     outcome.failed.extend(added.failed);
     outcome.report(&format!("know {} in the group {gid}", node.sid()), json)
+}
+
+/// Has a change brought to the members of a group that are away, when they return.
+async fn defer(client: &Client, gid: &Gid, method: &str, arguments: &[Value]) -> Result<(), Failure> {
+    // a reference node exits if it is asked for a service that it lacks, and does not know this key
+    let about = Call::new(Gid::local(), "status", "get", vec!["about".into()]);
+    if client.try_call(about, client.timeout).await.is_err() {
+        return Ok(());
+    }
+    let arguments = [&[gid.as_str().into(), method.into()], arguments].concat();
+    match client.try_call(Call::new(Gid::local(), "membership", "defer", arguments), client.timeout).await {
+        Err(why) if !why.is_answer() => Err(client.failure(&why).await),
+        // a node without membership, or without this method, defers nothing; the change itself says what is wrong with its arguments
+        _ => Ok(()),
+    }
 }
 
 /// Changes a group on all members, and on the connected node, which may be no member.
@@ -242,6 +258,7 @@ async fn change(
 ) -> Result<(), Failure> {
     let json = connect.json;
     let client = Client::new(connect)?;
+    defer(&client, gid, method, &arguments).await?;
     let targets = cluster::targets(&client, gid).await?;
     if !targets.iter().any(|target| target.node.is_same_node(&client.node)) {
         client.ask("groups", method, arguments.clone()).await?;

@@ -22,7 +22,8 @@ const POLL: Duration = Duration::from_millis(50);
   chinwag join 10.0.0.1:8080
   chinwag join 10.0.0.1:8080 --connect 10.0.0.7:8080 --secret-file town.key
 
-Two clusters of one name become one. A node that is started with --join tries again until the other one answers; this command tries once.")]
+Two clusters of one name become one. A node that is started with --join tries again until the other one answers; this command tries once.
+A node that has left takes part again.")]
 pub(crate) struct JoinArgs {
     /// Any node of the other cluster
     #[arg(value_name = "HOST:PORT", value_parser = values::address)]
@@ -45,6 +46,9 @@ pub(super) async fn run(args: JoinArgs) -> Result<(), Failure> {
         return Err(Failure::Refused(format!("{} cannot call {other}: {why}", client.node)));
     }
     let me = client.stated_address().await?;
+    if cluster::members(&client).await?.iter().any(|member| member.node.is_same_node(&me) && member.status == "left") {
+        client.ask("membership", "rejoin", Vec::new()).await?;
+    }
     client.ask("groups", "add", vec!["all".into(), other.to_value()]).await?;
     let _shown = waiting(format!("waiting until {} and {other} know each other", client.node));
     loop {
@@ -59,7 +63,8 @@ pub(super) async fn run(args: JoinArgs) -> Result<(), Failure> {
         }
         if Instant::now() >= end {
             let why = format!(
-                "{other} answers, and is no member yet; the log of {} says why (different names of clusters, for example)",
+                "{other} answers, and is no member yet; the log of {} says why (different names of clusters, for example). If one \
+                 of the two has left, run this command on that one, or restart it",
                 client.node
             );
             return Err(Failure::Refused(why));

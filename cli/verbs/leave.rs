@@ -1,11 +1,13 @@
 //! `chinwag leave`: makes a node leave its cluster, or removes a member that does not leave by itself.
 
-use chinwag::{Gid, Remote};
+use chinwag::{CallError, Gid, NodeAddr, Remote, Value, protocol::group::Group};
 use clap::Args;
+use futures_util::{StreamExt as _, stream};
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, print},
-    cluster::{self, Outcome},
+    client::{Client, ConnectArgs, Failure, named, print},
+    cluster::{self, CALLS, Member, Outcome},
+    ending::fail,
     listing::print_json,
 };
 
@@ -14,9 +16,10 @@ use crate::{
   chinwag leave
   chinwag leave d3272 --connect 10.0.0.1:8080
 
-A node that has left answers calls, and takes no further part in membership until it is restarted. To end it, use `chinwag drain`.")]
+A node that has left answers calls, is not ready, and takes no further part in membership until `chinwag join` or a restart. To end it,
+use `chinwag drain`.")]
 pub(crate) struct LeaveArgs {
-    /// SID or HOST:PORT of a member that all others are to remove from their groups, although it may run
+    /// SID or HOST:PORT of another member, running or not, that is to leave the cluster and all of its groups
     member: Option<String>,
     #[command(flatten)]
     connect: ConnectArgs,
@@ -33,15 +36,74 @@ pub(super) async fn run(args: LeaveArgs) -> Result<(), Failure> {
             false => print(&format!("{} has left its cluster", client.node)),
         };
     };
-    let removed = cluster::find(&cluster::members(&client).await?, &member)?;
-    let mut targets = cluster::targets(&client, &Gid::all()).await?;
-    let Some(sid) =
-        targets.iter().find(|target| target.node.is_same_node(&removed)).and_then(|t| t.sids.first().cloned())
-    else {
-        return Err(Failure::Refused(format!("{member} is not in the group all of {}", client.node)));
+    let members = cluster::members(&client).await?;
+    let node = cluster::find(&members, &member)?;
+    let find = |node: &NodeAddr| members.iter().find(|member| member.node.is_same_node(node));
+    let Some(removed) = find(&node) else {
+        return Err(Failure::Refused(format!("{} knows no member {member}", client.node)));
     };
-    targets.retain(|target| !target.node.is_same_node(&removed));
-    let (remote, arguments) = (Remote::new("groups", "rem"), ["all".into(), sid.into()]);
-    let removing = cluster::ask_each(&client, targets, &remote, &arguments);
-    Outcome::of(removing).await.report(&format!("have removed {member}"), json)
+    let mut targets = cluster::targets(&client, &Gid::all()).await?;
+    targets.retain(|target| !target.node.is_same_node(&node));
+    // the answer of a member that nobody has ever heard from is not worth waiting for
+    targets.retain(|target| find(&target.node).is_none_or(|member| member.status != "unreachable"));
+    let groups = client.ask("status", "get", vec!["groups".into()]).await?;
+    let is_told = tell(&client, removed).await?;
+    let removing = stream::iter(targets).map(async |target| {
+        let answer =
+            remove(&client, (&target.node, find(&target.node).is_some_and(takes_part)), &node, is_told, &groups).await;
+        (target, answer.map(|()| Value::Null))
+    });
+    Outcome::of(removing.buffer_unordered(CALLS)).await.report(&format!("have removed {member}"), json)
+}
+
+/// Whether a member has the service `membership`. A reference node exits if it is asked for a service that it lacks.
+fn takes_part(member: &Member) -> bool {
+    member.life > 0.0
+}
+
+/// Makes a member leave if it runs, because it would otherwise contradict its removal. Returns whether it has left.
+async fn tell(client: &Client, member: &Member) -> Result<bool, Failure> {
+    if !member.is_present() || !takes_part(member) {
+        return Ok(false);
+    }
+    match client.ask_member(&member.node, &Remote::new("membership", "leave"), Vec::new()).await {
+        Ok(_) => Ok(true),
+        Err(why) if why.is_answer() => Err(Failure::Refused(format!("{} does not leave: {}", member.sid, named(&why)))),
+        Err(why) => {
+            fail(&format!("{} was not told, and comes back if it still runs: {}", member.sid, named(&why)));
+            Ok(false)
+        }
+    }
+}
+
+/// Makes one member remove a node from all of its groups. A member that cannot do that at once removes it from each of `groups`.
+async fn remove(
+    client: &Client,
+    (on, takes_part): (&NodeAddr, bool),
+    node: &NodeAddr,
+    is_told: bool,
+    groups: &Value,
+) -> Result<(), CallError> {
+    if takes_part {
+        match client.ask_member(on, &Remote::new("membership", "remove"), vec![node.to_value()]).await {
+            Err(why) if why.lacks_method() => {}
+            answer => return answer.map(drop),
+        }
+    }
+    if is_told {
+        // the farewell reaches the member
+        return Ok(());
+    }
+    for gid in groups.as_object().into_iter().flat_map(|groups| groups.keys()) {
+        let set = match client.ask_member(on, &Remote::new("groups", "get"), vec![gid.into()]).await {
+            Ok(set) => Group::from_peer(&set)?,
+            // it does not know the group
+            Err(why) if why.is_answer() => continue,
+            Err(why) => return Err(why),
+        };
+        // a member that has removed a failed node still remembers it under its SID
+        let sid = set.sid_of(&node.key()).cloned().unwrap_or_else(|| set.sid_for(&node.nid()));
+        client.ask_member(on, &Remote::new("groups", "rem"), vec![gid.into(), sid.as_str().into()]).await?;
+    }
+    Ok(())
 }

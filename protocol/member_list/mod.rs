@@ -7,7 +7,7 @@
 //! | a peer joins | it comes into `all` |
 //! | a verdict removes a peer | it is taken out of every group, which the list remembers |
 //! | the peer returns | it comes back into those groups under its former SIDs |
-//! | an operator removed it from one meanwhile, deleted that group, or put another set | it does not come back into that one |
+//! | an operator removed it from one meanwhile, deleted that group, or put another set | it does not come back into that one, and is not given its rumors |
 //! | a peer leaves | it is taken out of every group, which the list remembers |
 //! | it starts again with its stored state | it comes back into the groups |
 //! | it starts again without state | it comes into `all` alone |
@@ -26,19 +26,27 @@
 //! and members left it. The restarted node continues with the sets that it had. A node that learns of a group also learns which former
 //! members may come back into it.
 //!
+//! A change that an operator addresses to all members of a group also reaches those that are away, when they return ([`Handoff`]).
+//!
 //! The list keeps an address for exactly the members that the machine knows: a member without an address could not be
 //! asked. What is absent: time and messages, which are the machine's.
 
+mod handoff;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+pub use handoff::{Delivery, GroupChange, Handoff};
 
 use crate::{
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr, Sid},
     peer::Entry,
-    swim::{Input, PAGE, Status, Swim},
+    swim::{Incarnation, Input, PAGE, Status, Swim},
 };
 
 /// How many addresses of peers that the machine has forgotten are kept before the list looks for them. A guess.
@@ -47,6 +55,9 @@ const SLACK: usize = 64;
 /// The most removed peers that a node takes note of only because a member told it of them. A guess: as many as the machine
 /// remembers.
 const MAX_REMOVED: usize = 1_024;
+
+/// The most pairs of a peer and a group from which it is excluded. A guess: sixteen groups for each removed peer.
+const MAX_EXCLUDED: usize = 16 * MAX_REMOVED;
 
 /// What is known of a peer beside its status.
 #[derive(Clone, Debug, PartialEq)]
@@ -149,6 +160,8 @@ pub struct MemberList {
     /// The group `all`, as the machine knows it.
     all: Option<Arc<Group>>,
     removed: BTreeMap<Nid, Removed>,
+    /// The peers that were away when an operator ended their membership of a group. They may still think that they are in it.
+    excluded: BTreeSet<(Nid, Gid)>,
 }
 
 impl MemberList {
@@ -187,6 +200,52 @@ impl MemberList {
             }
         }
         fresh
+    }
+
+    /// Adds peers to the groups that [`note`](Self::note) has returned, once the machine has their status. A peer that is gone by then
+    /// comes into them when it returns. Returns the groups that have other members than before.
+    pub fn enroll(
+        &mut self,
+        fresh: Vec<(Gid, NodeAddr)>,
+        me: &Nid,
+        groups: &mut Groups,
+        swim: &Swim<Nid>,
+    ) -> BTreeSet<Gid> {
+        let mut changed = BTreeSet::new();
+        for (gid, node) in fresh {
+            let nid = node.key();
+            let entry = groups.entry(&gid).ok().filter(|entry| !entry.members.contains(&nid));
+            let Some(config) = entry.filter(|_| !self.only_remembers(&nid, &gid)).map(|entry| entry.config.clone())
+            else {
+                continue;
+            };
+            let life = swim.incarnation_of(&nid).map_or(0, |incarnation| incarnation.life);
+            let declared = self.declared.get(&nid).map_or(0, |declared| declared.life);
+            let removed = match swim.status(&nid) {
+                Some(status) if status.is_present() => {
+                    if self.change(groups, |groups| groups.enroll(&gid, node).is_ok()) {
+                        changed.insert(gid);
+                    }
+                    continue;
+                }
+                Some(Status::Left) if declared == life => [Group::default(), Group::from([node])],
+                Some(Status::Failed | Status::Left) if declared >= life => [Group::from([node]), Group::default()],
+                _ => continue,
+            };
+            self.expect(&config, &removed, me, groups, swim);
+        }
+        changed
+    }
+
+    /// Returns whether a peer that states this incarnation must not be given the rumors of a group, although it asks for them: it has
+    /// left, or an operator ended its membership while it was away. Other peers outside of the group may ask, because views can differ
+    /// on purpose.
+    pub fn withholds(&self, (nid, stated): (&Nid, Incarnation), gid: &Gid, groups: &Groups, swim: &Swim<Nid>) -> bool {
+        if groups.entry(gid).is_ok_and(|entry| entry.members.contains(nid)) {
+            return false;
+        }
+        let has_left = swim.status(nid) == Some(Status::Left) && swim.incarnation_of(nid) == Some(stated);
+        has_left || self.excluded.contains(&(*nid, gid.clone()))
     }
 
     /// Returns whether a peer has said which groups it was started in, in this life.
@@ -346,6 +405,7 @@ impl MemberList {
                 Some(_) => true,
                 None => removed.heard,
             });
+            self.excluded.retain(|(nid, _)| swim.status(nid).is_some());
             // If an operator had put the peer again and it did not answer, it still belongs where it was before.
             let elsewhere = before.into_iter().filter(|of| left.iter().all(|(gid, _)| *gid != of.gid));
             let elsewhere = elsewhere.map(|of| Belonging { left: of.left.or(gone), ..of });
@@ -426,6 +486,7 @@ impl MemberList {
     /// Takes note that an operator put a group, or deleted it: a peer that a verdict had removed and that the set does
     /// not name does not come back into it. Returns inputs of the machine.
     pub fn operator_put(&mut self, gid: &Gid, members: Option<&Group>) -> Vec<Input<Nid>> {
+        self.excluded.retain(|(nid, of)| of != gid || members.is_none_or(|members| !members.contains(nid)));
         self.forget_belonging(gid, |nid, _| members.is_none_or(|members| !members.contains(nid)))
     }
 
@@ -437,6 +498,9 @@ impl MemberList {
             removed.groups.retain(|of| of.gid != *gid || !forgets(nid, &of.sid));
             if removed.groups.len() < before {
                 forgotten.push(Input::Remove(*nid));
+                if !gid.is_all() && self.excluded.len() < MAX_EXCLUDED {
+                    self.excluded.insert((*nid, gid.clone()));
+                }
             }
         }
         if gid.is_all() { forgotten } else { Vec::new() }

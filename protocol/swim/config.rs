@@ -81,7 +81,8 @@ pub struct SwimConfig {
     /// The time between two probes of peers that a verdict removed. Time, at least 10 ms, default 5 s (a guess; Serf
     /// reconnects every 30 s).
     ///
-    /// A healed partition of n nodes is one group again after about `ln(n) / 2` of these.
+    /// A healed partition of n nodes is one group again after about `ln(n) / 2` of these. A node looks at its seeds once in
+    /// two of these.
     pub reconnect_interval: Duration,
     /// How many members this node keeps a connection to and probes in turn. Count, 1 to 64, default 3.
     ///

@@ -11,6 +11,7 @@
 
 use std::time::Duration;
 
+use super::interface::Output;
 use super::machine::Swim;
 use super::standing::{Claim, Incarnation, Status, Update, supersedes};
 use crate::peer_id::PeerId;
@@ -20,6 +21,16 @@ use crate::peer_id::PeerId;
 const SAMPLE: usize = 3;
 
 impl<P: PeerId> Swim<P> {
+    /// Takes an operator's word that a peer has left, because the peer cannot say so itself. It is no longer probed, and is readmitted
+    /// when it restarts. A peer that still runs contradicts this, unless it is passive.
+    #[must_use = "the outputs are the protocol"]
+    pub fn force_leave(&mut self, now: Duration, peer: P) -> Vec<Output<P>> {
+        if let Some(incarnation) = self.incarnation_of(&peer) {
+            self.merge(now, Update { peer, incarnation, claim: Claim::Left, by: self.me });
+        }
+        std::mem::take(&mut self.outbox)
+    }
+
     /// Handles a farewell that others report. Returns whether it needs a check, which this then arranges.
     pub(super) fn doubts_farewell(&mut self, now: Duration, update: Update<P>) -> bool {
         let Some(member) = self.find(&update.peer).filter(|_| self.running) else {

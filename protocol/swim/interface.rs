@@ -212,7 +212,7 @@ pub enum Timer<P> {
         /// The accused peer.
         peer: P,
     },
-    /// One of the peers that verdicts removed is probed.
+    /// Some of the peers that verdicts removed are probed.
     Reconnect,
     /// Peers that no member has heard from are asked.
     Ask,

@@ -379,7 +379,8 @@ impl<P: PeerId> Swim<P> {
             return;
         };
         let before = member.status();
-        let contradict = matches!(before, Status::Suspect | Status::Failed);
+        // An operator may have put a peer again that an operator had made leave.
+        let contradict = matches!(before, Status::Suspect | Status::Failed) || member.claim == Claim::Left;
         let incarnation = if contradict { member.incarnation.next() } else { member.incarnation };
         let update = Update { peer, incarnation, claim: Claim::Alive, by: self.me };
         let first = matches!(before, Status::Pending | Status::Unreachable);

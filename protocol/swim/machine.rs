@@ -222,6 +222,11 @@ impl<P: PeerId> Swim<P> {
         self.left.then_some(Update { peer, incarnation, claim: Claim::Left, by: peer })
     }
 
+    /// Returns whether this node has left, and has not started again.
+    pub fn has_left(&self) -> bool {
+        self.left
+    }
+
     /// Returns the status of a peer, or `None` if the peer is unknown.
     pub fn status(&self, peer: &P) -> Option<Status> {
         self.find(peer).map(Member::status)

@@ -44,7 +44,8 @@
 //!   node that dies soon after it was put is removed like any other.
 //! - A peer that an operator removed stays removed until an operator adds it. A peer that a verdict removed is probed
 //!   for as long as this node lives, and readmitted at its next incarnation. Healed partitions therefore merge.
-//! - Two clusters stay apart until one is asked to merge with the other (`cluster.rs`).
+//! - Two clusters stay apart until one is asked to merge with the other (`cluster.rs`), or a seed of one is in the other
+//!   (`seeds.rs`).
 //! - Two nodes at rest with different views notice within a period, and compare.
 //! - A slow node is not dead: it refutes when it wakes, if it wakes within the suspicion time. A node whose own process
 //!   stood still notices that its timers are late, drops its accusations, and accuses no peer on that evidence.
@@ -125,6 +126,7 @@ mod learning;
 mod machine;
 mod probe;
 mod rejoin;
+mod seeds;
 mod standing;
 mod statement;
 mod suspicion;
@@ -141,6 +143,7 @@ pub use bulletin::{Bulletin, MOST_BYTES, MOST_NEWS};
 pub use config::{SwimConfig, SwimConfigError};
 pub use interface::{Evidence, Input, MemberEvent, Outcome, Output, Timer, Token};
 pub use machine::Swim;
+pub use seeds::SeedStanding;
 pub use standing::{Claim, Incarnation, Status, Update, supersedes};
 pub use statement::{ClusterId, FORMER_IDS, Relation, Statement};
 pub(crate) use sync::part_of;

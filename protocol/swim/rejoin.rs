@@ -1,14 +1,37 @@
 //! Probes of removed peers, and messages to those that do not know that they were removed.
+//!
+//! Most peers that verdicts removed are dead for good, and a cluster whose nodes come and go remembers hundreds of them. A few are
+//! behind a partition. A node therefore draws whom it probes in three ways: it prefers the peers that failed last, it prefers those
+//! that had lived longest, and it takes any.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use rand::RngExt;
+use rand::seq::SliceRandom;
 
 use super::interface::Timer;
 use super::machine::{Swim, second};
-use super::standing::Status;
+use super::standing::{Member, Status};
 use crate::Chance;
 use crate::peer_id::PeerId;
+
+/// The number of failed peers up to which a node takes any. A guess: each is then probed often enough.
+const FEW: usize = 3;
+
+/// For how many reconnect intervals after a failure a node probes a peer of each draw. Later it probes one peer in an interval. A
+/// guess: most partitions are over by then.
+const EAGER: u32 = 60;
+
+/// A way to draw a failed peer.
+#[derive(Clone, Copy)]
+enum Draw {
+    Latest,
+    LongestLived,
+    Any,
+}
+
+const DRAWS: [Draw; 3] = [Draw::Latest, Draw::LongestLived, Draw::Any];
 
 impl<P: PeerId> Swim<P> {
     /// Tells a peer, at most once a second, that it was removed, because it seems not to know.
@@ -27,15 +50,21 @@ impl<P: PeerId> Swim<P> {
 
     pub(super) fn reconnect(&mut self, now: Duration, chance: &mut Chance) {
         self.reconnecting = false;
-        let failed = || self.members.iter().filter(|member| member.status() == Status::Failed);
-        let count = failed().count();
-        if count > 0 {
-            let chosen = failed().nth(chance.random_range(0..count)).map(|member| member.peer);
-            if let Some(peer) = chosen {
-                self.probe(now, peer, false);
-            }
-            self.keep_reconnecting(now);
+        let mut failed: Vec<&Member<P>> =
+            self.members.iter().filter(|member| member.status() == Status::Failed).collect();
+        let Some(latest) = failed.iter().map(|member| member.second).max() else { return };
+        let draws = if failed.len() <= FEW {
+            &[Draw::Any]
+        } else if now < Duration::from_secs(latest.into()) + self.config.reconnect_interval * EAGER {
+            &DRAWS[..]
+        } else {
+            std::slice::from_ref(&DRAWS[chance.random_range(0..DRAWS.len())])
+        };
+        let peers: Vec<P> = draws.iter().filter_map(|draw| take(*draw, &mut failed, chance)).collect();
+        for peer in peers {
+            self.probe(now, peer, false);
         }
+        self.keep_reconnecting(now);
     }
 
     /// Sets the timer for probing removed peers, unless it is set or there are no such peers.
@@ -44,6 +73,67 @@ impl<P: PeerId> Swim<P> {
         if wanted && self.members.iter().any(|member| member.status() == Status::Failed) {
             self.reconnecting = true;
             self.set_timer(now + self.config.reconnect_interval, Timer::Reconnect);
+        }
+    }
+}
+
+/// Draws a peer, and removes it from the list. A draw that prefers some peers takes the first of them with probability 1/2, the second
+/// with 1/4, and so on, however many there are.
+fn take<P: PeerId>(draw: Draw, failed: &mut Vec<&Member<P>>, chance: &mut Chance) -> Option<P> {
+    let last = failed.len().checked_sub(1)?;
+    let mut preferring = |key: fn(&Member<P>) -> i128| {
+        // equal peers have equal chances
+        failed.shuffle(chance);
+        failed.sort_by_key(|member| Reverse(key(member)));
+        last.min(chance.random::<u32>().trailing_zeros() as usize)
+    };
+    let at = match draw {
+        Draw::Latest => preferring(|member| member.second.into()),
+        // the length of its life in milliseconds, less a time that is the same for all
+        Draw::LongestLived => {
+            preferring(|member| i128::from(member.second) * 1_000 - i128::from(member.incarnation.life))
+        }
+        Draw::Any => chance.random_range(0..last + 1),
+    };
+    Some(failed.swap_remove(at).peer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::swim::{Claim, Incarnation, Input, Output, SwimConfig, Update};
+
+    /// The peer that is behind a partition.
+    const CUT_OFF: u32 = 1;
+
+    /// Returns the probes of a node in 60 reconnect intervals from a second on. Two hundred peers have lived for a second each, from
+    /// second 100 to second 300, and another one from the start until it was cut off.
+    fn probes(cut_off: u64, from: u64) -> Vec<u32> {
+        let (mut swim, mut chance) = (Swim::new(0, 1, SwimConfig::default()).unwrap(), Chance::new(1));
+        let mut deaths: Vec<_> = (100..300).map(|second| (second + 1, second as u32, second * 1_000)).collect();
+        deaths.push((cut_off, CUT_OFF, 1));
+        deaths.sort_unstable();
+        for (second, peer, life) in deaths {
+            let update = Update { peer, incarnation: Incarnation::of_life(life), claim: Claim::Dead, by: 2 };
+            let _ = swim.handle(Duration::from_secs(second), Input::Update(update), &mut chance);
+        }
+        let _ = swim.handle(Duration::from_secs(from), Input::Start, &mut chance);
+        for interval in 0..60 {
+            swim.flights.clear();
+            swim.reconnect(Duration::from_secs(from + 5 * interval), &mut chance);
+        }
+        let probed = |output: &Output<u32>| if let Output::Probe { peer, .. } = output { Some(*peer) } else { None };
+        swim.outbox.iter().filter_map(probed).collect()
+    }
+
+    #[test]
+    fn a_peer_that_is_cut_off_is_probed_often_among_two_hundred_dead_ones() {
+        let count = |probes: &[u32]| probes.iter().filter(|peer| **peer == CUT_OFF).count();
+        for cut_off in [50, 302] {
+            let soon = probes(cut_off, 302);
+            assert!(soon.len() <= 3 * 60 && count(&soon) >= 20, "{soon:?}");
+            let later = probes(cut_off, 1_000);
+            assert!(later.len() == 60 && count(&later) >= 5, "{later:?}");
         }
     }
 }

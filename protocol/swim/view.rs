@@ -12,17 +12,21 @@
 //! A view consists of the members that are alive as far as this node knows, itself included, each with its
 //! incarnation. Suspicions are left out, because a suspicion is worth something only from the node that holds it.
 //! Removed members are left out, because nodes forget them at different times; but a node that is told that such a
-//! member is alive answers with the verdict. A view is divided by the first bits of the members' ids into as many
+//! member is alive answers with the verdict, and a seed names the latest ones to a node that joins. A view is divided by the first bits of the members' ids into as many
 //! parts as keep each small. The message that carries a page is bounded by [`PAGE`] whatever the size of the cluster.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::interface::Output;
-use super::machine::Swim;
-use super::standing::{Claim, Incarnation, Status, Update};
+use super::machine::{Swim, second};
+use super::standing::{Claim, Incarnation, Member, Status, Update};
 use super::sync::{Comparison, MAX_ENTRIES, MAX_PARTS, PAGE, PART, Page, Sync, SyncError, entry_hash, part_of};
 use crate::Chance;
 use crate::peer_id::PeerId;
+
+/// For how many seconds a seed names a member that is gone: twice as long as gossip holds news of members.
+const RECENT: u32 = 120;
 
 impl<P: PeerId> Swim<P> {
     /// Returns the hash of this node's view: its members that are alive, and itself. Equal views have equal hashes on
@@ -120,6 +124,18 @@ impl<P: PeerId> Swim<P> {
         Ok((page, std::mem::take(&mut self.outbox)))
     }
 
+    /// Returns the latest farewells and verdicts, for a node that joins. Gossip still brings that node the news that these members
+    /// were alive.
+    pub fn departures(&self, now: Duration) -> Vec<Update<P>> {
+        let is_recent = |member: &&Member<P>| {
+            matches!(member.status(), Status::Failed | Status::Left)
+                && second(now).saturating_sub(member.second) <= RECENT
+        };
+        let mut gone: Vec<&Member<P>> = self.members.iter().filter(is_recent).collect();
+        gone.sort_by_key(|member| Reverse(member.second));
+        gone.iter().take(MAX_ENTRIES / 2).filter_map(|member| self.known_of(&member.peer)).collect()
+    }
+
     /// Returns what this node knows of a peer that supersedes the news.
     fn correction(&self, told: &Update<P>) -> Option<Update<P>> {
         let member = self.find(&told.peer)?;
@@ -200,7 +216,8 @@ impl<P: PeerId> Swim<P> {
     /// Returns whether a peer and this node seem to have been in different clusters, because this node does not list
     /// most members on a page of the peer's view.
     fn is_strange(&self, from: &P, view: &[Update<P>]) -> bool {
-        let others = view.iter().map(|update| update.peer).filter(|peer| *peer != self.me && peer != from);
+        let alive = view.iter().filter(|update| update.claim == Claim::Alive);
+        let others = alive.map(|update| update.peer).filter(|peer| *peer != self.me && peer != from);
         let members = others.clone().filter(|peer| self.status(peer).is_some_and(Status::is_present)).count();
         others.count() > 2 * members
     }
@@ -215,7 +232,7 @@ impl<P: PeerId> Swim<P> {
             let first_hand = known && update.peer == from;
             let news = self.learn(now, *update, chance);
             self.note_announced(now, &update.peer);
-            if news && update.peer != self.me && (strange || first_hand) {
+            if news && update.peer != self.me && (strange && update.claim == Claim::Alive || first_hand) {
                 self.broadcast(*update);
             }
         }

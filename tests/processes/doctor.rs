@@ -65,6 +65,12 @@ fn members_that_fail_hang_or_were_never_there_are_found() {
     second.ended();
     let sid = second.node.sid();
     finds(&first, &at, &format!("{sid} at {} is failed", second.node), &format!("chinwag leave {sid}"));
+    // the advice works
+    for sid in [sid, nobody.sid()] {
+        let left = typed(&format!("leave {sid} --connect {at}"), 80);
+        assert_eq!(left.code, Some(0), "{}", left.err);
+    }
+    is_well(&at);
 
     // the first node probes too rarely to notice that the other one hangs
     let [first, second] = pair(&["--probe-interval", "3600000"], |seed| node_command(&["--port", "0", "--join", seed]));
@@ -72,6 +78,21 @@ fn members_that_fail_hang_or_were_never_there_are_found() {
     is_well(&at);
     second.signal("-STOP");
     finds(&first, &at, &format!("cannot call {} at {}", second.node.sid(), second.node), "overloaded or hangs");
+}
+
+#[test]
+fn a_running_member_that_is_made_to_leave_is_found_and_can_join_again() {
+    let [first, second] =
+        pair(&["--group", "g"], |seed| node_command(&["--port", "0", "--group", "g", "--join", seed]));
+    let (at, other, sid) = (first.node.to_string(), second.node.to_string(), second.node.sid().to_string());
+    let is_in_group = || typed(&format!("groups get g --connect {at}"), 80).out.contains(&sid);
+    wait_for(|| if is_in_group() { Ok(()) } else { Err("it has not joined".to_owned()) });
+    assert_eq!(typed(&format!("leave {sid} --connect {at}"), 80).code, Some(0));
+    assert!(!is_in_group());
+    finds(&second, &other, &format!("{sid} at {other} is left"), "chinwag join");
+    assert_eq!(typed(&format!("join {at} --connect {other}"), 80).code, Some(0));
+    assert!(is_in_group());
+    is_well(&other);
 }
 
 #[test]

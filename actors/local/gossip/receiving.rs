@@ -37,6 +37,9 @@ impl Gossip {
         let nid = from.as_ref().map(|from| from.nid);
         if let Some(nid) = nid {
             self.liveness.request_received(nid, statement);
+            if !matches!(method, peer::Method::Recv | peer::Method::Offer) {
+                self.liveness.check_reader(&self.state, &nid, &statement, &gid)?;
+            }
         }
         let opaque_id = match &request {
             rumor::Request::Push(rumor::Rumor { id: rumor::Id::Opaque(text), .. }) if direct => Some(text.clone()),

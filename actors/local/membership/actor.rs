@@ -13,7 +13,7 @@ use chinwag_protocol::{
     value::Value,
 };
 use futures_util::FutureExt as _;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::{
     state::{MembershipState, SharedMembership},
@@ -29,7 +29,7 @@ use crate::{
     },
     wiring::{
         caller::Caller,
-        messages::{Change, Enroll, Enter, Farewell, GroupChanged, Inputs, Subscribe, Unreachable},
+        messages::{Change, Enter, Farewell, GroupChanged, Inputs, Subscribe, Unreachable},
         state::NodeState,
     },
 };
@@ -182,6 +182,7 @@ impl Membership {
         self.publish(membership);
         membership.bursts.get_mut().log_due(self.state.now());
         self.enter_all(membership);
+        self.hand_off(membership);
         self.schedule_timer(membership, context);
     }
 
@@ -398,38 +399,18 @@ impl Membership {
         self.enroll(new_groups);
     }
 
-    /// Adds members to the groups that they were started in, as far as this node knows those groups. It has already decided about
-    /// groups that they only remember.
+    /// Adds members to the groups that they were started in, as far as this node knows those groups. Call this right after the state
+    /// machine has been driven.
     pub(super) fn enroll(&self, new_groups: Vec<(Gid, NodeAddr)>) {
-        let mut additions = std::collections::BTreeMap::<Gid, Vec<NodeAddr>>::new();
-        for (gid, member) in new_groups {
-            let is_missing = self.state.groups.borrow().get(&gid).is_ok_and(|group| !group.contains(&member.key()));
-            if is_missing && !self.membership.borrow().list.only_remembers(&member.key(), &gid) {
-                additions.entry(gid).or_default().push(member);
-            }
+        if new_groups.is_empty() {
+            return;
         }
-        if !additions.is_empty() {
-            let enrolling = self.handle.caller.doors().groups.deliver(Enroll(additions));
-            crate::runtime::task::spawn(async move {
-                // Delivery fails if the node has ended.
-                let _ = enrolling.await;
-            });
+        let mut membership = self.membership.borrow_mut();
+        let MembershipState { list, swim, .. } = &mut *membership;
+        let changed = list.enroll(new_groups, &self.state.nid, &mut self.state.groups.borrow_mut(), swim);
+        for gid in changed {
+            membership.notify(Event::GroupChanged { gid });
         }
-    }
-
-    /// Leaves. Completes when the first peers have the farewell, at the latest after [`FAREWELL`].
-    pub(super) fn leave(&mut self, context: &mut Context<Membership>) -> ResponseFuture<()> {
-        self.membership.borrow_mut().joining = None;
-        self.membership.borrow_mut().join.give_up();
-        self.drive([Input::Leave], context);
-        let farewell = self.membership.borrow_mut().farewell.take();
-        let deadline = self.state.clock.after(FAREWELL);
-        Box::pin(async move {
-            if let Some(farewell) = farewell {
-                // Peers that are slower get the farewell from other peers.
-                let _ = timeout_at(deadline, farewell).await;
-            }
-        })
     }
 }
 
@@ -456,7 +437,7 @@ impl Actor for Membership {
 }
 
 /// The methods of the service.
-pub(crate) const METHODS: [&str; 5] = ["leave", "list", "subscribe", "tag", "unsubscribe"];
+pub(crate) const METHODS: [&str; 8] = ["defer", "leave", "list", "rejoin", "remove", "subscribe", "tag", "unsubscribe"];
 
 impl Handler<FromPeer> for Membership {
     type Result = Response<peer::Answer>;
@@ -490,6 +471,12 @@ impl Handler<Request> for Membership {
                     Some(_) => value(id),
                     None => Err(CallError::new(ErrorKind::NotFound, format!("no subscription is named {shown:?}"))),
                 })
+            }
+            "defer" => self.defer(&request).unwrap_or_else(|why| Response::Now(Err(why))),
+            "remove" => Response::Now(self.remove(argument, context).and_then(|()| value(Value::Null))),
+            "rejoin" => {
+                self.rejoin(context);
+                Response::Now(value(Value::Null))
             }
             "leave" => {
                 let leaving = self.leave(context);

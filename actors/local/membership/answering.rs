@@ -241,6 +241,10 @@ impl Membership {
             return Err(CallError::new(ErrorKind::Unreachable, why).caused_by(life));
         }
         let membership = self.membership.borrow();
+        if membership.swim.has_left() {
+            let why = format!("{} has left its cluster; join through another member", self.state.me);
+            return Err(CallError::new(ErrorKind::Unreachable, why));
+        }
         // A node that returns to its own cluster finds this one at the address of a former member.
         if membership.swim.relation(stated, wire::asks_to_merge(merge, self.state.life.get())) == Relation::Stranger {
             return Err(wire::other_cluster(&self.state.me));

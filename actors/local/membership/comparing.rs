@@ -196,14 +196,18 @@ impl Handler<AnswerSync> for Membership {
     ) -> Self::Result {
         let rejected = |why: &dyn fmt::Display| CallError::argument("gossip.sync", 1, "message", why);
         let sender = self.identify_sender(from, &stated, sync.merge, context)?.ok_or_else(|| rejected(&NO_FROM))?;
-        let (news, addresses) = wire::parts(sync.news);
+        let ((news, addresses), joining) = (wire::parts(sync.news), sync.joining);
         let sync = swim::Sync { parts: sync.parts, first: sync.first, news };
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
         let new_groups = membership.list.note(&self.state.nid, addresses);
         let (state, now, from) = (self.state.clone(), self.state.now(), sender.member.nid);
         let answered = state.chance(|chance| membership.swim.answer_sync(now, from, &sync, chance));
-        let (page, outputs) = answered.map_err(|why| rejected(&why))?;
+        let (mut page, outputs) = answered.map_err(|why| rejected(&why))?;
+        if joining {
+            let room = swim::MAX_ENTRIES.saturating_sub(page.entries.len());
+            page.entries.extend(membership.swim.departures(now).into_iter().take(room));
+        }
         self.carry_out_all(&mut membership, outputs);
         let entries = self.entries(&membership, &page.entries);
         self.finish(&mut membership, context);

@@ -38,6 +38,14 @@ impl Membership {
             driver.create_groups().await;
             driver.run().await;
         });
+        self.watch_seeds();
+    }
+
+    /// Continues where joining was when the node left.
+    pub(super) fn resume_joining(&self) {
+        self.state.joined.store(self.membership.borrow().join.has_joined(), Ordering::Release);
+        self.spawn_joining(self.join_driver().run());
+        self.watch_seeds();
     }
 
     /// Handles a welcome: the member `by` has noticed that this node was restarted, and knows groups that list it. `groups`
@@ -45,6 +53,9 @@ impl Membership {
     pub(super) fn welcomed(&self, by: NodeAddr, groups: &[Gid]) {
         let lacks_groups = groups.iter().any(|gid| self.state.groups.borrow().entry(gid).is_err());
         let mut membership = self.membership.borrow_mut();
+        if membership.swim.has_left() {
+            return;
+        }
         membership.join.welcome(by, lacks_groups);
         if membership.join.is_active() && membership.joining.as_ref().is_none_or(|task| task.0.is_finished()) {
             drop(membership);
@@ -197,7 +208,7 @@ async fn join_through_seed(state: &NodeState, handle: &ActorHandle, seed: &Seed)
     let mut outcome = Err(SeedError::IsSelf);
     for address in addresses.iter().filter(|address| !address.is_same_node(&state.me)) {
         let address = address.clone().with_prefix(seed.prefix());
-        match join_through_address(state, handle, &address).await {
+        match join_through_address(state, handle, &address, Through::Seed).await {
             // the node states a name, and this is one of its addresses
             Err(why) if is_own_answer(state, &why) => {}
             Err(why) => outcome = Err(SeedError::Failed(why)),

@@ -9,6 +9,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     join::{MAX_CANDIDATES, Reason},
     peer::{Answer, Body, Listed, Listing, Outgoing, Part, Place},
+    swim::Status,
     value::Value,
 };
 
@@ -30,21 +31,25 @@ const SEED_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) enum Through {
     /// An operator named it, which is a request to merge the clusters.
     Seed,
+    /// The same, for a node that has joined before. Its groups stay as they are, because an operator may have changed them since.
+    SeedAgain,
     /// This node knows it as a member.
     Member(Reason),
 }
 
 impl Through {
-    fn reason(self) -> Reason {
+    /// Returns why the node asks for the groups that list it, or `None` if it does not.
+    fn reason(self) -> Option<Reason> {
         match self {
-            Through::Seed => Reason::Join,
-            Through::Member(reason) => reason,
+            Through::Seed => Some(Reason::Join),
+            Through::SeedAgain => None,
+            Through::Member(reason) => Some(reason),
         }
     }
 
     fn merge_mode(self) -> MergeMode {
         match self {
-            Through::Seed => MergeMode::Join,
+            Through::Seed | Through::SeedAgain => MergeMode::Join,
             // The member may have been restarted and may have joined another cluster since, which is no reason to merge.
             Through::Member(_) => MergeMode::IfPut,
         }
@@ -56,8 +61,9 @@ pub(super) async fn join_through_address(
     state: &NodeState,
     handle: &ActorHandle,
     seed: &NodeAddr,
+    through: Through,
 ) -> Result<usize, CallError> {
-    match join_through_member(state, handle, seed, Through::Seed).await {
+    match join_through_member(state, handle, seed, through).await {
         Err(why) if why.lacks_method() => join_through_passive(state, handle, seed).await,
         joined => joined,
     }
@@ -94,7 +100,9 @@ pub(super) async fn join_through_member(
             "{seed} did not tell what members say of themselves: {why}"
         );
     }
-    fetch_groups(state, handle, seed, through.reason()).await?;
+    if let Some(reason) = through.reason() {
+        fetch_groups(state, handle, seed, reason).await?;
+    }
     // The pages of the view have been applied by now, so gossip knows the members of `all`.
     let enter = Enter { gid: Gid::all(), through: Some(seed.clone()) };
     handle.caller.doors().gossip.deliver(enter).await?;
@@ -109,13 +117,10 @@ pub(super) async fn fetch_groups(
     reason: Reason,
 ) -> Result<(), CallError> {
     let started_in = &state.settings.membership.groups;
-    // A group that this node has been given since its restart, probably by an operator, stays as it is.
+    // A group that this node remembers, or has been given since its restart, stays as it is: its view may differ on purpose.
     let wants = |gid: &Gid| match (state.groups.borrow().entry(gid), &state.returning, reason) {
         (Err(_), ..) => true,
-        (Ok(entry), Some(returning), _) => {
-            let is_remembered = returning.groups.iter().any(|config| Arc::ptr_eq(config, &entry.config));
-            is_remembered || started_in.contains(gid)
-        }
+        (_, Some(_), _) => started_in.contains(gid),
         (_, None, Reason::Join) => true,
         (_, None, Reason::Welcome) => started_in.contains(gid),
     };
@@ -167,7 +172,7 @@ fn other_node_count(state: &NodeState) -> usize {
 /// because nodes joined through this node before it joined itself, each side learns of the other's. Removed members that the
 /// seed expects back return to the group on this node too.
 async fn merge_group(state: &NodeState, handle: &ActorHandle, part: Part, seed: &NodeAddr) -> Result<(), CallError> {
-    let Part { config, members: seed_members, gone, left } = part;
+    let Part { config, members: seed_members, gone, left } = handle.ask(SortOut(part)).await?;
     let gid = config.gid.clone();
     let message = Merge { config, members: seed_members.clone(), through: Some(seed.clone()) };
     let (own_members, config) = handle.caller.doors().groups.deliver(message).await??;
@@ -263,6 +268,28 @@ impl Handler<BeginListing> for Membership {
 
     fn handle(&mut self, BeginListing { after }: BeginListing, _: &mut Context<Membership>) -> Self::Result {
         MessageResult(self.request(&self.membership.borrow(), Body::Listing(Listing { after })))
+    }
+}
+
+/// Takes the members out of a peer's group that this node knows to be gone, and lists them as such.
+#[derive(Debug, Message)]
+#[rtype(result = "Part")]
+struct SortOut(Part);
+
+impl Handler<SortOut> for Membership {
+    type Result = MessageResult<SortOut>;
+
+    fn handle(&mut self, SortOut(mut part): SortOut, _: &mut Context<Membership>) -> Self::Result {
+        let swim = &self.membership.borrow().swim;
+        for (status, removed) in [(Status::Failed, &mut part.gone), (Status::Left, &mut part.left)] {
+            let members = part.members.iter().filter(|(_, member)| swim.status(&member.nid) == Some(status));
+            let members: Vec<_> = members.map(|(sid, member)| (sid.clone(), member.node.clone())).collect();
+            for (sid, node) in members {
+                part.members.remove(sid.as_str());
+                removed.add(node);
+            }
+        }
+        MessageResult(part)
     }
 }
 

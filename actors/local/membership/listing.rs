@@ -22,7 +22,8 @@ impl Membership {
     pub(super) fn list(&self) -> Value {
         let membership = self.membership.borrow();
         let all = self.state.groups.borrow().get(&Gid::all()).unwrap_or_default();
-        let own = (self.state.nid, swim::Status::Alive, membership.swim.incarnation());
+        let status = if membership.swim.has_left() { swim::Status::Left } else { swim::Status::Alive };
+        let own = (self.state.nid, status, membership.swim.incarnation());
         let facts = &self.handle.caller.doors().facts;
         let (known, mut tag_bytes) = (facts.known(), 0);
         let cloned = |(name, value): (&str, &Value)| (name.to_owned(), value.clone());

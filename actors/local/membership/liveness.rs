@@ -7,8 +7,8 @@
 use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::CallError,
-    identity::Nid,
+    call::{CallError, ErrorKind},
+    identity::{Gid, Nid},
     life::LifeLimits,
     peer,
     swim::{Input, Statement, Status},
@@ -90,6 +90,25 @@ impl LivenessObserver {
             return Ok(());
         };
         membership.check_sender(state, stated, name, false)
+    }
+
+    /// Checks that a peer that asks for the rumors of a group may have them.
+    ///
+    /// # Errors
+    /// The error for a peer that is no longer a member, and may not know that.
+    pub(crate) fn check_reader(
+        &self,
+        state: &NodeState,
+        peer: &Nid,
+        stated: &Statement,
+        gid: &Gid,
+    ) -> Result<(), CallError> {
+        let membership = self.membership.as_ref().and_then(|membership| membership.try_borrow().ok());
+        let (peer, groups) = ((peer, stated.incarnation), state.groups.borrow());
+        if membership.is_some_and(|membership| membership.list.withholds(peer, gid, &groups, &membership.swim)) {
+            return Err(CallError::new(ErrorKind::UnknownGroup, format!("the sender is no longer a member of {gid}")));
+        }
+        Ok(())
     }
 
     /// Reports that a peer has sent a request with this statement.

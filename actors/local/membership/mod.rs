@@ -7,7 +7,10 @@
 //! | `tag(name[, value])` | null; sets a tag of this node, or removes it if there is no value |
 //! | `subscribe(function)` | an id; the function is then called with each [`Event`], one at a time, in order |
 //! | `unsubscribe(id)` | the id |
-//! | `leave()` | null, once the first peers have the farewell; the node then takes no further part |
+//! | `leave()` | null, once the first peers have the farewell; the node then takes no further part, and is not ready |
+//! | `rejoin()` | null; a node that has left takes part again |
+//! | `remove(node)` | null; this node treats that one as if it had left |
+//! | `defer(among, method, gid[, argument])` | null; the members of `among` are about to get this call of `groups`, and those that are away get it when they return. The method `admit` is an `add` whose node is given the group. |
 //!
 //! The requests between nodes are methods of `local.gossip`, see [`peer`](chinwag_protocol::peer).
 //!
@@ -17,7 +20,7 @@
 //! a peer's kept connection closes        -> Inputs -> the state machine probes the peer at once
 //! ping, relay, sync, news                -> the state machine -> outputs: requests to peers, timers, events
 //! events of the state machine            -> the groups -> the subscribers
-//! --join                                 -> compares views with each seed in turn, until one answers
+//! --join                                 -> compares views with each seed in turn, until one answers; then watches the seeds
 //! Node::stop, status.stop, Ctrl-C        -> Farewell: sent to the first peers, within half a second, before the server closes
 //! ```
 //!
@@ -59,13 +62,16 @@ mod bursts;
 mod comparing;
 mod facts;
 mod gossip_hashes;
+mod handoff;
 mod join;
 mod join_through;
+mod leaving;
 mod listing;
 mod liveness;
 mod member_events;
 mod news;
 mod passive;
+mod seeds;
 mod state;
 mod subscribing;
 pub(crate) mod wire;

@@ -16,7 +16,7 @@ use chinwag_protocol::{
     host,
     identity::{Gid, Nid, NodeAddr, Sid},
     join::{Join, Start},
-    member_list::{Arrival, MemberList, Removal, Removed},
+    member_list::{Arrival, Handoff, MemberList, Removal, Removed},
     peer::Entry,
     swim::{self, Bulletin, ClusterId, Evidence, Input, Relation, Statement, Swim, Timer},
 };
@@ -107,10 +107,16 @@ pub(crate) struct MembershipState {
     events: Option<broadcast::Sender<Event>>,
     subscribers: Limiter,
     event_capacity: usize,
-    ended: bool,
+    /// Whether the node has stopped.
+    pub ended: bool,
     /// The tasks that call subscribed functions, by the id of the subscription.
     pub subscriptions: BTreeMap<String, Task>,
     pub joining: Option<Task>,
+    /// The task that watches the seeds.
+    pub watching: Option<Task>,
+    /// The changes of groups that wait for members that are away, and the task that delivers them.
+    pub handoff: Handoff,
+    pub delivering: Option<Task>,
     /// Bounds the probes for other nodes that run at once.
     pub relays: Limiter,
     /// Resolves when the farewell has reached the first peers.
@@ -144,6 +150,9 @@ impl MembershipState {
             ended: false,
             subscriptions: BTreeMap::new(),
             joining: None,
+            watching: None,
+            handoff: Handoff::default(),
+            delivering: None,
             relays: Limiter::new(defaults::RELAYS),
             farewell: None,
         }
@@ -350,13 +359,18 @@ impl MembershipState {
         ]
     }
 
-    /// Ends all activity: the timers, the joining task and the subscriptions.
+    /// Ends the tasks that call other nodes.
+    pub(crate) fn end_tasks(&mut self) {
+        (self.joining, self.watching, self.delivering) = (None, None, None);
+    }
+
+    /// Ends all activity: the timers, the tasks and the subscriptions.
     pub(crate) fn end(&mut self) {
         self.ended = true;
         self.bursts.get_mut().log();
         self.events = None;
         self.subscriptions.clear();
-        self.joining = None;
+        self.end_tasks();
         self.due.clear();
         self.news = Bulletin::new(Duration::ZERO);
         self.facts.due = None;

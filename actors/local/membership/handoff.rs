@@ -1,0 +1,128 @@
+//! Brings changes of groups to members that were away. [`Handoff`](chinwag_protocol::member_list::Handoff) decides which.
+
+use std::time::Duration;
+
+use chinwag_protocol::{
+    call::{Call, CallError, ErrorKind},
+    group::GroupConfig,
+    identity::{Gid, NodeAddr},
+    member_list::{Delivery, GroupChange},
+    swim::Status,
+    value::Value,
+};
+use futures_util::{StreamExt as _, future::join_all, stream};
+use rand::seq::SliceRandom as _;
+
+use super::{
+    actor::Membership,
+    state::{MembershipState, Task},
+};
+use crate::{
+    request::{Request, Response, value},
+    wiring::state::NodeState,
+};
+
+/// How many further members hold a change, because a node that restarts forgets it. A guess.
+const COPIES: usize = 2;
+
+/// How long such a member may take to answer. The change itself waits meanwhile.
+const COPY_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The longest key of a member whose removal is deferred, in bytes. A guess: four times the longest SID.
+const MAX_SID_BYTES: usize = 256;
+
+/// The most peers that are called at once. A guess.
+const MAX_CALLS: usize = 32;
+
+/// The pause after a call that was not answered.
+const PAUSE: Duration = Duration::from_secs(1);
+
+impl Membership {
+    /// Performs `defer(among, method, gid[, argument[, isCopy]])`.
+    pub(super) fn defer(&self, request: &Request) -> Result<Response, CallError> {
+        let argument = |index: usize| request.call.arguments.get(index).unwrap_or(&Value::Undefined);
+        let rejected =
+            |position, name| move |why: CallError| CallError::argument("membership.defer", position, name, why);
+        let among = GroupConfig::from_value(argument(0)).map_err(rejected(1, "among"))?.gid;
+        let gid = GroupConfig::from_value(argument(2)).map_err(rejected(3, "gid"))?.gid;
+        let node = || NodeAddr::from_value(argument(3)).map(|node| node.bare());
+        let node = || node().map_err(|why| CallError::argument("membership.defer", 4, "node", why));
+        let change = match argument(1).as_str().unwrap_or_default() {
+            "add" => GroupChange::Add(node()?),
+            "admit" => GroupChange::Admit(node()?),
+            "rem" => match argument(3).as_str().filter(|sid| sid.len() <= MAX_SID_BYTES) {
+                Some(sid) => GroupChange::Remove(sid.to_owned()),
+                None => return Err(CallError::argument("membership.defer", 4, "sid", "expected a SID")),
+            },
+            "put" => GroupChange::Put,
+            "del" => GroupChange::Delete,
+            _ => {
+                return Err(CallError::argument(
+                    "membership.defer",
+                    2,
+                    "method",
+                    "expected add, admit, rem, put or del",
+                ));
+            }
+        };
+        let subject = request.call.arguments.get(3).cloned().unwrap_or(Value::Null);
+        let copy = vec![among.as_str().into(), argument(1).clone(), gid.as_str().into(), subject, true.into()];
+
+        let (mut membership, groups) = (self.membership.borrow_mut(), self.state.groups.borrow());
+        let MembershipState { handoff, list, swim, .. } = &mut *membership;
+        let is_missed = handoff.defer(&among, (gid, change, request.call.context.rights), list, &groups, swim);
+        if !is_missed || *argument(4) == Value::from(true) {
+            return Ok(Response::Now(value(Value::Null)));
+        }
+        let members = groups.get(&among)?;
+        let active = members.iter().map(|(_, member)| member);
+        let active =
+            active.filter(|member| swim.status(&member.nid) == Some(Status::Alive) && !swim.is_passive(&member.nid));
+        let mut holders: Vec<NodeAddr> = active.map(|member| member.node.clone()).collect();
+        self.state.chance(|chance| holders.shuffle(chance));
+        holders.truncate(COPIES);
+        let caller =
+            self.handle.caller.on_its_own().limited_to(request.call.context.rights).with_deadline(COPY_TIMEOUT);
+        let copy = Call::new(Gid::local(), "membership", "defer", copy);
+        Ok(Response::Later(Box::pin(async move {
+            // A member that does not answer, or lacks the method, holds no copy.
+            join_all(holders.iter().map(|to| caller.call_on(to, copy.clone()))).await;
+            value(Value::Null)
+        })))
+    }
+
+    /// Delivers the changes that are due, in a task of its own.
+    pub(super) fn hand_off(&self, membership: &mut MembershipState) {
+        let is_running = membership.delivering.as_ref().is_some_and(|task| !task.0.is_finished());
+        if is_running || due(&self.state, membership).is_empty() {
+            return;
+        }
+        let (state, caller, shared) = (self.state.clone(), self.handle.caller.clone(), self.membership.clone());
+        let delivering = crate::runtime::task::spawn(async move {
+            let deliver = async |delivery: Delivery| {
+                let reply = caller.limited_to(delivery.rights).call_on(&delivery.to, delivery.call.clone()).await;
+                let is_done = !reply
+                    .is_err_and(|why| !why.is_answer() || matches!(why.kind, ErrorKind::Busy | ErrorKind::Stopping));
+                if is_done {
+                    shared.borrow_mut().handoff.delivered(&delivery);
+                }
+                is_done
+            };
+            loop {
+                let due = due(&state, &mut shared.borrow_mut());
+                if due.is_empty() {
+                    return;
+                }
+                let done: Vec<bool> = stream::iter(due).map(&deliver).buffered(MAX_CALLS).collect().await;
+                if !done.contains(&true) {
+                    state.clock.sleep(PAUSE).await;
+                }
+            }
+        });
+        membership.delivering = Some(Task(delivering.abort_handle()));
+    }
+}
+
+fn due(state: &NodeState, MembershipState { handoff, list, swim, .. }: &mut MembershipState) -> Vec<Delivery> {
+    if swim.has_left() { Vec::new() } else { handoff.due(list, &state.groups.borrow(), swim) }
+}

@@ -1,0 +1,70 @@
+//! The seeds of a node that has joined. Nodes that reach a common seed belong to one cluster, so a node keeps watching its seeds.
+//!
+//! ```text
+//! the address is that of a member       nothing is sent: probes watch it
+//! any other address                     A -- ping --> S    without a sender, so that it changes nothing there
+//!   S is a member under another name, has left, or was removed by an operator    nothing
+//!   S is a peer that a verdict removed                                           it is told so, and returns
+//!   S is any other process                                                       A joins through it, which merges the clusters
+//! ```
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+
+use super::machine::Swim;
+use super::standing::{Member, Status};
+use super::statement::{Relation, Statement};
+use crate::Chance;
+use crate::peer_id::PeerId;
+
+/// The longest pause between two looks at the seeds, in reconnect intervals. A guess: with the default interval, a node looks three
+/// times within 30 s.
+const LONGEST_PAUSE: u32 = 2;
+
+/// How often the pause doubles until it is the longest. Nodes that start together are most likely to form separate clusters.
+const DOUBLINGS: u32 = 2;
+
+/// What the process that answers at a seed's address is to this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SeedStanding<P> {
+    /// It is this node or a member, or it is meant to be outside of the cluster.
+    Settled,
+    /// It is this peer, which a verdict removed. Report its statement as [`Input::Heard`](super::Input::Heard).
+    Failed(P),
+    /// This node has to join through it.
+    Apart,
+}
+
+impl<P: PeerId> Swim<P> {
+    /// Returns the time until this node looks at its seeds again, after it has looked this many times.
+    pub fn seed_pause(&self, looks: u32, chance: &mut Chance) -> Duration {
+        let pause = self.config.reconnect_interval * LONGEST_PAUSE / (1 << DOUBLINGS.saturating_sub(looks));
+        // random, so that one node finds a restarted seed and the others hear of it
+        pause.mul_f64(chance.random_range(0.75..1.0))
+    }
+
+    /// Returns whether this node has to ask who answers at the address of a seed.
+    pub fn asks_seed(&self, seed: &P) -> bool {
+        *seed != self.me && self.status(seed).is_none_or(|status| matches!(status, Status::Failed | Status::Left))
+    }
+
+    /// Returns what the process is that has made this statement at the address of a seed.
+    pub fn seed_standing(&self, seed: &P, stated: &Statement) -> SeedStanding<P> {
+        let life = stated.incarnation.life;
+        let has_life = |member: &&Member<P>| member.incarnation.life == life;
+        // A member may state a name, and be reached at an address. Only its life identifies it then.
+        let by_life = || self.members.iter().filter(|_| !stated.is_passive()).find(has_life);
+        let member = self.find(seed).filter(|member| has_life(member) || stated.is_passive()).or_else(by_life);
+        let is_related = self.relation(stated, false) == Relation::Member;
+        let is_in_cluster = is_related && (stated.cluster.is_some() || stated.view == self.view_hash());
+        match member.map(|member| (member.peer, member.status())) {
+            Some((_, Status::Left | Status::Expelled)) => SeedStanding::Settled,
+            Some((peer, Status::Failed)) if is_related => SeedStanding::Failed(peer),
+            Some(_) if is_in_cluster || stated.is_passive() => SeedStanding::Settled,
+            None if is_in_cluster && life == self.incarnation.life => SeedStanding::Settled,
+            _ => SeedStanding::Apart,
+        }
+    }
+}
