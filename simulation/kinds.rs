@@ -6,7 +6,11 @@
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use chinwag_protocol::overlay::Overlay;
-use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng, seq::index};
+use rand::{
+    RngExt as _, SeedableRng as _,
+    rngs::ChaCha8Rng,
+    seq::{SliceRandom as _, index},
+};
 
 use super::{
     Disk, Latency, SCENARIO, SimulationError, Skew,
@@ -66,9 +70,12 @@ pub enum Kind {
     Secrets,
     /// Rumors, one-way messages and calls for handlers that are slow, fail, pass on errors, or are offered late.
     Applications,
+    /// A cluster whose nodes have the same seeds and start in any order. Its seeds stop, restart and move, and many short-lived nodes
+    /// come and go.
+    Seeds,
 }
 
-/// Every kind but [`Kind::Applications`].
+/// Every kind but [`Kind::Applications`] and [`Kind::Seeds`].
 #[deprecated(note = "use `Kind::ALL`, which can grow")]
 pub const KINDS: [Kind; 15] = match Kind::ALL.first_chunk() {
     Some(kinds) => *kinds,
@@ -99,6 +106,7 @@ impl Kind {
         Kind::Disks,
         Kind::Secrets,
         Kind::Applications,
+        Kind::Seeds,
     ];
 
     fn name(self) -> &'static str {
@@ -119,6 +127,7 @@ impl Kind {
             Kind::Disks => "disks",
             Kind::Secrets => "secrets",
             Kind::Applications => "applications",
+            Kind::Seeds => "seeds",
         }
     }
 
@@ -129,7 +138,7 @@ impl Kind {
             Kind::LargeJoins => 100,
             Kind::Silent | Kind::Restarts | Kind::Clocks | Kind::Puts | Kind::LatePuts | Kind::Early => 3,
             Kind::Lies | Kind::Disks => 3,
-            Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications => 4,
+            Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds => 4,
             Kind::Takeovers | Kind::Merges => 2,
             Kind::Returns => 1,
         }
@@ -143,6 +152,7 @@ impl Kind {
         }
         match self {
             Kind::Applications => applications(scenario, &mut rng),
+            Kind::Seeds => seeds(scenario, &mut rng),
             Kind::Silent => silent(scenario, &mut rng),
             Kind::Restarts => restarts(scenario, &mut rng),
             Kind::Clocks => clocks(scenario, &mut rng),
@@ -433,6 +443,52 @@ fn applications(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
                 .push(ScenarioEvent { at: at + rng.random_range(0..300), what: Action::Disconnect { node } });
         }
     }
+}
+
+/// Adds a cluster whose nodes are all down at first, and are then started with the same seeds, each in an order of its own. A seed
+/// runs in the end. A liar would greet nodes that are in no cluster yet, see [`lies`].
+fn seeds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    if scenario.watch.is_none() || scenario.events.iter().any(|event| matches!(event.what, Action::Lie { .. })) {
+        return;
+    }
+    let (first, size) = (scenario.total(), rng.random_range(3..=7));
+    scenario.beside.push(size);
+    // the last address is that of a seed that moves there
+    let (spare, nodes) = (first + size - 1, (first..first + size - 1).collect::<Vec<_>>());
+    let (running, moves) = (some(&nodes, rng), rng.random_range(0..3) == 0);
+    let seeds: Vec<usize> = running.iter().copied().chain(moves.then_some(spare)).collect();
+    let start = |node: usize, rng: &mut ChaCha8Rng| {
+        let mut through = seeds.clone();
+        through.shuffle(rng);
+        Action::Join { node, through, ungrouped: false }
+    };
+    let end = |node: usize, rng: &mut ChaCha8Rng| match rng.random_range(0..3) {
+        0 => Action::Stop { node },
+        1 => Action::Crash { node },
+        _ => Action::Vanish { node },
+    };
+    let mut events: Vec<(u64, Action)> = (first..=spare).map(|node| (0, Action::Crash { node })).collect();
+    let spread = if rng.random() { 1 } else { WITHIN };
+    events.extend(nodes.iter().map(|node| (rng.random_range(1..=spread), start(*node, rng))));
+    for seed in &running {
+        let (ended, back) = (WITHIN + moment(rng), 2 * WITHIN + moment(rng));
+        if moves || rng.random() {
+            events.push((ended, end(*seed, rng)));
+            events.extend((!moves).then(|| (back, start(*seed, rng))));
+        }
+    }
+    events.extend(moves.then(|| (WITHIN + 2 * moment(rng), start(spare, rng))));
+    if rng.random_range(0..4) == 0 {
+        let (first, count) = (scenario.total(), rng.random_range(10..=40));
+        scenario.beside.extend(std::iter::repeat_n(1, count));
+        for node in first..first + count {
+            let at = 3 * moment(rng);
+            events.extend([(at, start(node, rng)), (at + rng.random_range(1..1_000), end(node, rng))]);
+        }
+        events.push((3 * WITHIN + 1_000, Action::Partition { sides: vec![some(&nodes, rng)] }));
+        events.push((4 * WITHIN + moment(rng), Action::Heal {}));
+    }
+    scenario.events.extend(events.into_iter().map(|(at, what)| ScenarioEvent { at, what }));
 }
 
 #[cfg(test)]

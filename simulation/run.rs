@@ -12,7 +12,9 @@ use serde::Serialize;
 use super::{
     Net, SimulationError, Tracing,
     application::Application,
-    checks::{ACCEPTED, CHECKS, CheckResults, NO_PANICS, ORDER_CHECKS, PADDING, Property, Violation},
+    checks::{
+        ACCEPTED, CHECKS, CheckResults, NO_PANICS, ORDER_CHECKS, PADDING, Property, SEEDED, SEEDED_WITHIN, Violation,
+    },
     gid,
     handlers::{self, BURST, Handler, Sending, Work},
     history::{History, Sent, Told},
@@ -103,7 +105,7 @@ impl Scenario {
         let built_in = CHECKS
             .iter()
             .chain(&ORDER_CHECKS)
-            .chain([&ACCEPTED])
+            .chain([&ACCEPTED, &SEEDED])
             .filter(|check| (check.applies)(self))
             .map(|check| -> &dyn Property { check });
         let own = application.checks.iter().map(|check| -> &dyn Property { check });
@@ -164,6 +166,9 @@ impl Scenario {
             if late || results.failed_finally {
                 results.all(checks.iter(), &net, &history).await;
             } else {
+                if net.now() - healed >= SEEDED_WITHIN {
+                    results.all(checks.iter().filter(|check| check.name() == SEEDED.name), &net, &history).await;
+                }
                 net.advance(step).await;
             }
         }

@@ -210,7 +210,7 @@ pub enum Action {
     Join {
         /// The node.
         node: usize,
-        /// The seeds, of which the first that answers is used. At least one.
+        /// The seeds, of which the first that answers is used. At least one. The node may be among them.
         through: Vec<usize>,
         /// Whether the node joins only `all`, and not the group of the other nodes.
         #[serde(default, skip_serializing_if = "is_false")]
@@ -327,8 +327,8 @@ impl Action {
                     None => Ok(()),
                 }
             }
-            Action::Join { node, through, .. } if through.is_empty() || through.contains(node) => {
-                impossible(format!("node {node} joins through at least one node, and not through itself"))
+            Action::Join { node, through, .. } if through.is_empty() => {
+                impossible(format!("node {node} joins through at least one node"))
             }
             Action::Put { on, .. } if on.is_empty() => impossible("a group is put on at least one node".to_owned()),
             Action::Put { group, .. } => match Gid::new(group) {

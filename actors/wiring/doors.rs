@@ -39,9 +39,9 @@ use crate::{
     wiring::{
         messages::{
             AddCallback, AddOffer, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs, DispatchPacked,
-            Drain, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts,
-            Keep, Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, ScriptsIdle,
-            SendCall, SetFanout, StartService, Stop, Subscribe, Unreachable,
+            Drain, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts, Keep,
+            Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, ScriptsIdle, SendCall,
+            SetFanout, StartService, Stop, Subscribe, Unreachable,
         },
         outboxes::{Mark, Outboxes, Target},
     },

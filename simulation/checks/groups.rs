@@ -246,6 +246,28 @@ pub(super) fn joins<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     })
 }
 
+/// A running seed, and the running nodes that were started with it, must all see each other in `all`.
+pub(super) fn apart_from_seeds<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let mut seeded = BTreeMap::<usize, BTreeSet<usize>>::new();
+        for node in (0..net.len()).filter(|&node| net.is_up(node)) {
+            let seeds = history.joined(net, node).into_iter().flat_map(|joined| &joined.through);
+            for (seed, _) in seeds.filter(|(seed, _)| net.is_up(*seed)) {
+                seeded.entry(*seed).or_default().extend([*seed, node]);
+            }
+        }
+        for (seed, nodes) in seeded {
+            for &node in &nodes {
+                let view = net.node(node).group("all").members().await.unwrap_or_default();
+                if let Some(other) = nodes.iter().find(|other| !view.contains(&net.addr(**other).nid())) {
+                    return Some(format!("node {node} misses node {other}, although both reach the seed {seed}"));
+                }
+            }
+        }
+        None
+    })
+}
+
 /// No node may have a node of another cluster in a group.
 pub(super) fn mixed_clusters<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {

@@ -164,6 +164,17 @@ pub(super) const ACCEPTED: Check = Check {
     find: messages::unreported_messages,
 };
 
+/// The check of scenarios with seeds. It has to hold [`SEEDED_WITHIN`] after healing.
+pub(super) const SEEDED: Check = Check {
+    name: "nodes that reach a common seed are one cluster within 30 s",
+    applies: |scenario| scenario.has_joins(),
+    is_final: false,
+    find: groups::apart_from_seeds,
+};
+
+/// The time after healing from which [`SEEDED`] holds.
+pub(super) const SEEDED_WITHIN: std::time::Duration = std::time::Duration::from_secs(30);
+
 /// The results of checks.
 #[derive(Default)]
 pub(super) struct CheckResults {

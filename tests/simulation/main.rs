@@ -2,6 +2,7 @@
 //! need a processor, and no clock.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod absences;
 mod accepted;
 mod application;
 mod bursts;
@@ -21,6 +22,7 @@ mod limits;
 mod order;
 mod partitions;
 mod resting;
+mod seeds;
 mod simulate;
 mod simulator;
 mod singleton;

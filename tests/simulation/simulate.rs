@@ -311,7 +311,7 @@ fn a_scenario_is_replayed_from_a_file() {
         (r#"{"at": 10, "do": "partition", "sides": [[0, 1], [1, 2]]}"#, "node 1 is on two sides"),
         (r#"{"at": 10, "do": "cut", "from": 1, "to": 1}"#, "no link to itself"),
         (r#"{"at": 10, "do": "join", "node": 1, "through": [0]}"#, "needs \"watch\""),
-        (r#"{"at": 10, "do": "join", "node": 1, "through": [1]}"#, "not through itself"),
+        (r#"{"at": 10, "do": "join", "node": 1, "through": []}"#, "through at least one node"),
         (r#"{"at": 10, "do": "put", "group": "g", "on": [], "members": [1]}"#, "on at least one node"),
         (r#"{"at": 10, "do": "put", "group": "all", "on": [1], "members": [1]}"#, "cannot put the group \"all\""),
         (r#"{"at": 10, "do": "loss", "share": 1}"#, "less than 1, not 1"),
