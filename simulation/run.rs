@@ -281,7 +281,7 @@ fn work(net: &Net, history: &mut History, node: usize, how: Sending, handler: Ha
         // on a link, the first message of a burst takes several frames
         if how == Sending::Post
             && net.0.network.conditions.get().bandwidth.is_some()
-            && history.sent.len() % BURST as usize == 0
+            && history.sent.len().is_multiple_of(BURST as usize)
         {
             message.extend(std::iter::repeat_n(PADDING, 150_000));
         }

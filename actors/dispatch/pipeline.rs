@@ -175,7 +175,7 @@ impl Pipeline {
         // the code that reads a message or answers it is the application's, and may panic
         let response = catch_unwind(AssertUnwindSafe(|| match routed {
             Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),
-            Ok(Routed::Member(unknown)) => form.as_values(request, |request| {
+            Ok(Routed::Member(unknown)) => form.through_values(request, |request| {
                 let caller = self.caller.on_behalf_of(request.origin());
                 Response::Later(Box::pin(call_one_member(caller, request.call, unknown)))
             }),

@@ -20,12 +20,13 @@ use std::{
 use chinwag_protocol::{
     call::{Call, Reply},
     packed::Packed,
+    peer,
 };
 use tokio::sync::oneshot;
 
 use crate::{
     handle::NodeHandle,
-    request::{Request, Response, Source},
+    request::{FromPeer, Request, Response, Source},
     runtime::{errors::crashed, thread_bound::ThreadBound},
     wiring::{
         doors::Doors,
@@ -89,6 +90,16 @@ impl Crossing {
 }
 
 impl Crossing {
+    /// Answers a packed request of gossip, which has been read. `call` has its context.
+    pub fn answer_packed(&self, call: Call, request: peer::Request) -> Response<Packed> {
+        if let Err(why) = call.check_rights() {
+            return Response::Now(Err(why));
+        }
+        let (doors, gid) = (self.0.doors.clone(), request.gid());
+        let answer = doors.answer(FromPeer { request, origin: Request::new(call, doors.clock).origin() });
+        Response::Later(Box::pin(async move { answer.await??.pack(&gid, &doors.me) }))
+    }
+
     /// Answers a call from outside whose only argument is a typed message. Such calls reach their actors in the order in which they are made.
     pub fn dispatch_packed(&self, call: Call, message: Packed) -> Response<Packed> {
         let doors = &self.0.doors;

@@ -103,7 +103,7 @@ mod tests {
         let budgets = Budgets::new(&settings);
         let limiters = [&budgets.timers, &budgets.arguments, &budgets.answers, &budgets.unrouted, &budgets.posted];
         assert_eq!(limiters.map(|limiter| limiter.fill().most >> 20), [16, 64, 64, 16, 16]);
-        let _large = budgets.add_to_inbox(Client::origin(8), 16 << 20);
+        let _large = budgets.add_to_inbox(Client::origin(8), 1, 16 << 20);
         assert!(budgets.is_inbox_full());
         settings.fit_memory(usize::MAX);
         assert_eq!(Budgets::new(&settings).arguments.fill().most, defaults::GROUP_CALL_BYTES as u64);

@@ -19,7 +19,7 @@ use std::{
 
 use bytes::Bytes;
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{CallError, ErrorKind, MAX_DEADLINE},
     identity::NodeAddr,
     link::{CallerEnd, Ended, Health, Lane, Parcel},
     value::Text,
@@ -171,7 +171,7 @@ impl<N: Network> Links<N> {
     /// Begins to open a link unless there is one, and keeps it open for at least this long after each call.
     pub fn open(&self, to: &NodeAddr, idle: Option<Duration>) {
         if let Some((link, idle)) = self.0.link(to).zip(idle) {
-            link.idle.set(idle);
+            link.idle.set(idle.min(MAX_DEADLINE));
         }
     }
 
@@ -381,9 +381,8 @@ impl<N: Network> Running<N> {
         if !socket.hold(task, end.frames.unfinished()) || !socket.send(task, &mut || end.frames.next_batch()) {
             return Poll::Ready(());
         }
-        // a timer that is too early costs one sweep, which is less than to move it for every call
-        let wake_at = link.began + end.wake_at(link.idle.get()).min(now + FLUSH);
-        if timer.is_elapsed() || wake_at < timer.deadline() {
+        let wake_at = link.began + end.wake_at(link.idle.get());
+        if timer.is_elapsed() || wake_at != timer.deadline() {
             timer.set(sleep_until(wake_at));
             if timer.poll(task).is_ready() {
                 task.waker().wake_by_ref();

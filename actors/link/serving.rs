@@ -23,9 +23,10 @@ use crate::request::Response;
 /// The most calls of a link that are under way. The node's limiters refuse most calls earlier. A guess.
 const MOST_UNDER_WAY: usize = 8_192;
 
-/// How long a link begins calls until it is the turn of the thread's other work, and how many at the most. Both are guesses.
+/// How long a link begins calls until it is the turn of the thread's other work, and how many at the most. With few,
+/// the caller reads the first answers while this node computes the next.
 const TURN: Duration = Duration::from_millis(1);
-const CALLS_IN_A_TURN: usize = 64;
+const CALLS_IN_A_TURN: usize = 16;
 
 /// The node behind a link, and the socket in front of it.
 pub trait Host {
@@ -36,7 +37,8 @@ pub trait Host {
     fn perform(&mut self, parcel: Parcel) -> Response<Bytes>;
 }
 
-type Answering = LocalBoxFuture<'static, Result<Bytes, CallError>>;
+type Answer = Result<Bytes, CallError>;
+type Answering = LocalBoxFuture<'static, Answer>;
 
 /// The calls that have arrived over a link.
 pub struct Serving {
@@ -44,7 +46,7 @@ pub struct Serving {
     longest_deadline: Duration,
     /// The calls that were begun in the last turn. Most have their answers now, and need no place among the slow ones.
     fresh: Vec<(u32, Answering)>,
-    slow: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, Result<Bytes, CallError>)>>>,
+    slow: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, Answer)>>>,
     handles: BTreeMap<u32, AbortHandle>,
     /// Whether the turn is over, so that the actors run before the link goes on.
     has_to_yield: bool,

@@ -4,7 +4,7 @@
 //! gossip -> the outbox of the actor in the group -> one rumor for all that wait -> a first peer has it -> the next rumor
 //! ```
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{CallContext, CallError, Client, ErrorKind, GroupReply, Performed},
@@ -14,7 +14,7 @@ use chinwag_protocol::{
     rumor::Urgency,
     value::{Text, Value},
 };
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::timeout};
 
 use super::posting::{RETRY_PAUSE, enqueue, wait_for_room};
 use crate::{
@@ -28,6 +28,9 @@ use crate::{
         outboxes::{Key, Outgoing},
     },
 };
+
+/// How long the next rumor waits for the senders of the last one, if that had several: the shortest time that a timer takes.
+const LINGER: Duration = Duration::from_millis(1);
 
 /// Puts a message into the outbox of an actor in a group. The future that this returns ends once a first member has the message.
 pub(crate) async fn spread(
@@ -62,9 +65,14 @@ async fn send_batch(doors: Arc<Doors>, gid: Gid, actor: Text, mut batch: Vec<Out
         }
         batch.retain(|outgoing| !outgoing.outcome.as_ref().is_some_and(oneshot::Sender::is_closed));
     };
+    let returning = (batch.len() > 1).then(|| doors.outboxes.expect(&Key::of_group(&gid, actor), batch.len()));
     for sender in batch.into_iter().filter_map(|outgoing| outgoing.outcome) {
         // an error means that the sender no longer waits
         let _ = sender.send(outcome.clone());
+    }
+    // Each rumor costs every member several requests. Senders that go on at once should therefore share the next one with those that wait.
+    if let Some(returning) = returning {
+        drop(timeout(LINGER, returning).await);
     }
 }
 

@@ -17,7 +17,7 @@ pub(crate) trait Form: Sized + 'static {
     fn invoke(self, service: &dyn Invoke, request: Request) -> Response<Self::Answer>;
 
     /// Lets code that takes values answer the call.
-    fn as_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response<Self::Answer>;
+    fn through_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response<Self::Answer>;
 
     fn read<M: DeserializeOwned>(self, call: &Call) -> Result<M, ConversionError>;
 
@@ -37,7 +37,7 @@ impl Form for Values {
         service.invoke(request)
     }
 
-    fn as_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response {
+    fn through_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response {
         invoke(request)
     }
 
@@ -61,7 +61,7 @@ impl Form for Packed {
         service.invoke_packed(request, self)
     }
 
-    fn as_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response<Packed> {
+    fn through_values(self, request: Request, invoke: impl FnOnce(Request) -> Response) -> Response<Packed> {
         request.with_value(&self, invoke)
     }
 

@@ -116,6 +116,8 @@ struct Outbox {
     taken: u64,
     /// Each passes once so many messages have been taken and sent. Dropping its sender does that.
     marks: VecDeque<(u64, oneshot::Sender<()>, Mark)>,
+    /// Dropped once so many messages wait.
+    awaited: Option<(usize, oneshot::Sender<()>)>,
 }
 
 /// The outboxes of a node. The permits of the messages bound them.
@@ -143,6 +145,7 @@ impl Outboxes {
         let outbox = boxes.entry(key.clone()).or_default();
         outbox.bytes += outgoing.letter.message.bytes().len() + size_of::<Outgoing>();
         outbox.waiting.push_back(outgoing);
+        outbox.awaited.take_if(|(count, _)| *count <= outbox.waiting.len());
         (is_new, outbox.bytes)
     }
 
@@ -193,6 +196,17 @@ impl Outboxes {
             return None;
         }
         Some(Next::Send(batch))
+    }
+
+    /// Returns what ends once so many more messages wait in an outbox, or a whole batch does.
+    pub(crate) fn expect(&self, key: &Key, more: usize) -> oneshot::Receiver<()> {
+        let (arrived, arriving) = oneshot::channel();
+        if let Some(outbox) =
+            self.lock().get_mut(key).filter(|outbox| outbox.waiting.len() < MOST_LETTERS && outbox.bytes < MOST_BYTES)
+        {
+            outbox.awaited = Some((MOST_LETTERS.min(outbox.waiting.len() + more), arrived));
+        }
+        arriving
     }
 
     /// Takes all messages out of an outbox, because they cannot be sent.

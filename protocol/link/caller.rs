@@ -13,6 +13,9 @@ use crate::{call::CallError, value::Text};
 /// How often calls under way are checked for callers that have given up. A guess.
 const SWEEP: Duration = Duration::from_millis(100);
 
+/// Calls that follow each other within this time share a timer. A guess.
+const HOT: Duration = Duration::from_millis(10);
+
 /// How long a peer can be silent while calls are under way until it is pinged, until the link is doubted, and until new calls need
 /// another link. The pings also keep proxies from closing a link with a long call. All three are guesses.
 const PING: Duration = Duration::from_millis(500);
@@ -61,6 +64,8 @@ pub struct CallerEnd<T> {
     is_pinged: bool,
     /// No deadline is earlier than this.
     next_sweep: Option<Duration>,
+    /// Whether the last call came soon after the one before it.
+    is_hot: bool,
 }
 
 impl<T> CallerEnd<T> {
@@ -75,6 +80,7 @@ impl<T> CallerEnd<T> {
             silent_since: None,
             is_pinged: false,
             next_sweep: None,
+            is_hot: false,
         }
     }
 
@@ -97,7 +103,7 @@ impl<T> CallerEnd<T> {
         self.last_id = self.last_id.checked_add(1).unwrap_or(1);
         let (lane, deadline) = (lane.unwrap_or(Lane::own(self.last_id)), now + time_left);
         self.pending.insert(self.last_id, Pending { ended, lane, deadline });
-        self.last_call = now;
+        (self.is_hot, self.last_call) = (now.saturating_sub(self.last_call) < HOT, now);
         self.silent_since.get_or_insert(now);
         self.next_sweep = Some(self.next_sweep.unwrap_or(now + SWEEP).min(deadline));
         (self.last_id, lane)
@@ -121,6 +127,8 @@ impl<T> CallerEnd<T> {
             }
         }
         (self.silent_since, self.is_pinged) = ((!self.pending.is_empty()).then_some(now), false);
+        // a timer for nothing wakes the process, and one that moves with every call costs a busy link more
+        self.next_sweep = self.next_sweep.filter(|_| self.is_hot || !self.pending.is_empty());
         Ok(())
     }
 

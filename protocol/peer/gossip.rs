@@ -470,12 +470,21 @@ pub(super) fn answer_to_value(gid: &Gid, me: &NodeAddr, answer: &Answer<Nid, Sha
         Answer::Seen(history) => written(history),
         Answer::Same => Value::from(true),
         Answer::Rumors { rumors, more } => {
-            let push = |rumor| Value::Object(push(gid, Some(me), rumor, true, Object::new()));
-            let rumors: Vec<Value> = rumors.iter().map(push).collect();
+            let rumors: Vec<Value> = rumors.iter().map(|rumor| write_whole(gid, me, rumor)).collect();
             Value::Object([("rumors", Value::from(rumors)), ("more", Value::from(*more))].into_iter().collect())
         }
         Answer::Differs(page) => written(page),
     }
+}
+
+/// Returns a rumor as the answer to a pull has it.
+pub(super) fn write_whole(gid: &Gid, me: &NodeAddr, rumor: &Rumor<Nid, Shared>) -> Value {
+    Value::Object(push(gid, Some(me), rumor, true, Object::new()))
+}
+
+/// Reads a rumor in the answer to a pull.
+pub(super) fn read_whole(message: &Value) -> Result<Rumor<Nid, Shared>, CallError> {
+    rumor(message, message.get("chinwag").map(part_of_object::<Ours>).transpose()?.unwrap_or_default())
 }
 
 /// Reads the answer to a request other than a push.
@@ -484,11 +493,7 @@ pub(super) fn read_answer(method: Method, value: Value) -> Result<Answer<Nid, Sh
         Method::Enter => Answer::Seen(value.deserialize()?),
         Method::Pull => {
             let rumors = value.get("rumors").and_then(Value::as_array).ok_or_else(|| bad("it has no rumors"))?;
-            let read = |message: &Value| {
-                let ours = message.get("chinwag").map(part_of_object::<Ours>).transpose()?;
-                rumor(message, ours.unwrap_or_default())
-            };
-            let rumors = rumors.iter().flatten().map(read).collect::<Result<_, CallError>>()?;
+            let rumors = rumors.iter().flatten().map(read_whole).collect::<Result<_, CallError>>()?;
             Answer::Rumors { rumors, more: value.get("more").and_then(Value::as_bool).unwrap_or(false) }
         }
         Method::Compare if value == Value::Boolean(true) => Answer::Same,

@@ -23,6 +23,7 @@ mod fields;
 mod gossip;
 mod membership;
 mod method;
+mod packed;
 mod parts;
 mod request;
 mod roster;

@@ -1,21 +1,27 @@
 //! [`Request`] and [`Answer`], and the calls that carry them.
 
-use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
+};
 
-use super::facts;
-use super::fields;
-use super::gossip::{self, Gossip, Shared};
-use super::membership::{self, Listed, Listing, Ping, Pong, Relay, Relayed, Sync};
-use super::method::Method;
-use super::parts::{object, part, part_of_object};
-use super::stated::{Stated, stated, stating};
-use crate::call::{self, Call, CallError};
-use crate::facts::{Compare, Compared};
-use crate::group::Member;
-use crate::identity::{Gid, Nid, NodeAddr};
-use crate::rumor;
-use crate::value::{ConversionError, Object, Value};
+use super::{
+    facts, fields,
+    gossip::{self, Gossip, Shared},
+    membership::{self, Listed, Listing, Ping, Pong, Relay, Relayed, Sync},
+    method::Method,
+    parts::{object, part, part_of_object},
+    stated::{Stated, stated, stating},
+};
+use crate::{
+    call::{self, Call, CallError},
+    facts::{Compare, Compared},
+    group::Member,
+    identity::{Gid, Nid, NodeAddr},
+    packed::Packed,
+    rumor,
+    value::{ConversionError, Object, Value},
+};
 
 /// A request of one node to another.
 #[derive(Clone, Debug, PartialEq)]
@@ -189,6 +195,7 @@ pub struct Outgoing(Arc<Sent>);
 struct Sent {
     request: Request,
     call: OnceLock<Box<Call>>,
+    packed: OnceLock<Option<Box<Packed>>>,
 }
 
 impl Outgoing {
@@ -202,6 +209,11 @@ impl Outgoing {
         Call::clone(self.0.call.get_or_init(|| Box::new(self.0.request.to_call())))
     }
 
+    /// Returns the request as a packed message, if it has that form.
+    pub fn packed(&self) -> Option<Packed> {
+        self.0.packed.get_or_init(|| self.0.request.pack().map(Box::new)).as_deref().cloned()
+    }
+
     /// Returns the request for its receiver.
     pub fn into_request(self) -> Request {
         Arc::try_unwrap(self.0).map_or_else(|shared| shared.request.clone(), |alone| alone.request)
@@ -210,7 +222,7 @@ impl Outgoing {
 
 impl From<Request> for Outgoing {
     fn from(request: Request) -> Outgoing {
-        Outgoing(Arc::new(Sent { request, call: OnceLock::new() }))
+        Outgoing(Arc::new(Sent { request, call: OnceLock::new(), packed: OnceLock::new() }))
     }
 }
 

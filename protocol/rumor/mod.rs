@@ -27,6 +27,9 @@
 //! Without loss both take two requests and three latencies. With loss, the node that lacks the rumor notices, and knows
 //! the other nodes that offered it: it asks one at a time, and the next if one fails.
 //!
+//! *Under load, relays only offer, and several rumors at once.* A relay that has requests under way pushes nothing, and offers to its
+//! neighbours and [`GossipConfig::pushes`] random peers. What arrives until these have answered makes its next offer.
+//!
 //! *Calm rumors are sent together.* A rumor that [can wait](Urgency::Calm) is passed on at once after a silence. Those
 //! that come soon after it wait for [`GossipConfig::calm_interval`], and are then offered together. A node therefore
 //! sends no more than a few requests a second for calm rumors, however many there are.

@@ -20,9 +20,6 @@ use crate::peer_id::PeerId;
 /// 15.0, 21.6 and 25.0 requests a node. Without loss it costs nothing.
 pub(super) const REPLACEMENTS: u8 = 1;
 
-/// From how many requests under way and rumors in its queue a relay no longer pushes.
-const BUSY: usize = 1;
-
 /// The number of neighbours on the ring of all members.
 pub(super) const AROUND: usize = 2;
 
@@ -47,7 +44,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.send(to, Sending::Pull(ids.into()), turn.out);
                 continue;
             }
-            if let Some(waiting) = traffic.next_waiting() {
+            if let Some(waiting) = traffic.next_to_spread(self.me) {
                 self.spread(turn, waiting);
             } else if !room || !self.ask_origin(turn) {
                 break;
@@ -139,6 +136,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn spread(&mut self, turn: &mut Turn<'_, P, M>, QueuedRumor { id, size, from }: QueuedRumor<P>) {
         let members = turn.view.len();
         let depth = push_depth(members, turn.fanout);
+        // Pushes and many offers buy latency. A relay that is still busy with other rumors needs the throughput more.
+        let is_busy =
+            self.traffic.as_deref().is_some_and(|traffic| !traffic.sent.is_empty() || !traffic.queue.is_empty());
         let Some(held) = self.store.get_mut(&id) else {
             // It became too old while it waited, or was reissued.
             if id.origin() == Some(self.me) {
@@ -147,8 +147,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return;
         };
         held.waiting = false;
-        // Pushes buy latency with copies. A relay that is still busy with other rumors offers, so that each payload arrives once.
-        let is_busy = self.traffic.as_deref().is_some_and(|traffic| traffic.sent.len() + traffic.queue.len() >= BUSY);
         let may_push = held.source == Source::Own || held.urgency.is_calm() || !is_busy;
         let eager = may_push && size.wire <= self.config.eager_bytes;
         let young = may_push && held.hop < depth;
@@ -160,13 +158,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         } else if young {
             turn.fanout.max(1)
         } else {
-            AROUND + if eager { self.config.pushes } else { self.config.offers }
+            AROUND + if eager || !may_push { self.config.pushes } else { self.config.offers }
         };
         let around = if own { 0 } else { neighbours_among(count) };
         if !young && !eager {
             let (ids, from) = if calm { (Arc::from([id]), from) } else { self.gather(id, from) };
+            let first = self.number + 1;
             for peer in choose_around(turn.view, self.me, around, count, from, turn.chance) {
                 self.offer(turn, peer, &ids, REPLACEMENTS);
+            }
+            if !calm {
+                self.traffic_mut().offering = first..self.number + 1;
             }
             return;
         }

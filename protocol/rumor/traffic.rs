@@ -1,14 +1,18 @@
 //! The rumors that wait at a node, and the requests under way from it.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::RangeInclusive;
-use std::sync::Arc;
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::{Range, RangeInclusive},
+    sync::Arc,
+    time::Duration,
+};
 
-use super::Output;
-use super::doubts::Doubts;
-use super::message::{Id, Size};
-use super::wants::Wants;
+use super::{
+    Output,
+    doubts::Doubts,
+    message::{Id, Size},
+    wants::Wants,
+};
 
 /// The rumors that wait and the requests under way.
 #[derive(Clone, Debug)]
@@ -26,6 +30,8 @@ pub(super) struct Traffic<P> {
     /// The requests that last sent calm rumors, while none of them has been answered, and the time at which they were
     /// sent.
     pub(super) calm_turn: Option<(RangeInclusive<u64>, Duration)>,
+    /// The numbers of the requests that have last offered the rumors of others.
+    pub(super) offering: Range<u64>,
     /// The requests under way. There are at most about [`GossipConfig::requests`](super::GossipConfig::requests), so
     /// that a search through them is short.
     pub(super) sent: Vec<(u64, Sent<P>)>,
@@ -85,6 +91,7 @@ impl<P> Default for Traffic<P> {
             queue_bytes: 0,
             calm_timer: false,
             calm_turn: None,
+            offering: 0..0,
             sent: Vec::new(),
             own: BTreeMap::new(),
         }
@@ -113,6 +120,22 @@ impl<P: Copy + Ord> Traffic<P> {
 
     pub(super) fn pulls(&self) -> usize {
         self.sent.iter().filter(|(_, sent)| matches!(sent.what, Sending::Pull(_))).count()
+    }
+
+    /// Returns the next rumor to spread. Those of other origins gather while the last offers are under way, except for one to a peer that
+    /// may be dead. The more load there is, the more rumors therefore share an offer, and a lone one waits for nothing.
+    pub(super) fn next_to_spread(&mut self, me: P) -> Option<QueuedRumor<P>> {
+        if self.queue.is_empty() || self.sent.iter().filter(|(number, _)| self.offering.contains(number)).count() <= 1 {
+            return self.next_waiting();
+        }
+        let own = self
+            .own
+            .values()
+            .any(|pushes| *pushes == 0)
+            .then(|| self.queue.iter().position(|queued| queued.id.origin() == Some(me)));
+        let waiting = self.queue.remove(own.flatten()?)?;
+        self.queue_bytes -= waiting.size.memory;
+        Some(waiting)
     }
 
     pub(super) fn next_waiting(&mut self) -> Option<QueuedRumor<P>> {

@@ -25,7 +25,7 @@ use chinwag_protocol::{
     auth::Keyring,
     call::{Call, CallContext, CallError, ErrorKind, Reply, reply_from_pair},
     host,
-    identity::NodeAddr,
+    identity::{Gid, NodeAddr},
     link::{Lane, Parcel},
     peer::{self, Method, Outgoing},
     value::Text,
@@ -246,10 +246,7 @@ impl HttpTransport {
                             transport.requests.read(&to, &call, answer.into(), identity.as_ref()).await?;
                         return reply_from_pair(error, value);
                     }
-                    // over HTTP, a node says why it refuses a key
-                    Err(why)
-                        if why.kind == ErrorKind::Unauthorized
-                            || why.kind == ErrorKind::Interrupted && call.is_repeatable() => {}
+                    Err(why) if needs_request(&why, call.is_repeatable()) => {}
                     Err(why) => return Err(why),
                 }
             }
@@ -320,9 +317,21 @@ impl Transport for HttpTransport {
             Method::Recv | Method::Offer | Method::Pull => Opens::IfFrequent,
             _ => Opens::Never,
         };
-        self.make(to, request.call().within(CallContext::new(time_left)), opens)
-            .map(move |reply| method.read_reply(reply))
-            .boxed_local()
+        let (transport, to, deadline) = (self.clone(), to.clone(), Instant::now() + time_left);
+        Box::pin(async move {
+            if let Some(message) = transport.has_link_to(&to).then(|| request.packed()).flatten() {
+                let call =
+                    Call::new(Gid::local(), "gossip", method.name(), Vec::new()).within(CallContext::new(time_left));
+                let (replier, answer) = Replier::new();
+                transport.links().call(&to, Parcel { call, body: message.into(), is_packed: true }, replier);
+                match answer.await {
+                    Err(why) if needs_request(&why, true) => {}
+                    answer => return method.read_packed_reply(answer.map(Into::into)),
+                }
+            }
+            let context = CallContext::new(deadline.saturating_duration_since(Instant::now()));
+            method.read_reply(transport.make(&to, request.call().within(context), opens).await)
+        })
     }
 
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
@@ -342,4 +351,10 @@ impl Transport for HttpTransport {
     fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
         self.links().flush(to, lane, replier);
     }
+}
+
+/// Whether a call that has failed on a link is made again as a request. Over HTTP, a node also says why it refuses a key.
+fn needs_request(why: &CallError, is_repeatable: bool) -> bool {
+    why.is_refused_as(&ErrorKind::Unauthorized)
+        || is_repeatable && why.kind == ErrorKind::Interrupted && !why.is_answer()
 }

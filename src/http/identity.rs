@@ -32,6 +32,11 @@ pub(super) fn check_sender(identity: &Identity, call: &Call) -> Result<(), Strin
     check("a request", identity, peer::sender(call))
 }
 
+/// Checks that the sender of a request is this node.
+pub(super) fn check_node(identity: &Identity, node: &NodeAddr) -> Result<(), String> {
+    check("a request", identity, Ok(Some(node.clone())))
+}
+
 /// Checks that an answer comes from the node that it says it is from.
 pub(super) fn check_answerer(identity: &Identity, call: &Call, answer: &Value) -> Result<(), String> {
     check("an answer", identity, peer::answerer(call, answer))

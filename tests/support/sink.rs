@@ -22,7 +22,7 @@ pub struct Note(pub usize, pub Vec<u8>);
 impl Note {
     /// A message that is large if its number is a multiple of seven.
     pub fn of_any_size(number: usize) -> Note {
-        Note(number, vec![200; if number % 7 == 0 { 70_000 } else { 1 }])
+        Note(number, vec![200; if number.is_multiple_of(7) { 70_000 } else { 1 }])
     }
 }
 

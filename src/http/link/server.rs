@@ -33,6 +33,8 @@ use chinwag_protocol::{
     auth::Messages,
     call::{Call, CallError, Client, ErrorKind, Rights},
     link::Parcel,
+    packed::Packed,
+    peer,
     value::{Value, memory_bytes},
     wire::{self, DecodeError, Form},
 };
@@ -48,7 +50,7 @@ use crate::http::{
     THIS_VERSION, VERSION,
     accepted::Asking,
     decoding::{bytes_while_waiting, decode_short},
-    identity::{Identity, check_sender},
+    identity::{Identity, check_node, check_sender},
     kept::{Keeper, keeper},
     request::Head,
     response::{LARGE, encode, perform, refuse},
@@ -243,7 +245,7 @@ impl Host for WebSocket {
                 return caller.perform_values(call, body);
             }
             let held = caller.hold(body.len())?;
-            Ok(caller.crossing.dispatch_packed(call, body.into()).map(move |answer| {
+            Ok(caller.perform_packed(call, body.into())?.map(move |answer| {
                 drop(held);
                 answer.map(Bytes::from)
             }))
@@ -291,6 +293,17 @@ impl Caller {
 
     fn hold(&self, bytes: usize) -> Result<Held, CallError> {
         self.memory.hold(bytes).ok_or_else(no_room)
+    }
+
+    fn perform_packed(&self, call: Call, message: Packed) -> Result<Response<Packed>, CallError> {
+        if !call.is_protocol() {
+            return Ok(self.crossing.dispatch_packed(call, message));
+        }
+        let request = peer::Request::unpack(&call.method, &message)?;
+        if let Some((identity, from)) = self.identity.as_ref().zip(request.from.as_ref()) {
+            check_node(identity, &from.node).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
+        }
+        Ok(self.crossing.answer_packed(call, request))
     }
 
     /// Performs a call whose arguments are values. Long ones are decoded on another thread.

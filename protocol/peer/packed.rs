@@ -1,0 +1,185 @@
+//! The requests that spread rumors, as [packed](crate::packed) messages. They take this form on a link, where it costs a fraction of the
+//! form that reference nodes read.
+//!
+//! ```text
+//! recv    [from, statement, gid, quiet, [], [bundle]]   ->  null
+//! offer   [from, statement, gid, false, ids, []]        ->  null
+//! pull    the same                                      ->  [rumors, more]
+//! ```
+
+use std::{sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Answer, Body, Gossip, Message, Method, Reply, Request, Shared, Stated,
+    gossip::{read_whole, write_whole},
+};
+use crate::{
+    call::{self, CallError, ErrorKind, Remote, Rights},
+    group::Member,
+    identity::{Gid, Nid, NodeAddr},
+    packed::{Packed, read_result},
+    rumor::{self, Id, Rumor, Urgency},
+    value::Value,
+};
+
+/// `T` is text, which the writer borrows.
+#[derive(Serialize, Deserialize)]
+struct Form<T, I>(String, Stated, Gid, bool, I, Vec<RumorForm<T>>);
+
+#[derive(Serialize, Deserialize)]
+enum RumorForm<T> {
+    /// The id, the hop, the age in microseconds, the rights, the place, the actor, the first method, the count, and the letters.
+    Bundle(Id<Nid>, u32, u64, u8, Option<String>, T, T, u32, T),
+    /// Any other rumor, as reference nodes read it.
+    Whole(Value),
+}
+
+/// Returns the short form of a rumor, if it is a bundle with nothing unusual.
+fn short(rumor: &Rumor<Nid, Shared>) -> Option<RumorForm<&str>> {
+    let Rumor { id, hop, age, urgency: Urgency::Normal, replay: false, former: None, message, .. } = rumor else {
+        return None;
+    };
+    let arguments = message.arguments.as_array().filter(|arguments| arguments.len() == 4 && message.is_bundle())?;
+    let ((actor, method, count), letters) = (message.calls(), arguments.get(3)?.as_str()?);
+    let (age, place) = (u64::try_from(age.as_micros()).ok()?, message.place().map(|place| place.to_string()));
+    let is_usual = id.origin().is_some() && message.remote.node.is_none() && arguments.get(2) == Some(&count.into());
+    is_usual.then(|| {
+        RumorForm::Bundle(id.clone(), *hop, age, message.rights.bits(), place, actor, method, count as u32, letters)
+    })
+}
+
+impl RumorForm<String> {
+    fn read(self) -> Result<Rumor<Nid, Shared>, CallError> {
+        let (id, hop, age, rights, place, actor, method, count, letters) = match self {
+            RumorForm::Whole(whole) => return read_whole(&whole),
+            RumorForm::Bundle(Id::Opaque(_), ..) => return Err(bad("a bundle has a numbered id")),
+            RumorForm::Bundle(id, hop, age, rights, place, actor, method, count, letters) => {
+                (id, hop, age, rights, place, actor, method, count, letters)
+            }
+        };
+        let arguments = vec![actor.into(), method.into(), count.into(), letters.into()];
+        let message = Message::new(Value::from(arguments), Remote::new("gossip", "bundle"));
+        let message = message.with_rights(Rights::from_bits(rights)).at(place.and_then(|place| place.parse().ok()));
+        let (hop, age, size) = (hop.max(1), Duration::from_micros(age), message.size()?);
+        Ok(Rumor {
+            id,
+            hop,
+            age,
+            urgency: Urgency::Normal,
+            replay: false,
+            former: None,
+            size,
+            message: Arc::new(message),
+        })
+    }
+}
+
+fn bad(why: impl ToString) -> CallError {
+    CallError::new(ErrorKind::BadArgument, why.to_string())
+}
+
+impl Request {
+    /// Returns the request as a packed message, if it has that form.
+    pub(super) fn pack(&self) -> Option<Packed> {
+        let Body::Gossip(Gossip { gid, quiet, request, .. }) = &self.body else { return None };
+        let (ids, rumors) = match request {
+            rumor::Request::Push(rumor) => (&[][..], vec![short(rumor)?]),
+            rumor::Request::Offer(ids) | rumor::Request::Pull(ids) => (&**ids, Vec::new()),
+            rumor::Request::Compare { .. } | rumor::Request::Enter { .. } => return None,
+        };
+        Packed::new(&Form(self.from.as_ref()?.node.to_string(), self.stated.clone(), gid.clone(), *quiet, ids, rumors))
+            .ok()
+    }
+
+    /// Reads the packed message of a call on `method`. Its sender is always known.
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`], naming what is malformed.
+    pub fn unpack(method: &str, message: &Packed) -> Result<Request, CallError> {
+        let Form::<String, Vec<Id<Nid>>>(from, stated, gid, quiet, ids, mut rumors) = message.read().map_err(bad)?;
+        let request = match (Method::of_name(method), rumors.pop()) {
+            (Some(Method::Recv), Some(bundle @ RumorForm::Bundle(..))) => rumor::Request::Push(bundle.read()?),
+            (Some(Method::Offer), None) => rumor::Request::Offer(ids.into()),
+            (Some(Method::Pull), None) => rumor::Request::Pull(ids.into()),
+            _ => return Err(bad("this request of gossip has no packed form")),
+        };
+        let (from, stated) = (
+            Member::from(from.parse::<NodeAddr>()?),
+            if stated.statement.is_passive() { Stated::default() } else { stated },
+        );
+        Ok(Request { from: Some(from), stated, body: Body::Gossip(Gossip { gid, quiet, direct: false, request }) })
+    }
+}
+
+impl Answer {
+    /// Returns the answer of the node `me` to a packed request in a group.
+    ///
+    /// # Errors
+    /// If a rumor cannot be serialized.
+    pub fn pack(&self, gid: &Gid, me: &NodeAddr) -> Result<Packed, CallError> {
+        let Answer::Gossip(rumor::Answer::Rumors { rumors, more }) = self else { return Ok(Packed::NOTHING) };
+        let form = |rumor| short(rumor).unwrap_or_else(|| RumorForm::Whole(write_whole(gid, me, rumor)));
+        Ok(Packed::new(&Ok::<_, ()>((Vec::from_iter(rumors.iter().map(form)), more)))?)
+    }
+}
+
+impl Method {
+    /// Reads the reply to a packed request.
+    ///
+    /// # Errors
+    /// As [`read_reply`](Method::read_reply).
+    pub fn read_packed_reply(self, reply: Result<Packed, CallError>) -> Reply {
+        let answer = reply?;
+        if self != Method::Pull {
+            return self.read_reply(Ok(call::Answer::Value(Value::Null)));
+        }
+        let read = read_result(Ok(answer)).and_then(|(rumors, more): (Vec<RumorForm<String>>, bool)| {
+            Ok(rumor::Answer::Rumors {
+                rumors: rumors.into_iter().map(RumorForm::read).collect::<Result<_, _>>()?,
+                more,
+            })
+        });
+        read.map(Answer::Gossip).map_err(|why| CallError::other(format!("no answer to pull: {why}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{link::posts::Letter, peer::Bundle, rumor::Place};
+
+    #[test]
+    fn a_request_and_an_answer_mean_the_same_in_both_forms() {
+        let (me, gid) = (NodeAddr::new("127.0.0.1", 8080), Gid::all());
+        let letters = vec![Letter { method: "take".into(), message: Packed::new(&7).unwrap() }];
+        let rumor = |options| {
+            let message = Bundle { actor: "a".into(), letters: letters.clone(), options }.to_message();
+            let message = message.with_rights(Rights::TOOL).at(Some(Place { life: 1, previous: 1, number: 9 }));
+            let (id, age) = (Id::Numbered { origin: me.key(), incarnation: 1, sequence: 2 }, Duration::from_millis(5));
+            Rumor {
+                id,
+                hop: 2,
+                age,
+                urgency: Urgency::Normal,
+                replay: false,
+                former: None,
+                size: message.size().unwrap(),
+                message: Arc::new(message),
+            }
+        };
+        let ids: Arc<[_]> = [rumor(None).id, Id::Opaque("x".into())].into();
+        for request in
+            [rumor::Request::Push(rumor(None)), rumor::Request::Offer(ids.clone()), rumor::Request::Pull(ids)]
+        {
+            let body = Body::Gossip(Gossip { gid: gid.clone(), quiet: false, direct: false, request });
+            let request = Request { from: Some(me.clone().into()), stated: Stated::default(), body };
+            assert_eq!(Request::unpack(request.method().name(), &request.pack().unwrap()), Ok(request));
+        }
+        let answer =
+            Answer::Gossip(rumor::Answer::Rumors { rumors: vec![rumor(None), rumor(Some(Value::Null))], more: true });
+        assert_eq!(Method::Pull.read_packed_reply(answer.pack(&gid, &me)), Ok(answer.clone()));
+        assert_eq!(Method::Pull.read_reply(Ok(answer.clone().to_call_answer(&gid, &me))), Ok(answer));
+    }
+}
