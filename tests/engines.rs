@@ -43,9 +43,16 @@ struct Caller {
     to: NodeAddr,
 }
 
+#[derive(actix::Message, serde::Serialize, serde::Deserialize)]
+#[rtype(result = "()")]
+struct Hello;
+
 impl Caller {
     async fn new(process: &Process) -> Caller {
-        Caller { client: Node::builder().port(0).start().await.unwrap(), to: process.node.clone() }
+        let (client, to) = (Node::builder().port(0).start().await.unwrap(), process.node.clone());
+        // A node tells callers apart by their connections. A typed message opens the link that all later calls take.
+        client.recipient::<Hello>(&to, "nobody", "hello").send(Hello).await.unwrap_err();
+        Caller { client, to }
     }
 
     async fn call(&self, service: &str, method: &str, arguments: Vec<Value>) -> Result<Value, CallError> {

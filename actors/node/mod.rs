@@ -496,8 +496,8 @@ mod tests {
             }
         }
         let mut sorted = protocol;
-        sorted.sort_unstable();
-        assert_eq!(sorted, PROTOCOL_METHODS);
+        sorted.sort_unstable_by_key(|method| (*method == "progress", *method));
+        assert_eq!(sorted, [&PROTOCOL_METHODS[..], &["progress"]].concat());
         for call in
             [Call::new(Gid::local(), "counter", "get", Vec::new()), Call::new(Gid::local(), "x", "ping", Vec::new())]
         {

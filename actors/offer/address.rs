@@ -229,7 +229,8 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// Sends a message now, and returns the future of its result. The future does not borrow the address. Dropping it can take the
     /// message back.
     ///
-    /// The messages that one thread sends to an actor, in any way, enter its mailbox in the order in which they were sent.
+    /// The messages that one thread sends to an actor, by this method, `do_send` or an awaited `tell`, enter its mailbox in the order in
+    /// which they were sent. Without a link, as to a node of an earlier release, only the latter two keep their order.
     ///
     /// # Errors
     /// [`CallError::performed`] says whether the message may have been performed:

@@ -229,6 +229,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// busy, or reports a [gap](crate::local::membership::Event::Gap). The messages of one node reach each actor in the order of these calls.
     ///
     /// Returns once a first member has the message. It waits, without a deadline, while a member that makes progress is too far behind.
+    /// (While a provider is of an earlier release, or not yet known, the wait ends with [`ErrorKind::Busy`] before the deadline.)
     /// Messages that wait at the same time travel together, so send many at once for throughput.
     ///
     /// # Errors

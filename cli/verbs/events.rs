@@ -16,7 +16,7 @@ use crate::{
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The names of all events.
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 12] = [
     "joined",
     "unreachable",
     "suspected",
@@ -27,6 +27,7 @@ const NAMES: [&str; 11] = [
     "addressTaken",
     "merged",
     "groupChanged",
+    "gap",
     "lagged",
 ];
 
@@ -111,6 +112,7 @@ fn sentence(event: &Value) -> String {
     let about = match text("event") {
         "groupChanged" => text("gid").to_owned(),
         "merged" => format!("cluster {} is now {}", text("from"), text("into")),
+        "gap" => format!("{} messages of {} in {} are missing", number("missed"), text("sid"), text("gid")),
         "lagged" => format!("{} events are missing", number("missed")),
         "addressTaken" => "another process states the address of this node".to_owned(),
         _ => address.map_or_else(String::new, |address| format!("{}  {address}", text("sid"))),
@@ -130,5 +132,7 @@ mod tests {
         assert_eq!(sentence(&Value::from_json(event)), "failed        d3272  127.0.0.1:8081  noticed by 8bc87");
         let group = Value::from_json(serde_json::json!({"event": "groupChanged", "gid": "to\u{1b}wn"}));
         assert_eq!(sentence(&group), "groupChanged  to wn");
+        let gap = Value::from_json(serde_json::json!({"event": "gap", "gid": "town", "sid": "d3272", "missed": 7}));
+        assert_eq!(sentence(&gap), "gap           7 messages of d3272 in town are missing");
     }
 }

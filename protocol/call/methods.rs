@@ -3,7 +3,7 @@
 //!
 //! | service | methods | protocol | repeatable |
 //! |---|---|---|---|
-//! | `local.gossip` | `compare`, `enter`, `offer`, `pull`, `recv` (gossip) | yes | yes |
+//! | `local.gossip` | `compare`, `enter`, `offer`, `progress`, `pull`, `recv` (gossip) | yes | yes |
 //! | `local.gossip` | `changes`, `facts`, `listing`, `news`, `ping`, `relay`, `sync` (membership) | yes | yes |
 //! | `status`, `groups`, `routes`, of the node or of a group | `get` | no | yes |
 //! | `local.membership` | `list` | no | yes |
@@ -15,9 +15,13 @@
 
 use super::{Call, CallError, ErrorKind, Rights};
 
-/// The methods of `local.gossip` that gossip and membership use.
+/// The methods of `local.gossip` that gossip and membership use, and that every release answers. [`Call::is_protocol`] knows the later
+/// ones, too.
 pub const PROTOCOL_METHODS: [&str; 12] =
     ["changes", "compare", "enter", "facts", "listing", "news", "offer", "ping", "pull", "recv", "relay", "sync"];
+
+/// The length of [`PROTOCOL_METHODS`] is part of its public type, so methods are added here.
+const LATER_METHODS: [&str; 1] = ["progress"];
 
 impl Call {
     /// Returns whether this is a call of gossip or membership. A node that is stopping still answers these calls,
@@ -29,7 +33,9 @@ impl Call {
     /// assert!(!Call::new(Gid::all(), "gossip", "send", vec![]).is_protocol());
     /// ```
     pub fn is_protocol(&self) -> bool {
-        self.gid.is_local() && self.service == "gossip" && PROTOCOL_METHODS.contains(&self.method.as_str())
+        self.gid.is_local()
+            && self.service == "gossip"
+            && PROTOCOL_METHODS.iter().chain(&LATER_METHODS).any(|method| self.method == *method)
     }
 
     /// The rights that the call needs, beside those for what its arguments name. `log.read` is a method of the program `chinwag`.

@@ -486,7 +486,7 @@ fn a_connection_that_a_node_closes_is_replaced_and_its_session_resumed() {
         first.stop().await;
         let second = Node::builder().port(port).service(counter()).tls(files).start().await.unwrap();
         // the connection to the first node is idle and closed, and the ticket of the first node means nothing to the second
-        assert!(transport.call(second.addr(), count).await.is_ok());
+        transport.call(second.addr(), count).await.unwrap();
 
         let client = stranger(&authority, Some(signed(&authority.issuer, &[], |_| {})));
         let kind = || {

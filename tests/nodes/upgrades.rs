@@ -179,10 +179,10 @@ async fn a_node_of_the_previous_version_joins_gossips_and_leaves() {
     };
     until("its tag is known", zone).await;
     let body = farewell[0].body.replace(CLUSTER, &cluster.lock().unwrap());
-    tokio::task::spawn_blocking(move || ask("1", "recv", &body)).await.unwrap();
-    // the old node ends, and the listener is closed when it notices
+    // The old node ends first, because its recorded answer to a ping would deny the farewell. The listener closes when it notices.
     ended.store(true, Ordering::Release);
     drop(TcpStream::connect(OLD));
+    tokio::task::spawn_blocking(move || ask("1", "recv", &body)).await.unwrap();
     until("it has left", async || status().await == Some(Status::Left) && !is_in_shop().await).await;
     assert_eq!(*misunderstood.lock().unwrap(), Vec::<String>::new());
 

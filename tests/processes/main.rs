@@ -24,6 +24,7 @@ mod stored;
 #[path = "../support/mod.rs"]
 mod support;
 mod up;
+mod upgrade;
 mod verbs;
 
 /// The test that each process of a [`support::members::Member`] runs.

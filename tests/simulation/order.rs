@@ -41,7 +41,7 @@ fn all(net: &Net) -> GroupActor<Note> {
 #[test]
 fn messages_of_any_size_and_kind_enter_the_mailbox_in_order() {
     with_sinks(Simulation::new(1).latency(Latency::Uniform(1, 20)).loss(0.05), 2, async |net, sinks| {
-        for on in 0..2 {
+        for (on, receiver) in sinks.iter().enumerate() {
             let (sink, mut results) = (sink(&net, on).with_deadline(MINUTE), Vec::new());
             for number in 0..200 {
                 match number % 10 {
@@ -50,7 +50,7 @@ fn messages_of_any_size_and_kind_enter_the_mailbox_in_order() {
                 }
             }
             assert!(join_all(results.into_iter().rev()).await.iter().all(Result::is_ok));
-            assert!(sinks[on].has_all(200), "{:?}", sinks[on].got());
+            assert!(receiver.has_all(200), "{:?}", receiver.got());
         }
     });
 }

@@ -223,9 +223,9 @@ function note(event) {
   events.unshift({ at: Date.now(), number: (events[0]?.number ?? 0) + 1, ...event });
   events.length = Math.min(events.length, MOST_EVENTS);
   const make = ({ at, event, sid, by, gid, missed }) => {
-    const kind = { failed: "bad", suspected: "warn", unreachable: "warn", lagged: "warn" }[event] ?? "";
+    const kind = { failed: "bad", suspected: "warn", unreachable: "warn", gap: "bad", lagged: "warn" }[event] ?? "";
     const name = { groupChanged: "group changed", addressTaken: "address taken", lagged: "missed events" }[event] ?? event;
-    const more = by ? `by ${by.slice(0, 5)}` : (gid ?? missed ?? "");
+    const more = by ? `by ${by.slice(0, 5)}` : event === "gap" ? `${missed} missed in ${gid}` : (gid ?? missed ?? "");
     return h("tr", {}, h("td", { class: "still" }, clock(at)), h("td", { class: kind }, name), h("td", { class: "sid" }, sid ?? ""), h("td", { class: "wide still" }, more));
   };
   list($("#events tbody"), events, ({ number }) => number, make);
@@ -247,7 +247,7 @@ function listen() {
   $("#events").classList.add("none");
   if (state.node !== state.own) return;
   stream = new EventSource("local/membership/events");
-  const names = ["joined", "unreachable", "suspected", "refuted", "failed", "left", "rejoined", "addressTaken", "merged", "groupChanged", "lagged"];
+  const names = ["joined", "unreachable", "suspected", "refuted", "failed", "left", "rejoined", "addressTaken", "merged", "groupChanged", "gap", "lagged"];
   for (const name of names) {
     stream.addEventListener(name, ({ data }) => {
       note(JSON.parse(data));

@@ -1,0 +1,98 @@
+//! A cluster of the last release is upgraded node by node, under load. `tests/released/README.md` says how to run this.
+
+#![cfg(unix)]
+
+use std::{
+    collections::BTreeSet,
+    env,
+    process::Command,
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
+    thread,
+};
+
+use chinwag::NodeAddr;
+
+use crate::support::{
+    folder::Folder,
+    process::{PROGRAM, Process, run, text},
+    *,
+};
+
+const NODES: usize = 5;
+
+/// Runs a verb of the program on a node, and returns what it prints.
+fn ask(node: &NodeAddr, arguments: &[&str]) -> Result<String, String> {
+    let output = run(&[arguments, &["--json", "--connect", &node.to_string()]].concat());
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}
+
+fn wait_for_group(node: &NodeAddr) {
+    wait_for(|| {
+        let alive = ask(node, &["members", "--status", "alive"])?.lines().count();
+        let town: serde_json::Map<_, _> =
+            serde_json::from_str(&ask(node, &["call", "local", "groups", "get", "town"])?).unwrap();
+        let known = (alive, town.len());
+        if known == (NODES, NODES) { Ok(()) } else { Err(format!("{node} knows {known:?} members")) }
+    });
+}
+
+/// Calls the group and spreads a rumor, which stores its number, until `is_over`.
+fn work(through: &NodeAddr, sent: &AtomicUsize, is_over: &AtomicBool) {
+    while !is_over.load(SeqCst) {
+        ask(through, &["call", "town", "greeting", "hello", "ann"]).expect("no call is lost");
+        let key = format!("k{}", sent.load(SeqCst));
+        ask(through, &["gossip", "send", "town", "store", "put", "1", &key]).expect("the rumor is accepted");
+        sent.fetch_add(1, SeqCst);
+    }
+}
+
+#[test]
+#[ignore = "needs the program of the last release in CHINWAG_RELEASED"]
+fn a_cluster_of_the_last_release_is_upgraded_under_load_and_loses_nothing() {
+    let released = env::var("CHINWAG_RELEASED").expect("the path of the program of the last release");
+    let (folder, nodes) = (Folder::new("upgrade"), Vec::from_iter((0..NODES).map(|_| free())));
+    let start = |program: &str, index: usize| {
+        let (port, own) = (nodes[index].port().to_string(), folder.0.join(index.to_string()));
+        let mut command = Command::new(program);
+        command.args(["--json", "--port", &port, "--group", "town", "--join", &nodes[0].to_string()]);
+        Process::up(command.arg("--data-dir").arg(own.join("data")).arg("--store").arg(own.join("store")))
+    };
+    let mut processes = Vec::from_iter((0..NODES).map(|index| start(&released, index)));
+    nodes.iter().for_each(wait_for_group);
+    let hello = r#"hello=(name) => "hello " + name"#;
+    ask(&nodes[0], &["offers", "put", "greeting", hello, "--group", "all", "--permanent"]).unwrap();
+
+    let sent = AtomicUsize::new(0);
+    let send_more = || {
+        let goal = sent.load(SeqCst) + 10;
+        wait_for(|| (sent.load(SeqCst) >= goal).then_some(()).ok_or_else(|| "more rumors".to_owned()));
+    };
+    for (index, process) in processes.iter_mut().enumerate() {
+        // the origin is a node of the last release, except in the last turn
+        let (through, is_over) = (&nodes[(index + 1) % NODES], AtomicBool::new(false));
+        thread::scope(|scope| {
+            let upgrading = scope.spawn(|| {
+                send_more();
+                process.signal("-TERM");
+                process.ended();
+                send_more();
+                *process = start(PROGRAM, index);
+                nodes.iter().for_each(wait_for_group);
+                send_more();
+            });
+            scope.spawn(|| work(through, &sent, &is_over));
+            let upgraded = upgrading.join();
+            is_over.store(true, SeqCst);
+            upgraded.unwrap();
+        });
+    }
+
+    let all = BTreeSet::from_iter((0..sent.into_inner()).map(|number| format!("k{number}")));
+    for node in &nodes {
+        wait_for(|| {
+            let keys = serde_json::from_str(&ask(node, &["call", "local", "store", "get", "null"])?).unwrap();
+            let missing = Vec::from_iter(all.difference(&keys));
+            if missing.is_empty() { Ok(()) } else { Err(format!("{node} lacks {missing:?}")) }
+        });
+    }
+}
