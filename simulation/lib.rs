@@ -60,6 +60,7 @@ mod outbound;
 mod panics;
 mod pending_calls;
 mod percentiles;
+mod pipe;
 mod process;
 mod recorder;
 mod recording;

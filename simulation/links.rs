@@ -5,11 +5,10 @@
 
 use std::{
     cell::{Ref, RefCell},
-    collections::VecDeque,
     future::poll_fn,
     pin::Pin,
-    rc::{Rc, Weak},
-    task::{Context, Poll, Waker, ready},
+    rc::Rc,
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -30,6 +29,7 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 use super::{
     address::index,
     network::{Network, NodeTransport},
+    pipe::Pipe,
     slot::{NodeSlot, NodeState},
 };
 
@@ -38,26 +38,6 @@ const RETRANSMISSION: Duration = Duration::from_millis(200);
 
 /// A sender's buffer holds what the network carries in this time.
 const BUFFER: Duration = Duration::from_millis(2);
-
-/// One direction of a connection.
-#[derive(Default)]
-pub(super) struct Pipe {
-    /// What is under way, and when it arrives. `None` is the end of the connection.
-    under_way: VecDeque<(Instant, Option<Bytes>)>,
-    /// When the last byte has left.
-    free_at: Option<Instant>,
-    reader: Option<Waker>,
-}
-
-impl Pipe {
-    fn push(&mut self, arrival: Instant, batch: Option<Bytes>) {
-        self.under_way.push_back((arrival, batch));
-        self.reader.take().into_iter().for_each(Waker::wake);
-    }
-}
-
-/// The connections of a network, each with its two nodes.
-pub(super) type Pipes = RefCell<Vec<([usize; 2], Weak<RefCell<Pipe>>)>>;
 
 /// One end of a connection.
 pub(super) struct End {

@@ -142,6 +142,9 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
                 let text = ryu_js::Buffer::new().format(*number).to_owned();
                 visitor.visit_newtype_struct(text.into_deserializer())
             }
+            (DATE, Value::Date(date)) if date.milliseconds().is_none() => {
+                visitor.visit_newtype_struct(().into_deserializer())
+            }
             (DATE, Value::Date(_)) | (ERROR, Value::Error(_)) => {
                 drop(visit);
                 visitor.visit_newtype_struct(self)

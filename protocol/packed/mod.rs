@@ -29,9 +29,6 @@ use crate::{
     value::{ConversionError, Value},
 };
 
-/// The head of an embedded [`Value`]: the tag for embedded JSON.
-const EMBEDDED: [u8; 3] = [0xd9, 0x01, 0x06];
-
 /// The head of a [blob](Packed::blob): the tag for bytes that JSON shows as Base64, and a byte string with a length of four bytes.
 const BLOB: [u8; 2] = [0xd6, 0x5a];
 
@@ -100,7 +97,7 @@ impl Packed {
 
     /// Returns whether the message may contain a [`Value`], and so a function. It does not if this is false.
     pub fn may_embed_values(&self) -> bool {
-        self.as_blob().is_none() && memchr::memmem::find(&self.0, &EMBEDDED).is_some()
+        self.as_blob().is_none() && memchr::memmem::find(&self.0, &write::EMBEDDED).is_some()
     }
 
     /// Packs the bytes that `write` appends, which have a format of their own. As a value, they are Base64.

@@ -14,7 +14,7 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use super::EMBEDDED;
+use super::write::EMBEDDED;
 use crate::{
     bridge::{
         de::{Key, all_read, visit_bytes_as_seq},

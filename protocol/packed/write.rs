@@ -9,7 +9,6 @@ use cbor4ii::core::{
 };
 use serde::ser::{self, Error as _, Impossible, Serialize};
 
-use super::EMBEDDED;
 use crate::{
     bridge::{
         native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, VALUE},
@@ -20,6 +19,9 @@ use crate::{
 };
 
 type Written = Result<(), ConversionError>;
+
+/// The head of an embedded [`Value`]: the tag for embedded JSON.
+pub(super) const EMBEDDED: [u8; 3] = [0xd9, 0x01, 0x06];
 
 /// The first byte of an array or map of unknown length has these bits set, and [`BREAK`] ends it.
 const UNKNOWN_LENGTH: u8 = 0x1f;

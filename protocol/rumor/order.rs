@@ -229,10 +229,10 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 || (is_beyond(2) && id.origin().is_some_and(|origin| !self.held.contains_key(&origin))))
     }
 
-    /// Returns a number that changes whenever a rumor of an origin arrives or is passed on.
+    /// Returns a number that changes whenever a rumor of an origin is passed on. Arrivals do not count: a member whose actor is stuck has
+    /// those, too, and would make the origin wait again each time that it goes on.
     pub fn progress(&self, origin: P) -> u64 {
-        let done = self.done.get(&origin).and_then(|done| done.number).unwrap_or(0);
-        done.wrapping_mul(1 << 14).wrapping_add(self.held.get(&origin).map_or(0, |held| held.rumors.len() as u64))
+        self.done.get(&origin).and_then(|done| done.number).unwrap_or(0)
     }
 
     /// Returns how many rumors wait.

@@ -133,12 +133,21 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Returns whether rumors wait or are being passed on. Calm ones do not count, because they are few at any load.
+    fn is_busy(&self) -> bool {
+        let is_calm = |id: &Id<P>| self.store.get(id).is_some_and(|held| held.urgency.is_calm());
+        let is_urgent = |(_, sent): &(u64, Sent<P>)| match &sent.what {
+            Sending::Push { id, .. } => !is_calm(id),
+            Sending::Offer { ids, .. } | Sending::Pull(ids) | Sending::Verify(ids) => !ids.first().is_some_and(is_calm),
+        };
+        self.traffic.as_deref().is_some_and(|traffic| !traffic.queue.is_empty() || traffic.sent.iter().any(is_urgent))
+    }
+
     pub(super) fn spread(&mut self, turn: &mut Turn<'_, P, M>, QueuedRumor { id, size, from }: QueuedRumor<P>) {
         let members = turn.view.len();
         let depth = push_depth(members, turn.fanout);
         // Pushes and many offers buy latency. A relay that is still busy with other rumors needs the throughput more.
-        let is_busy =
-            self.traffic.as_deref().is_some_and(|traffic| !traffic.sent.is_empty() || !traffic.queue.is_empty());
+        let is_busy = self.is_busy();
         let Some(held) = self.store.get_mut(&id) else {
             // It became too old while it waited, or was reissued.
             if id.origin() == Some(self.me) {

@@ -340,7 +340,7 @@ fn waiting_rumors_are_combined_into_one_offer() {
     for sent in first {
         later.extend(sends(&driver.answer(&mut receiver, &sent, Answer::Noted)));
     }
-    assert_eq!(later.len(), 6);
+    assert_eq!(later.len(), 3, "a busy relay offers to its neighbours and one random peer");
     assert!(later.iter().all(|(_, _, request)| matches!(request, Request::Offer(ids) if ids.len() == 49)));
 }
 

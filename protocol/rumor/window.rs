@@ -32,7 +32,7 @@ struct Amount {
 pub enum Progress {
     /// It has all that it was asked about, or it is no living member.
     Reached,
-    /// It lacks some. The number changes whenever it gets or performs one.
+    /// It lacks some. The number changes whenever it performs one.
     Behind(u64),
     /// It has not answered.
     Silent,

@@ -229,7 +229,7 @@ fn arguments_and_answers_come_in_both_forms() {
     let plain = br#" [1, -1, 1.5, null, true, {"type": "null"}, 12345678901234567890]"#;
     let arguments = decode_arguments(plain, &limits()).unwrap();
     assert_eq!(arguments.form, Form::Plain);
-    assert_eq!(arguments.values[6], Value::Number(12_345_678_901_234_567_000.0));
+    assert_eq!(arguments.values[6], Value::BigInt(12_345_678_901_234_567_890_i128.into()));
     assert_eq!(arguments.values[5].get("type"), Some(&Value::from("null")));
 
     for text in [r#"{"type":"null","value":""}"#, "5", "\"x\"", "true"] {

@@ -3,7 +3,7 @@
 //! ```text
 //! origin -> member   gossip.progress(gid, origin, "life/sequence/number")
 //!        <-          null: it has all rumors of the origin up to that sequence
-//!                    a number: it has not; the number changes whenever it gets or performs one
+//!                    a number: it has not; the number changes whenever it performs one
 //! ```
 //!
 //! The question also tells a member of rumors that it has not heard of, so that it asks for them or reports a gap.

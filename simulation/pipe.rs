@@ -1,0 +1,26 @@
+//! The bytes that are under way on simulated connections.
+
+use std::{cell::RefCell, collections::VecDeque, rc::Weak, task::Waker};
+
+use chinwag_actors::link::Bytes;
+use tokio::time::Instant;
+
+/// One direction of a connection.
+#[derive(Default)]
+pub(super) struct Pipe {
+    /// What is under way, and when it arrives. `None` is the end of the connection.
+    pub under_way: VecDeque<(Instant, Option<Bytes>)>,
+    /// When the last byte has left.
+    pub free_at: Option<Instant>,
+    pub reader: Option<Waker>,
+}
+
+impl Pipe {
+    pub fn push(&mut self, arrival: Instant, batch: Option<Bytes>) {
+        self.under_way.push_back((arrival, batch));
+        self.reader.take().into_iter().for_each(Waker::wake);
+    }
+}
+
+/// The connections of a network, each with its two nodes.
+pub(super) type Pipes = RefCell<Vec<([usize; 2], Weak<RefCell<Pipe>>)>>;
