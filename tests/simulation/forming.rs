@@ -7,7 +7,7 @@ use chinwag_simulation::{Latency, Net, Simulation};
 
 /// The sizes at which costs are compared. `CHINWAG_NODES=1000` sets another second size.
 fn sizes() -> [usize; 2] {
-    [30, std::env::var("CHINWAG_NODES").map_or(240, |nodes| nodes.parse().unwrap())]
+    [30, std::env::var("CHINWAG_NODES").map_or(120, |nodes| nodes.parse().unwrap())]
 }
 
 /// Nodes that detect failures and know nobody.

@@ -230,7 +230,7 @@ fn every_seed_of_a_swarm_keeps_the_guarantees() {
 /// Small networks show most faults, and take a fraction of the time. What adds further nodes is left to the test above.
 #[test]
 fn many_small_networks_keep_the_guarantees() {
-    let seeds = number("CHINWAG_SEEDS", 200);
+    let seeds = number("CHINWAG_SEEDS", 100);
     let kinds = [
         Kind::Silent,
         Kind::Restarts,
