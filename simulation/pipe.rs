@@ -16,7 +16,7 @@ pub(super) struct Pipe {
 }
 
 impl Pipe {
-    pub fn push(&mut self, arrival: Instant, batch: Option<Bytes>) {
+    pub(super) fn push(&mut self, arrival: Instant, batch: Option<Bytes>) {
         self.under_way.push_back((arrival, batch));
         self.reader.take().into_iter().for_each(Waker::wake);
     }

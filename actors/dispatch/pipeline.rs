@@ -221,6 +221,9 @@ impl Pipeline {
             (Some(method), membership) if method.is_gossip() || membership.is_some() => {
                 FromPeer::read(method, &request)
             }
+            (None, _) if request.call.method == "progress" => {
+                return Response::delivered(doors.gossip.deliver(request));
+            }
             // the news that rumors carry
             (None, Some(membership)) => return Response::delivered(membership.deliver(request)),
             _ => Err(unknown_method("gossip", &request.call.method)),

@@ -203,7 +203,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     add("groups", &groups::METHODS, through_mailbox(&groups, start_groups));
     add("comm", &comm::METHODS, comm::service(state.clone(), lanes, inbox.clone()));
     add("status", &status::METHODS, through_mailbox(&status, start_status));
-    // the pipeline passes the requests of peers on before it looks into the table, so only `progress` takes this route
+    // the pipeline passes the requests of peers on before it looks into the table, so this route only lists the methods
     let mut gossip_methods = gossip::METHODS.to_vec();
     gossip_methods.extend(membership_state.iter().flat_map(|_| membership::wire::METHODS));
     add("gossip", &gossip_methods, through_mailbox(&gossip, Rc::new(|| {})));

@@ -46,6 +46,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             if let Some(waiting) = traffic.next_to_spread(self.me) {
                 self.spread(turn, waiting);
+                // rumors are held beyond the bounds only while they wait
+                self.store.trim(&self.config);
             } else if !room || !self.ask_origin(turn) {
                 break;
             }
@@ -72,6 +74,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             let first = self.number + 1;
             self.spread_all_calm(turn);
+            self.store.trim(&self.config);
             let requests = first..=self.number;
             if let Some(traffic) = self.traffic.as_deref_mut().filter(|_| !requests.is_empty()) {
                 traffic.calm_turn = Some((requests, turn.now));
