@@ -25,6 +25,8 @@ pub(crate) struct Budgets {
     pub unrouted: Limiter,
     /// The memory of the messages that `do_send` has accepted, by destination.
     pub posted: Limiter,
+    /// The rumors that wait for their turn, and that no later process would get. Each group bounds its own, so this only counts.
+    pub held_back: Limiter,
 }
 
 impl Budgets {
@@ -38,6 +40,7 @@ impl Budgets {
             performing: Limiter::new(settings.messages_in_flight.max(1)),
             unrouted: Limiter::new(settings.fitted(defaults::UNROUTED_BYTES)),
             posted: Limiter::new(settings.fitted(defaults::POSTED_BYTES)),
+            held_back: Limiter::new(usize::MAX),
         }
     }
 
@@ -58,7 +61,7 @@ impl Budgets {
 
     /// Whether accepted messages wait for their handlers or for other nodes.
     pub(crate) fn has_messages(&self) -> bool {
-        [&self.messages, &self.performing, &self.posted].into_iter().any(|limiter| limiter.held() > 0)
+        [&self.messages, &self.performing, &self.posted, &self.held_back].into_iter().any(|limiter| limiter.held() > 0)
     }
 
     /// Returns how full the limiters are.

@@ -165,6 +165,23 @@ fn a_slow_member_misses_no_rumor_because_the_origin_waits() {
 }
 
 #[test]
+fn a_member_that_drains_performs_the_rumors_that_wait_for_room_in_its_inbox() {
+    with_sinks(Simulation::new(7), 2, async |net, sinks| {
+        sinks[1].pause(20);
+        let all = all(&net);
+        for round in 0..35 {
+            join_all((0..200).map(|index| all.gossip(Note(200 * round + index, Vec::new())))).await;
+        }
+        net.advance(Duration::from_secs(1)).await;
+        net.node(1).begin_drain().await.unwrap();
+        net.advance(Duration::from_secs(1)).await;
+        assert!(sinks[1].count() < 500, "the inbox takes 6,144 messages of one origin, and some must still wait");
+        sinks[1].pause(0);
+        assert!(net.until(MINUTE, |_| sinks[1].has_all(7_000)).await, "{} have run", sinks[1].count());
+    });
+}
+
+#[test]
 fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_missed() {
     with_sinks(retaining(16), 3, async |net, sinks| {
         let (all, mut events) = (all(&net), net.node(2).events().await.unwrap());

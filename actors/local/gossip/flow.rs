@@ -14,7 +14,7 @@ use chinwag_protocol::{
 };
 use tokio::sync::oneshot;
 
-use crate::{request::ReplyFuture, wiring::messages::Broadcast};
+use crate::{limits::limiter::Permit, request::ReplyFuture, wiring::messages::Broadcast};
 
 /// The rumors that wait in one group.
 #[derive(Default)]
@@ -36,6 +36,8 @@ pub(super) struct NewRumor {
     pub id: Id<Nid>,
     pub message: Shared,
     pub outcome: oneshot::Sender<Reply>,
+    /// Held while an accepted rumor waits for its turn. A node that drains still performs it.
+    pub held_back: Option<Permit>,
 }
 
 #[derive(Default)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::{AsyncContext as _, Context};
 use chinwag_protocol::{
-    call::ErrorKind,
+    call::{Client, ErrorKind},
     group::Entry,
     identity::{Gid, Nid},
     peer::{self, Shared},
@@ -26,7 +26,7 @@ const EAGER_TICKS: u32 = 50;
 
 impl Gossip {
     /// Takes a rumor of another node that is new here.
-    pub(super) fn arrived(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry, rumor: NewRumor) {
+    pub(super) fn arrived(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry, mut rumor: NewRumor) {
         let bytes = rumor.message.memory_bytes();
         if let Some(own) = &mut group.flow.own {
             own.window.received(bytes);
@@ -34,8 +34,11 @@ impl Gossip {
         match (&rumor.id, rumor.message.place()) {
             // a rumor that its origin had to start again in a later life has lost its place
             (&Id::Numbered { origin, incarnation, sequence }, Some(place)) if place.life == incarnation => {
+                let is_awaited = || group.flow.order.missing(origin).is_some_and(|(missing, _)| rumor.id <= missing);
                 if self.state.saving.is_some() {
                     group.postpone(&rumor.id);
+                } else if !self.caller.doors().is_stopping() || is_awaited() {
+                    rumor.held_back = Some(self.state.budgets.held_back.charge(Client::NODE, 1));
                 }
                 let arrival = Arrival { place, messages: rumor.message.calls().2, bytes, rumor: Some(rumor) };
                 group.flow.order.add(self.state.now(), origin, sequence, arrival);

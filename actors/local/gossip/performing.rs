@@ -25,7 +25,7 @@ use crate::{
 impl Gossip {
     /// Performs a rumor of another node.
     pub(super) fn perform_received(&self, origin: Client, (gid, group): (&Gid, &mut GroupGossip), rumor: NewRumor) {
-        let NewRumor { id, message, outcome } = rumor;
+        let NewRumor { id, message, outcome, held_back } = rumor;
         let (call, letters) = match to_call(&message, self.state.settings.rumors) {
             Ok(calls) => calls,
             Err(why) => {
@@ -35,7 +35,8 @@ impl Gossip {
         };
         // news of membership can be performed twice, and need not be stored first
         let saving = self.state.saving.clone().filter(|saving| !call.is_protocol() || saving.is_frozen());
-        let admitted = self.caller.doors().check_admits(Source::Handle, &call);
+        let admitted =
+            if held_back.is_some() { Ok(()) } else { self.caller.doors().check_admits(Source::Handle, &call) };
         let accepted = accepted(origin, (id.origin().map_or(0, |origin| origin.bits()), gid), &message, call, letters);
         if saving.is_some() {
             group.postpone(&id);

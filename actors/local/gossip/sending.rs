@@ -46,7 +46,12 @@ impl Gossip {
                 Output::Perform { .. } if !group.addressed && !entry.members.contains(&self.state.nid) => {}
                 Output::Perform { id, message } => {
                     let (tell, outcome) = oneshot::channel();
-                    self.arrived(gid, group, entry, NewRumor { id: id.clone(), message, outcome: tell });
+                    self.arrived(
+                        gid,
+                        group,
+                        entry,
+                        NewRumor { id: id.clone(), message, outcome: tell, held_back: None },
+                    );
                     performed.push(PendingOutcome { id, outcome });
                 }
                 Output::Send { token, to, request } => {
