@@ -165,19 +165,22 @@ fn a_slow_member_misses_no_rumor_because_the_origin_waits() {
 }
 
 #[test]
-fn a_member_that_drains_performs_the_rumors_that_wait_for_room_in_its_inbox() {
+fn a_member_that_drains_performs_the_rumors_that_wait_for_an_earlier_one() {
     with_sinks(Simulation::new(7), 2, async |net, sinks| {
-        sinks[1].pause(20);
+        // rumors for another actor do not wait in the same outbox
+        net.node(1).offer(sinks[1].offer("other")).await.unwrap();
+        net.advance(Duration::from_secs(3)).await;
+        let other = net.node(0).group(net.group()).actor::<Note>("other", "note");
+        net.set_loss(0.999).unwrap();
+        let _lost = tokio::task::spawn_local(async move { other.gossip(Note(0, Vec::new())).await });
+        net.advance(Duration::from_millis(10)).await;
+        net.set_loss(0.0).unwrap();
         let all = all(&net);
-        for round in 0..35 {
-            join_all((0..200).map(|index| all.gossip(Note(200 * round + index, Vec::new())))).await;
-        }
-        net.advance(Duration::from_secs(1)).await;
-        net.node(1).begin_drain().await.unwrap();
-        net.advance(Duration::from_secs(1)).await;
-        assert!(sinks[1].count() < 500, "the inbox takes 6,144 messages of one origin, and some must still wait");
-        sinks[1].pause(0);
-        assert!(net.until(MINUTE, |_| sinks[1].has_all(7_000)).await, "{} have run", sinks[1].count());
+        let _held = tokio::task::spawn_local(async move { all.gossip(Note(1, Vec::new())).await });
+        net.advance(Duration::from_millis(10)).await;
+        assert_eq!(sinks[1].count(), 0);
+        net.node(1).refuse_calls();
+        assert!(net.until(MINUTE, |_| sinks[1].count() == 2).await, "{:?}", sinks[1].got());
     });
 }
 
@@ -196,10 +199,13 @@ fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_mi
         let missed = 16_000 - sinks[2].count() as u64;
         assert!(missed > 0 && sinks[2].got().is_sorted());
         assert_eq!(failures(&net.node(2), "rumor", "gap").await, missed);
-        loop {
-            if let Event::Gap { gid, origin, missed: reported } = events.next().await.unwrap() {
-                break assert_eq!((gid.as_str(), origin, reported), (net.group(), net.addr(0).nid(), missed));
+        let mut reported = 0;
+        while reported < missed {
+            if let Event::Gap { gid, origin, missed } = events.next().await.unwrap() {
+                assert_eq!((gid.as_str(), origin), (net.group(), net.addr(0).nid()));
+                reported += missed;
             }
         }
+        assert_eq!(reported, missed);
     });
 }
