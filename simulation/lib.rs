@@ -35,8 +35,12 @@
 //!
 //! A node with a disk ([`Simulation::disk`]) remembers its state after a restart, as a node with a folder for it does.
 //!
-//! The simulation has limits. It models no bandwidth, so that a large message is as fast as a small one. Disks are slow, but
-//! never full. A clock can have a wrong rate and a wrong offset, but it does not jump while its node runs.
+//! Each node has a task set of its own. The simulator kills a node by dropping the set, and pauses it by not polling the set. All messages
+//! under way are on one agenda, so a message costs an entry and not a task. Nodes with the same view share it in memory.
+//!
+//! The simulation has limits. Only typed messages take links, and only with `Simulation::bandwidth`. Any other message is as fast
+//! when it is large as when it is small, and can be lost, repeated or overtaken. Disks are slow, but never full. A clock can have a
+//! wrong rate and a wrong offset, but it does not jump while its node runs.
 
 #![forbid(unsafe_code)]
 

@@ -10,6 +10,10 @@
 //!
 //! The node is the default service of the application, or of a scope that is the node's prefix. The application's own routes
 //! therefore win in whatever order they are registered.
+//!
+//! The prefix is part of the node's address (the key `mountedAt`), and not of its identity. Under a prefix, a call must name its group.
+//! Otherwise a caller that does not know the prefix `/shop`, and means the group `shop`, would reach a service of the node. Reference nodes
+//! ignore the key, so they can answer a node with a prefix but cannot call it.
 
 use std::{
     any::Any,

@@ -38,6 +38,9 @@
 //! | creates jobs that create jobs | the check between jobs; the engine replaces its heap |
 //! | is in a built-in function that never checks | the watchdog, which ends the process of the engine; another one starts |
 //!
+//! QuickJS checks for interrupts only in loops of JavaScript, and many of its built-in functions can run for hours. A process can be killed
+//! whatever it does, and it also contains a fault of the engine itself.
+//!
 //! An application that does not call `chinwag::init` has its engine on a thread, which cannot be killed: it is abandoned
 //! and ends when its built-in function returns. While [`ScriptSettings::stuck_engines`] of them run, shipped calls are
 //! refused. The simulator runs engines inline and counts interrupts instead of time, so that a run can be repeated.

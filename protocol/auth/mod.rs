@@ -27,6 +27,14 @@
 //! **One connection can carry many signed messages** ([`Messages`]), without a session: the node chooses a nonce for the connection, and
 //! each signature covers the nonce and the number of the message.
 //!
+//! **There are secrets, and no users.** All nodes of a cluster do the same things for each other, so one secret identifies a node, and two
+//! more identify tools and readers. A secret is never in a configuration, an argument or the environment: nodes send configurations to each
+//! other, and every user of a machine can read arguments.
+//!
+//! **Nodes have no keys of their own.** If each node signed what it says, no member could forge news of another one. But every node would
+//! have to verify every rumor, and the keys would need an authority, distribution and rotation. `SECURITY.md` lists the lies that remain
+//! possible.
+//!
 //! Answers are not signed, and nothing is encrypted: an attacker who can modify traffic can forge answers, and one who can read
 //! it sees everything. TLS protects against both.
 

@@ -8,6 +8,12 @@
 //!
 //! Nobody else can answer a request to the origin's address, so the answer decides. If it has another message, the node
 //! performs that one, too, and holds it instead. If the origin has not used the id yet, it skips the id.
+//!
+//! Performing nothing twice has priority. A node therefore performs the origin's message only if it can tell that this differs from the
+//! message that it has performed under the same id. `SECURITY.md` lists the cases in which it cannot tell.
+//!
+//! Protocol version 1 hashes the ids without the messages. During an upgrade, nodes of different versions therefore find a difference in
+//! every comparison, and compare once per tick for as long as they hold a rumor.
 
 use super::doubts::{Doubt, MarkedFor};
 use super::gossip::{Gossip, SEQUENCES_AHEAD};

@@ -4,6 +4,10 @@
 //! time that grows with the number of members. The number of rumors then grows at most with the logarithm of the number of newcomers.
 //! News of failures and returns does not wait. Views differ meanwhile, so nodes of a large cluster also wait longer before they
 //! compare them.
+//!
+//! While a node holds newcomers back, it states no hash of its view. Otherwise members would learn of them by comparisons, and each would
+//! spread them. While a large cluster grows fast, its members also give silent peers more time, because each false suspicion costs all of
+//! them two more rumors.
 
 use std::time::Duration;
 

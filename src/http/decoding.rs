@@ -1,4 +1,7 @@
 //! Which messages are decoded on the thread of the node, and which on another one.
+//!
+//! Decoding megabytes can take most of a second, and peers suspect a node that answers nobody for so long. Large messages are therefore
+//! decoded on another thread, one at a time.
 
 use chinwag_protocol::{
     value::Value,

@@ -17,6 +17,9 @@
 //!
 //! **One certificate for several nodes** (a wildcard such as `*.kitchen.example`, or one URI) admits its holders as members and does not
 //! tell them apart, so each of them can speak as any of these nodes.
+//!
+//! The server of actix-web can neither reload certificates nor keep stalled clients from using up its handshakes. The node's server is
+//! therefore assembled from the same parts, in `http/listen.rs`.
 
 mod accept;
 mod certificate;

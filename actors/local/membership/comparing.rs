@@ -1,4 +1,7 @@
 //! Compares views with a peer, page by page. Covers both the node that starts a comparison and the one that answers.
+//!
+//! A difference becomes a rumor only if most of the peer's members are unknown, which means that two clusters meet. Within one cluster it
+//! has been a rumor already, and a hundred nodes that join at once would otherwise start thousands.
 
 use std::{fmt, time::Duration};
 

@@ -1,4 +1,7 @@
 //! News about members, which gossip brings to every node.
+//!
+//! A node collects its news for a short time and sends them as one calm rumor. Without this bound, an overloaded machine would feed its own
+//! load: late probes cause suspicions, suspicions cause rumors, and rumors delay more probes.
 
 use std::time::Duration;
 
