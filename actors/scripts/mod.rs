@@ -28,6 +28,17 @@
 //! (`lockdown.js`), nor keep other code from using `globalThis` (`shared.js`). The code of the prompt and of `run` has an
 //! unlocked realm of its own. The node reads values without running code, and takes nothing from a global name.
 //!
+//! # The services of a group
+//!
+//! Code can assign an object to `distribution[gid].NAME`. All shipped code on that node then finds the object, with its variables, until
+//! the group is deleted or the engine is replaced. Other nodes cannot call it: they call the services that `routes.put` has put. The name
+//! does not fall back to the node's own service, because the two differ: `local.mem` holds values, and `distribution[gid].mem` finds the
+//! node that holds one. `distribution.util.distribute` names a function that makes such an object for each group from the group's
+//! configuration, when it is first used and after the group is put again. `examples/mapreduce.js` ships both kinds of services.
+//!
+//! A group or a service may have any name, such as `constructor`, because the route table is searched before `Object.prototype`. Only
+//! `node` and `util` cannot name a group.
+//!
 //! # What stops code that does not end
 //!
 //! | code that | is stopped by |
