@@ -43,6 +43,14 @@ pub(super) struct NewRumor {
 #[derive(Default)]
 pub(super) struct Own {
     pub window: Window<Nid>,
-    /// The rumors that have not started, each with what takes the future of its replies.
-    pub waiting: VecDeque<(Broadcast, oneshot::Sender<ReplyFuture>)>,
+    pub waiting: VecDeque<Waiting>,
+}
+
+/// A rumor of this node that has not started.
+pub(super) struct Waiting {
+    pub broadcast: Broadcast,
+    /// Takes the future of its replies.
+    pub start: oneshot::Sender<ReplyFuture>,
+    /// When it starts even if a member is too far behind.
+    pub due: Option<Duration>,
 }

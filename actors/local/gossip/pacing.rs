@@ -9,8 +9,6 @@
 //! The question also tells a member of rumors that it has not heard of, so that it asks for them or reports a gap.
 
 use actix::{ActorFutureExt as _, AsyncContext as _, Context, Handler, WrapFuture as _};
-#[cfg(doc)]
-use chinwag_protocol::rumor;
 use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, FromArguments as _, Reply, Rights},
     group::Entry,
@@ -23,6 +21,7 @@ use tokio::{sync::oneshot, time::timeout_at};
 
 use super::{
     actor::Gossip,
+    flow::Waiting,
     group::{GroupGossip, origin},
 };
 use crate::{
@@ -30,17 +29,26 @@ use crate::{
     wiring::messages::Broadcast,
 };
 
+#[cfg(doc)]
+use chinwag_protocol::rumor;
+
 /// The most rumors of a group that wait to start. A guess: more than a node admits calls.
 const MOST_WAITING: usize = 8_192;
 
 impl Gossip {
-    /// Starts a rumor of an application, once the earlier ones have started and no member is too far behind.
+    /// Starts a rumor of an application, once the earlier ones have started and no member is too far behind. A call of `gossip.send` starts
+    /// its rumor after half of its time in any case, so that one slow member does not make the calls of all origins fail.
     pub(super) fn start_in_turn(&mut self, broadcast: Broadcast, context: &mut Context<Gossip>) -> ReplyFuture {
         let (gid, left) = (broadcast.gid.clone(), broadcast.origin.time_left());
         let (start, mut started) = oneshot::channel();
+        // A caller with a deadline keeps half of it for the answers. The sender of a bundle has none, and sends it again.
+        let is_bundle = broadcast.remote.gid.is_local() && broadcast.remote.service == "gossip";
+        let due = (!is_bundle).then(|| self.state.now() + left / 2);
         let queued = self.drive(&gid, context, |group, _, _, _| {
             let waiting = &mut group.flow.own.get_or_insert_default().waiting;
-            (waiting.len() < MOST_WAITING).then(|| waiting.push_back((broadcast, start))).ok_or_else(behind)
+            (waiting.len() < MOST_WAITING)
+                .then(|| waiting.push_back(Waiting { broadcast, start, due }))
+                .ok_or_else(behind)
         });
         if let Err(why) = queued {
             return ready(Err(why));
@@ -61,7 +69,7 @@ impl Gossip {
         let Ok(entry) = self.state.groups.borrow().entry(gid).cloned() else { return };
         loop {
             let next = self.shared.groups.borrow_mut().get_mut(gid).and_then(|group| self.next_to_start(group, &entry));
-            let Some((broadcast, start)) = next else { break };
+            let Some(Waiting { broadcast, start, .. }) = next else { break };
             // the sender has not given up, because it runs on this thread
             drop(start.send(self.start(broadcast, context)));
         }
@@ -84,19 +92,16 @@ impl Gossip {
         }
     }
 
-    fn next_to_start(
-        &self,
-        group: &mut GroupGossip,
-        entry: &Entry,
-    ) -> Option<(Broadcast, oneshot::Sender<ReplyFuture>)> {
+    fn next_to_start(&self, group: &mut GroupGossip, entry: &Entry) -> Option<Waiting> {
         let (now, config, me) = (self.state.now(), group.config(), self.state.nid);
         let mut own = group.flow.own.take()?;
-        while own.waiting.front().is_some_and(|(_, start)| start.is_closed()) {
+        while own.waiting.front().is_some_and(|waiting| waiting.start.is_closed()) {
             own.waiting.pop_front();
         }
         let members =
             || entry.members.iter().map(|(_, member)| member.nid).filter(|nid| *nid != me && !group.is_reference(nid));
-        let admits = !own.waiting.is_empty() && own.window.admits(now, &config, members) && {
+        let is_due = own.waiting.front().is_some_and(|waiting| waiting.due.is_some_and(|due| due <= now));
+        let admits = !own.waiting.is_empty() && (own.window.admits(now, &config, members) || is_due) && {
             let has_room = !entry.members.contains(&me) || self.state.budgets.has_room_in_inbox(Client::NODE);
             let progress =
                 if has_room { Progress::Reached } else { Progress::Behind(self.inbox.unfinished(Client::NODE) as u64) };
