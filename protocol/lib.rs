@@ -11,7 +11,9 @@
 //! | *probes and verdicts*: who is alive | [`swim`] |
 //! | *facts*: what each node says of itself, which every member holds | [`facts`] |
 //! | *requests* of these protocols from node to node | [`peer`] |
-//! | *call streams*: many calls at a time over one connection | [`stream`] |
+//! | *links*: many calls at a time over one connection | [`link`] |
+//! | *topics* and who is present in them | [`topics`] |
+//! | *shared values*: maps and counters on which all members converge | [`values`] |
 //!
 //! | what each node decides on its own | where |
 //! |---|---|
@@ -97,6 +99,7 @@ pub mod call;
 mod chance;
 mod deprecated;
 pub mod durable;
+pub mod envelope;
 pub mod facts;
 pub mod fanout;
 pub mod group;
@@ -119,8 +122,11 @@ pub mod singleton;
 
 mod stringify;
 pub mod swim;
+pub mod topics;
 pub mod turns;
 pub mod value;
+pub mod values;
+pub mod watcher;
 pub mod wire;
 
 pub use chance::Chance;

@@ -129,6 +129,14 @@ pub fn hash_key<K: Serialize + ?Sized>(key: &K) -> Result<u64, ConversionError> 
     Ok(hash.0)
 }
 
+/// Returns a hash of some bytes that is the same on every node, and whose bits are all usable.
+pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
+    let mut hash = Fnv(0xcbf2_9ce4_8422_2325);
+    // writing to a hash cannot fail
+    let _ = io::Write::write(&mut hash, bytes);
+    mix(hash.0)
+}
+
 /// The 64-bit FNV-1a hash of what is written to it.
 struct Fnv(u64);
 

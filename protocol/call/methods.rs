@@ -48,7 +48,7 @@ impl Call {
     /// ```
     pub fn needs(&self) -> Rights {
         match (self.service.as_str(), self.method.as_str()) {
-            ("keyring", _) if self.gid.is_local() => Rights::PROTOCOL,
+            ("keyring", _) | ("comm", "compare" | "feed" | "merge") if self.gid.is_local() => Rights::PROTOCOL,
             ("status", "spawn") => Rights::CALL.or(Rights::SPAWN),
             ("status", "drain" | "stop") => Rights::CALL.or(Rights::STOP),
             _ if self.is_protocol() => Rights::PROTOCOL,

@@ -12,6 +12,7 @@
 //! | the cluster, the members and their lives | the node joins again through them |
 //! | the groups, with the members that are away | a cluster whose nodes all restart has its groups again |
 //! | tags that were set, and services that were put permanently | |
+//! | the shared values of each group | they survive a restart of all members |
 //! | the gossip that it has performed, per group | it performs nothing twice, and then what it missed |
 //!
 //! # What holds
@@ -32,8 +33,10 @@ mod memory;
 mod recorder;
 #[cfg(test)]
 mod tests;
+mod values;
 
 pub use entry::{Change, Entries};
 pub use file::{Contents, FILE_VERSION, FileError, MAX_FILE_BYTES, append, apply, create, read};
 pub use memory::{Memory, RESERVED_LIVES, Service};
 pub use recorder::Recorder;
+pub use values::read_values;

@@ -8,6 +8,7 @@ use std::{
 use super::{
     entry::{self, Change, Entry},
     memory::{Memory, RESERVED_LIVES, Service},
+    values,
 };
 use crate::{
     call::Rights,
@@ -18,6 +19,7 @@ use crate::{
     rumor::{Content, Gossip, SeenChange},
     swim::{ClusterId, Status, Swim},
     value::Value,
+    values::Replica,
     wire::EncodeError,
 };
 
@@ -240,6 +242,11 @@ impl Recorder {
                 self.push(&Entry::Entered { gid: gid.clone(), numbered, opaque });
             }
         }
+    }
+
+    /// Records the shared values of a group.
+    pub fn values(&mut self, gid: &Gid, replica: &mut Replica) {
+        values::changes(gid, replica).into_iter().for_each(|change| self.take_in(change));
     }
 
     /// Forgets the gossip of groups that the node no longer remembers.

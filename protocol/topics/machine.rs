@@ -1,0 +1,529 @@
+//! [`Topics`]: the state machine of one node in one group.
+
+mod receiving;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    directory::{Directory, EntryId, Introduction, MOST_STATED_BYTES, Presence},
+    feed::{Failure, Feed, PATIENCE},
+    queue::{Delivery, Gap, Queues},
+    wire::{Answer, ITEM_BYTES, Item, Outcome, Request, Sender},
+};
+use crate::{
+    call::{CallError, ErrorKind},
+    envelope::check_length,
+    identity::Nid,
+    packed::Packed,
+    routing::hash_bytes,
+    value::Text,
+    watcher::{Difference, Watcher},
+};
+
+/// The longest name of a topic, and the longest key of an entry, in bytes.
+pub const MOST_NAME_BYTES: usize = 1 << 10;
+
+/// The largest message, in bytes. With the rest of a batch, and as Base64, it fits into a request.
+pub const MOST_MESSAGE_BYTES: usize = 4 << 20;
+
+/// The largest state of an entry, in bytes. Every member holds it.
+pub const MOST_STATE_BYTES: usize = 64 << 10;
+
+/// The most changes that are kept for a feed. One that is further behind begins again. This is twice the most statements.
+const MOST_CHANGES: u64 = 2 * (MOST_STATED_BYTES / ITEM_BYTES) as u64;
+
+/// How often a node with statements contacts the next member, in case that was restarted unnoticed. A guess.
+const ROUND: Duration = Duration::from_secs(5);
+
+/// The number of bits in which a node remembers the topics that it has published on. Two topics with one bit can cause a needless gap.
+const PUBLISHED_BITS: usize = 1 << 18;
+
+/// The bounds of the topics in a group.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct TopicsConfig {
+    /// How long publishers wait for a member or a subscriber that takes nothing. Default: 10 s.
+    pub stall_time: Duration,
+    /// The bytes of the messages that subscribers have yet to take, and again of the statements of the other members. Default: 256 MiB.
+    pub most_bytes: usize,
+}
+
+impl Default for TopicsConfig {
+    fn default() -> TopicsConfig {
+        TopicsConfig { stall_time: Duration::from_secs(10), most_bytes: 256 << 20 }
+    }
+}
+
+/// What a node holds and has counted of the topics in a group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TopicFigures {
+    /// The topics with a subscriber or an entry on any member.
+    pub topics: u64,
+    /// The subscribers on this node.
+    pub subscribers: u64,
+    /// The entries of presence on this node.
+    pub tracked: u64,
+    /// The messages that this node has published.
+    pub published: u64,
+    /// The same, once for each member that they were meant for.
+    pub sent: u64,
+    /// The messages that members have brought.
+    pub received: u64,
+    /// The gaps that subscribers have taken.
+    pub gaps: u64,
+    /// The bytes of this node's subscriptions and entries.
+    pub stated_bytes: u64,
+    /// The bytes of those of the other members.
+    pub member_bytes: u64,
+    /// The bytes that subscribers have yet to take.
+    pub queued_bytes: u64,
+}
+
+/// A request that the driver has to make. Its outcome goes to [`Topics::answered`].
+#[derive(Debug)]
+pub struct Sending {
+    /// The member.
+    pub to: Nid,
+    /// Tells the request from earlier ones.
+    pub token: u64,
+    /// The request.
+    pub request: Request,
+}
+
+/// Another member.
+#[derive(Debug, Default)]
+struct Peer {
+    process: Option<u64>,
+    feed: Feed,
+    /// The id of the member's feed to this node, and the number of its next batch.
+    incoming: Option<(u64, u64)>,
+    /// The id with which the member's last `Open` was answered.
+    offered: Option<u64>,
+    /// Since when this node may lack statements of the member.
+    unknown_since: Option<Duration>,
+    stated_bytes: usize,
+    /// Whether any topic may refer to the member.
+    has_traces: bool,
+    /// The topics that were full after the member's messages.
+    full: BTreeSet<Text>,
+}
+
+/// The topics of one node in one group. Every method that takes `now` and returns `false` or `None` has to be called again later.
+#[derive(Debug)]
+pub struct Topics {
+    me: Nid,
+    process: u64,
+    config: TopicsConfig,
+    directory: Directory,
+    queues: Queues,
+    peers: BTreeMap<Nid, Peer>,
+    is_member: bool,
+    /// Whether this node uses topics itself, and does not only hold the statements of others.
+    is_active: bool,
+    is_ending: bool,
+    /// The topics that this node has published on, as a set of hashes. It is empty until the first message.
+    published: Vec<u64>,
+    /// The last id of a subscriber, an entry, a watcher, a feed or a request.
+    last_id: u64,
+    /// The member that was contacted last in the round, and when.
+    round: (Option<Nid>, Duration),
+    figures: TopicFigures,
+}
+
+impl Topics {
+    /// Returns the topics of a node that is no member yet. `process` has to differ from that of its earlier machines.
+    pub fn new(me: Nid, process: u64, config: TopicsConfig) -> Topics {
+        Topics {
+            me,
+            process,
+            config,
+            directory: Directory::new(me),
+            queues: Queues::new(config.most_bytes, config.stall_time),
+            peers: BTreeMap::new(),
+            is_member: false,
+            is_active: false,
+            is_ending: false,
+            published: Vec::new(),
+            last_id: 0,
+            round: (None, Duration::ZERO),
+            figures: TopicFigures::default(),
+        }
+    }
+
+    /// Sets the members. A node that is not among them has no peers.
+    pub fn set_members(&mut self, now: Duration, members: impl IntoIterator<Item = Nid>) {
+        let mut members: BTreeSet<Nid> = members.into_iter().collect();
+        let was_member = self.is_member;
+        self.is_member = members.remove(&self.me);
+        members.retain(|_| self.is_member);
+        for gone in self.peers.keys().filter(|peer| !members.contains(peer)).copied().collect::<Vec<_>>() {
+            self.forget(now, gone, true);
+            self.peers.remove(&gone);
+        }
+        for member in members {
+            self.peers.entry(member).or_insert_with(|| {
+                let mut peer = Peer { unknown_since: Some(now), ..Peer::default() };
+                // a member that returns may not know that its statements were dropped
+                if was_member {
+                    peer.feed.contact();
+                }
+                peer
+            });
+        }
+    }
+
+    /// Returns whether this node is a member of the group.
+    pub fn is_member(&self) -> bool {
+        self.is_member
+    }
+
+    /// Finds out whether a member still is the process that it was.
+    pub fn contact(&mut self, member: &Nid) {
+        self.peers.get_mut(member).into_iter().for_each(|peer| peer.feed.contact());
+    }
+
+    /// Returns the subscribers and watchers that have something to take. The id 0 means that publishers may go on.
+    pub fn woken(&mut self) -> &mut Vec<u64> {
+        &mut self.queues.woken
+    }
+
+    /// Returns what the node holds and has counted.
+    pub fn figures(&self) -> TopicFigures {
+        let (topics, subscribers) = (self.directory.topics.len() as u64, self.queues.len() as u64);
+        TopicFigures { topics, subscribers, queued_bytes: self.queues.bytes as u64, ..self.figures }
+    }
+
+    fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Makes the node greet all members, when it first uses topics.
+    fn activate(&mut self, now: Duration) {
+        if !std::mem::replace(&mut self.is_active, true) {
+            self.peers.values_mut().filter_map(|peer| peer.unknown_since.as_mut()).for_each(|since| *since = now);
+        }
+    }
+
+    /// Takes room for a subscription or an entry.
+    fn charge(&mut self, topic: &Text, bytes: usize) -> Result<(), CallError> {
+        check_length("the name of a topic", topic.len(), MOST_NAME_BYTES)?;
+        if self.figures.stated_bytes as usize + bytes > MOST_STATED_BYTES {
+            let why = format!("the subscriptions and entries of a node may take {MOST_STATED_BYTES} bytes in a group");
+            return Err(CallError::new(ErrorKind::Busy, why));
+        }
+        self.figures.stated_bytes += bytes as u64;
+        Ok(())
+    }
+
+    /// Adds a subscriber. Returns its id, and the version that has to be [established](Topics::establish).
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`] if the name is too long, and [`ErrorKind::Busy`] past [`MOST_STATED_BYTES`].
+    pub fn subscribe(&mut self, now: Duration, name: &Text) -> Result<(u64, u64), CallError> {
+        self.charge(name, ITEM_BYTES + name.len())?;
+        self.activate(now);
+        let id = self.next_id();
+        self.queues.add(id);
+        let is_first = self.directory.change(name, |topic| {
+            topic.subscribers.push(id);
+            topic.subscribers.len() == 1
+        });
+        if is_first {
+            self.directory.note((name.clone(), 0), true);
+        }
+        Ok((id, self.directory.version))
+    }
+
+    /// Returns whether a subscriber gets every message from now on, or a gap.
+    pub fn establish(&mut self, now: Duration, name: &Text, version: u64) -> bool {
+        let is_confirmed = self.is_confirmed(now, version);
+        self.directory.change(name, |topic| {
+            topic.is_established |= is_confirmed;
+            topic.is_established
+        })
+    }
+
+    /// Returns whether every member that answers has this node's statements up to a version.
+    pub fn is_confirmed(&self, now: Duration, version: u64) -> bool {
+        self.peers.values().all(|peer| peer.feed.has_confirmed(version) || peer.feed.is_left_behind(now, PATIENCE))
+    }
+
+    /// Removes a subscriber, a watcher or an entry.
+    pub fn remove(&mut self, name: &Text, id: u64) {
+        let (me, woken) = (self.me, &mut self.queues.woken);
+        let (bytes, withdrawn) = self.directory.change(name, |topic| {
+            if let Ok(place) = topic.subscribers.binary_search(&id) {
+                topic.subscribers.remove(place);
+                if topic.subscribers.is_empty() {
+                    (topic.is_established, topic.publishers) = (false, Vec::new());
+                }
+                return (ITEM_BYTES + name.len(), topic.subscribers.is_empty().then_some(0));
+            }
+            topic.watchers.remove(&id);
+            topic.set_present((me, id), None, woken).map_or((0, None), |presence| (presence.bytes(name), Some(id)))
+        });
+        self.queues.remove(id);
+        self.figures.stated_bytes -= bytes as u64;
+        self.figures.tracked -= u64::from(withdrawn == Some(id));
+        if let Some(id) = withdrawn {
+            self.directory.note((name.clone(), id), false);
+        }
+    }
+
+    /// Takes what waits for a subscriber.
+    pub fn take(&mut self, id: u64) -> Option<Delivery> {
+        self.queues.take(id).inspect(|delivery| self.figures.gaps += u64::from(matches!(delivery, Delivery::Gap(_))))
+    }
+
+    /// Says whether a subscriber is away. Publishers do not wait for it then, and it gets a gap if its queue overflows.
+    pub fn set_away(&mut self, id: u64, is_away: bool) {
+        self.queues.set_away(id, is_away);
+    }
+
+    /// Adds an entry of presence, or replaces the one with this id. Returns its id, and the version that has it.
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`] if a part is too long, and [`ErrorKind::Busy`] past [`MOST_STATED_BYTES`].
+    pub fn track(
+        &mut self,
+        now: Duration,
+        name: &Text,
+        id: Option<u64>,
+        presence: Presence,
+    ) -> Result<(u64, u64), CallError> {
+        check_length("the key of an entry", presence.key.len(), MOST_NAME_BYTES)?;
+        check_length("the state of an entry", presence.state.bytes().len(), MOST_STATE_BYTES)?;
+        self.charge(name, presence.bytes(name))?;
+        self.activate(now);
+        let entry = (self.me, id.unwrap_or_else(|| self.next_id()));
+        match self.directory.change(name, |topic| topic.set_present(entry, Some(presence), &mut self.queues.woken)) {
+            Some(replaced) => self.figures.stated_bytes -= replaced.bytes(name) as u64,
+            None => self.figures.tracked += 1,
+        }
+        self.directory.note((name.clone(), entry.1), true);
+        Ok((entry.1, self.directory.version))
+    }
+
+    /// Iterates over the entries of a topic.
+    pub fn present(&self, name: &str) -> impl Iterator<Item = (&EntryId, &Presence)> + use<'_> {
+        self.directory.topics.get(name).into_iter().flat_map(|topic| &topic.present)
+    }
+
+    /// Adds a watcher of the entries of a topic, which first learns those that there are. Returns its id.
+    pub fn watch(&mut self, now: Duration, name: &Text) -> u64 {
+        self.activate(now);
+        let id = self.next_id();
+        self.directory.change(name, |topic| topic.watchers.insert(id, Watcher::new(topic.present.clone())));
+        id
+    }
+
+    /// Takes what a watcher has yet to learn.
+    pub fn take_change(&mut self, name: &str, id: u64) -> Option<Difference<EntryId, Presence>> {
+        self.directory.topics.get_mut(name)?.watchers.get_mut(&id)?.take()
+    }
+
+    /// Returns whether this node has the statements of every member that answers.
+    pub fn knows_members(&mut self, now: Duration) -> bool {
+        self.activate(now);
+        let is_awaited = |peer: &Peer| {
+            peer.unknown_since
+                .is_some_and(|since| now.saturating_sub(since) < PATIENCE && !peer.feed.is_left_behind(now, PATIENCE))
+        };
+        !self.peers.values().any(is_awaited)
+    }
+
+    /// Publishes a message, unless it has to wait. Returns whether the publisher then has to wait for its
+    /// [introduction](Topics::has_introduced).
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`] if the name or the message is too long, and [`ErrorKind::Stopping`] after [`end`](Topics::end).
+    pub fn publish(&mut self, now: Duration, name: &Text, message: &Packed) -> Result<Option<bool>, CallError> {
+        check_length("the name of a topic", name.len(), MOST_NAME_BYTES)?;
+        check_length("the message", message.bytes().len(), MOST_MESSAGE_BYTES)?;
+        if self.is_ending {
+            return Err(CallError::stopping("the node is stopping, and publishes nothing any more"));
+        }
+        if !self.knows_members(now) {
+            return Ok(None);
+        }
+        let mut is_first = false;
+        if let Some(topic) = self.directory.topics.get_mut(name) {
+            let holds_up = |(member, _): &(Nid, _)| {
+                self.peers.get(member).is_some_and(|peer| peer.feed.holds_up(now, name, self.config.stall_time))
+            };
+            if topic.audience.iter().any(holds_up) || self.queues.hold_up(now, &topic.subscribers) {
+                return Ok(None);
+            }
+            for (member, introduction) in &mut topic.audience {
+                self.peers
+                    .get_mut(member)
+                    .into_iter()
+                    .for_each(|peer| peer.feed.push(Item::Message(name.clone(), message.clone())));
+                if *introduction != Introduction::Taken {
+                    (*introduction, is_first) = (Introduction::Sent, true);
+                }
+            }
+            self.figures.sent += topic.audience.len() as u64;
+            self.queues.push(now, &topic.subscribers, self.me, message);
+        }
+        self.published.resize(PUBLISHED_BITS / 64, 0);
+        let (word, bit) = bit_of(name);
+        self.published[word] |= bit;
+        self.figures.published += 1;
+        Ok(Some(is_first))
+    }
+
+    /// Returns whether every member that answers, and that a message on the topic was sent to, has had one. It reports a gap from then on
+    /// if this node disappears.
+    pub fn has_introduced(&self, now: Duration, name: &str) -> bool {
+        let is_awaited = |(member, introduction): &(Nid, Introduction)| {
+            let feed = self.peers.get(member).map(|peer| &peer.feed);
+            *introduction == Introduction::Sent
+                && feed.is_some_and(|feed| feed.has_messages() && !feed.is_left_behind(now, PATIENCE))
+        };
+        !self.directory.topics.get(name).is_some_and(|topic| topic.audience.iter().any(is_awaited))
+    }
+
+    /// Tells the members that this node stops, after its last messages.
+    pub fn end(&mut self) {
+        if !std::mem::replace(&mut self.is_ending, true) && self.is_active {
+            self.peers.values_mut().for_each(|peer| peer.feed.push(Item::End));
+        }
+    }
+
+    /// Returns whether every member that answers has taken all messages.
+    pub fn is_flushed(&self, now: Duration) -> bool {
+        self.peers.values().all(|peer| !peer.feed.has_messages() || peer.feed.is_left_behind(now, PATIENCE))
+    }
+
+    /// Returns the requests to make now, and when to call this again at the latest.
+    pub fn requests(&mut self, now: Duration) -> (Vec<Sending>, Option<Duration>) {
+        let (version, has_statements) = (self.directory.version, self.directory.has_statements());
+        if has_statements && now >= self.round.1 + ROUND {
+            let next = self.peers.keys().find(|peer| Some(**peer) > self.round.0).or(self.peers.keys().next()).copied();
+            next.iter().for_each(|member| self.contact(member));
+            self.round = (next, now);
+        }
+        let (mut requests, mut wake, mut oldest) =
+            (Vec::new(), has_statements.then_some(self.round.1 + ROUND), version);
+        for (member, peer) in &mut self.peers {
+            if peer.feed.sent().is_some_and(|sent| version - sent > MOST_CHANGES) {
+                peer.feed.reopen();
+            }
+            match peer.feed.due(self.is_active.then_some(version)) {
+                Some(due) if due <= now => {
+                    self.last_id += 1;
+                    let batch = peer.feed.ask(now, self.last_id, &self.directory);
+                    let sender =
+                        Sender { process: self.process, holds: peer.incoming.map(|(feed, _)| feed), has_statements };
+                    requests.push(Sending { to: *member, token: self.last_id, request: Request { sender, batch } });
+                }
+                due => wake = wake.into_iter().chain(due).min(),
+            }
+            oldest = oldest.min(peer.feed.sent().unwrap_or(version));
+        }
+        self.directory.forget_changes_before(oldest);
+        (requests, wake)
+    }
+
+    /// Takes the outcome of a request.
+    pub fn answered(&mut self, now: Duration, member: Nid, token: u64, answer: Result<Answer, Failure>) {
+        let is_current =
+            |topics: &Topics| topics.peers.get(&member).is_some_and(|peer| peer.feed.asking == Some(token));
+        if let Some(answer) =
+            answer.as_ref().ok().filter(|answer| is_current(self) && !matches!(answer.outcome, Outcome::Refused))
+        {
+            // this gives the feed up if the member is another process now
+            self.meet(now, member, answer.sender, false);
+        }
+        let Some(Peer { feed, .. }) = self.peers.get_mut(&member).filter(|peer| peer.feed.asking == Some(token)) else {
+            return;
+        };
+        feed.asking = None;
+        match answer.map(|answer| answer.outcome) {
+            Ok(Outcome::Opened(id)) => feed.opened(id, self.directory.version),
+            Ok(Outcome::Unknown) => feed.reopen(),
+            Ok(Outcome::Refused) => feed.failed(now, Failure::Silent),
+            Err(failure) => feed.failed(now, failure),
+            Ok(Outcome::Taken(full)) => {
+                let (batch, mut last) = (feed.taken(now, full), None);
+                for item in batch.iter().flat_map(|batch| batch.items.iter()) {
+                    match item {
+                        Item::Message(name, _) | Item::Gap(name, _) if last.replace(name) != Some(name) => {
+                            if let Some(topic) = self.directory.topics.get_mut(name)
+                                && let Ok(place) = topic.place_of(&member)
+                            {
+                                topic.audience[place].1 = Introduction::Taken;
+                            }
+                        }
+                        Item::Interest(name, false)
+                            if self.directory.topics.get(name).is_some_and(|topic| topic.is_established) =>
+                        {
+                            feed.push(Item::Late(name.clone()));
+                        }
+                        _ => {}
+                    }
+                }
+            }
+        }
+    }
+
+    /// Takes what a member says of itself in a request or an answer.
+    fn meet(&mut self, now: Duration, member: Nid, sender: Sender, is_request: bool) {
+        let Some(peer) = self.peers.get_mut(&member) else { return };
+        if peer.process.replace(sender.process).is_some_and(|former| former != sender.process) {
+            peer.feed.reopen();
+            self.forget(now, member, true);
+        }
+        let Some(peer) = self.peers.get_mut(&member) else { return };
+        peer.feed.heard();
+        if !sender.has_statements {
+            peer.unknown_since = None;
+        }
+        // an answer says it by its outcome
+        if is_request && self.directory.has_statements() && sender.holds != peer.feed.id() {
+            peer.feed.contact();
+        }
+    }
+
+    /// Drops the feed of a member, and what it has stated. `may_have_lost` says that it may not have sent all its messages.
+    fn forget(&mut self, now: Duration, member: Nid, may_have_lost: bool) {
+        let Some(peer) = self.peers.get_mut(&member) else { return };
+        self.figures.member_bytes -= std::mem::take(&mut peer.stated_bytes) as u64;
+        peer.incoming = None;
+        peer.unknown_since.get_or_insert(now);
+        if !std::mem::take(&mut peer.has_traces) {
+            return;
+        }
+        let queues = &mut self.queues;
+        self.directory.change_all(|topic| {
+            if may_have_lost && topic.publishers.contains(&member) {
+                queues.push_gap(&topic.subscribers, Gap { publisher: Some(member), missed: None });
+            }
+            topic.publishers.retain(|publisher| *publisher != member);
+            topic.audience.retain(|(listener, _)| *listener != member);
+            for id in topic.present.range((member, 0)..=(member, u64::MAX)).map(|(id, _)| *id).collect::<Vec<_>>() {
+                topic.set_present(id, None, &mut queues.woken);
+            }
+        });
+    }
+
+    fn has_published(&self, name: &str) -> bool {
+        let (word, bit) = bit_of(name);
+        self.published.get(word).is_some_and(|word| word & bit != 0)
+    }
+}
+
+/// Returns the word and the bit of a topic among those that a node has published on.
+fn bit_of(name: &str) -> (usize, u64) {
+    let place = hash_bytes(name.as_bytes()) as usize % PUBLISHED_BITS;
+    (place / 64, 1 << (place % 64))
+}

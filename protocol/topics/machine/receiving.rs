@@ -1,0 +1,139 @@
+//! Takes the feeds of the other members.
+
+use std::time::Duration;
+
+use super::Topics;
+use crate::{
+    identity::Nid,
+    routing::mix,
+    topics::{
+        directory::{Introduction, Presence},
+        queue::Gap,
+        wire::{Answer, Batch, ITEM_BYTES, Item, Outcome, Request, Sender},
+    },
+    value::Text,
+};
+
+/// The most full topics that an answer names. Publishers do not wait on the others, whose subscribers get gaps once memory runs out.
+const MOST_FULL: usize = 4_096;
+
+impl Topics {
+    /// Answers a request of a member.
+    pub fn receive(&mut self, now: Duration, from: Nid, request: Request) -> Answer {
+        self.meet(now, from, request.sender, true);
+        let outcome = self.take_batch(now, from, request.batch).unwrap_or(Outcome::Refused);
+        let holds = self.peers.get(&from).and_then(|peer| peer.incoming).map(|(feed, _)| feed);
+        Answer {
+            sender: Sender { process: self.process, holds, has_statements: self.directory.has_statements() },
+            outcome,
+        }
+    }
+
+    fn take_batch(&mut self, now: Duration, from: Nid, batch: Option<Batch>) -> Option<Outcome> {
+        let id = mix(self.process.wrapping_add(self.next_id()));
+        let peer = self.peers.get_mut(&from)?;
+        let Some(Batch { feed, number, items }) = batch else {
+            return Some(Outcome::Opened(*peer.offered.get_or_insert(id)));
+        };
+        if peer.offered.take_if(|offered| *offered == feed).is_some() {
+            self.forget(now, from, true);
+            self.peers.get_mut(&from)?.incoming = Some((feed, 0));
+        }
+        let peer = self.peers.get_mut(&from)?;
+        let Some((_, next)) = peer.incoming.as_mut().filter(|(known, _)| *known == feed) else {
+            return Some(Outcome::Unknown);
+        };
+        if number >= *next {
+            let grows = || items.iter().any(|item| matches!(item, Item::Interest(..) | Item::Present(..)));
+            if self.figures.member_bytes as usize >= self.config.most_bytes && grows() {
+                return None;
+            }
+            *next = number.saturating_add(1);
+            for item in items.iter() {
+                self.take_item(now, from, item);
+            }
+        }
+        let (full, topics) = (&mut self.peers.get_mut(&from)?.full, &self.directory.topics);
+        full.retain(|name| topics.get(name).is_some_and(|topic| self.queues.hold_up(now, &topic.subscribers)));
+        Some(Outcome::Taken(full.iter().take(MOST_FULL).cloned().collect()))
+    }
+
+    fn take_item(&mut self, now: Duration, from: Nid, item: &Item) -> Option<()> {
+        match item {
+            Item::Message(name, _) | Item::Gap(name, _) => {
+                self.figures.received += u64::from(matches!(item, Item::Message(..)));
+                let topic = self.directory.topics.get_mut(name).filter(|topic| !topic.subscribers.is_empty())?;
+                if let Err(place) = topic.publishers.binary_search(&from) {
+                    topic.publishers.insert(place, from);
+                    self.peers.get_mut(&from)?.has_traces = true;
+                }
+                match item {
+                    Item::Message(_, message) if self.queues.push(now, &topic.subscribers, from, message) => {
+                        self.peers.get_mut(&from)?.full.insert(name.clone());
+                    }
+                    Item::Gap(_, missed) => {
+                        self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed: *missed })
+                    }
+                    _ => {}
+                }
+            }
+            Item::Interest(name, is_late) => {
+                let is_new = self.directory.change(name, |topic| {
+                    let place = topic.place_of(&from);
+                    match place {
+                        // its subscribers may be others by now, which have had no message
+                        Ok(place) => topic.audience[place].1 = Introduction::Unsent,
+                        Err(place) => topic.audience.insert(place, (from, Introduction::Unsent)),
+                    }
+                    place.is_err()
+                });
+                self.account(from, if is_new { item.bytes() } else { 0 }, 0)?;
+                if is_new && *is_late {
+                    self.report_late(from, name)?;
+                }
+            }
+            Item::Late(name) => self.report_late(from, name)?,
+            Item::Withdrawn(name, 0) => {
+                self.directory
+                    .change(name, |topic| topic.place_of(&from).map(|place| topic.audience.remove(place)))
+                    .ok()?;
+                self.account(from, 0, ITEM_BYTES + name.len())?;
+            }
+            Item::Withdrawn(name, id) => self.set_present(from, name, *id, None)?,
+            Item::Present(name, id, key, state) => {
+                self.set_present(from, name, *id, Some(Presence { key: key.clone(), state: state.clone() }))?;
+            }
+            Item::Complete => self.peers.get_mut(&from)?.unknown_since = None,
+            Item::End => {
+                let incoming = self.peers.get(&from)?.incoming;
+                self.forget(now, from, false);
+                let peer = self.peers.get_mut(&from)?;
+                (peer.incoming, peer.unknown_since) = (incoming, None);
+            }
+        }
+        Some(())
+    }
+
+    fn set_present(&mut self, from: Nid, name: &Text, id: u64, presence: Option<Presence>) -> Option<()> {
+        let added = presence.as_ref().map_or(0, |presence| presence.bytes(name));
+        let former =
+            self.directory.change(name, |topic| topic.set_present((from, id), presence, &mut self.queues.woken));
+        self.account(from, added, former.map_or(0, |former| former.bytes(name)))
+    }
+
+    /// Counts the bytes of statements that a member has added and removed.
+    fn account(&mut self, member: Nid, added: usize, removed: usize) -> Option<()> {
+        let peer = self.peers.get_mut(&member)?;
+        (peer.stated_bytes, peer.has_traces) = (peer.stated_bytes + added - removed, true);
+        self.figures.member_bytes = self.figures.member_bytes + added as u64 - removed as u64;
+        Some(())
+    }
+
+    /// Tells a member that it may have missed messages before this node knew of its subscribers.
+    fn report_late(&mut self, member: Nid, name: &Text) -> Option<()> {
+        if self.has_published(name) {
+            self.peers.get_mut(&member)?.feed.push(Item::Gap(name.clone(), None));
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,150 @@
+//! [`Queues`]: the messages that the subscribers of this node have yet to take.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use super::wire::ITEM_BYTES;
+use crate::{identity::Nid, packed::Packed};
+
+/// How many bytes a subscriber can be behind until publishers wait. A guess: more than it takes between two questions of a publisher.
+const BEHIND: usize = 1 << 20;
+
+/// The same while half of the memory is taken, so that subscribers that have stalled leave room for the others.
+const BEHIND_IF_CROWDED: usize = 64 << 10;
+
+/// Messages that a subscriber does not get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// The node that has published them, or `None` if there may be several.
+    pub publisher: Option<Nid>,
+    /// How many they are, or `None` if nobody knows. There may be none then.
+    pub missed: Option<u64>,
+}
+
+/// What a subscriber takes next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// A message.
+    Message(Packed),
+    /// Messages are missing here.
+    Gap(Gap),
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// Each with its share of the memory, because the subscribers of a topic share a message.
+    waiting: VecDeque<(Delivery, usize)>,
+    bytes: usize,
+    /// Since when the queue is full and the subscriber has taken nothing.
+    full_since: Option<Duration>,
+    /// Whether the subscriber is known to be away, so that nobody waits for it.
+    is_away: bool,
+}
+
+impl Queue {
+    fn holds_up(&mut self, now: Duration, limit: usize, stall_time: Duration) -> bool {
+        self.bytes >= limit && !self.is_away && now.saturating_sub(*self.full_since.get_or_insert(now)) < stall_time
+    }
+
+    fn push_gap(&mut self, gap: Gap) {
+        match self.waiting.back_mut() {
+            Some((Delivery::Gap(last), _)) => {
+                last.publisher = last.publisher.filter(|_| last.publisher == gap.publisher);
+                last.missed = last.missed.zip(gap.missed).map(|(earlier, later)| earlier.saturating_add(later));
+            }
+            _ => self.waiting.push_back((Delivery::Gap(gap), 0)),
+        }
+    }
+}
+
+/// The queues of all subscribers, by their ids.
+#[derive(Debug)]
+pub(super) struct Queues {
+    queues: BTreeMap<u64, Queue>,
+    pub bytes: usize,
+    most_bytes: usize,
+    stall_time: Duration,
+    /// The readers that have something to take now. The id 0 stands for publishers that wait.
+    pub woken: Vec<u64>,
+}
+
+impl Queues {
+    pub(super) fn new(most_bytes: usize, stall_time: Duration) -> Queues {
+        Queues { queues: BTreeMap::new(), bytes: 0, most_bytes, stall_time, woken: Vec::new() }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.queues.len()
+    }
+
+    pub(super) fn add(&mut self, id: u64) {
+        self.queues.insert(id, Queue::default());
+    }
+
+    pub(super) fn remove(&mut self, id: u64) {
+        self.bytes -=
+            self.queues.remove(&id).iter().flat_map(|queue| &queue.waiting).map(|(_, share)| share).sum::<usize>();
+    }
+
+    pub(super) fn set_away(&mut self, id: u64, is_away: bool) {
+        if let Some(queue) = self.queues.get_mut(&id) {
+            (queue.is_away, queue.full_since) = (is_away, None);
+        }
+    }
+
+    fn limit(&self) -> usize {
+        if self.bytes < self.most_bytes / 2 { BEHIND } else { BEHIND_IF_CROWDED }
+    }
+
+    /// Returns whether publishers have to wait for one of these subscribers.
+    pub(super) fn hold_up(&mut self, now: Duration, subscribers: &[u64]) -> bool {
+        let limit = self.limit();
+        subscribers
+            .iter()
+            .any(|id| self.queues.get_mut(id).is_some_and(|queue| queue.holds_up(now, limit, self.stall_time)))
+    }
+
+    /// Gives subscribers a message, or a gap if they have no room. Returns whether publishers have to wait for one of them.
+    pub(super) fn push(&mut self, now: Duration, subscribers: &[u64], publisher: Nid, message: &Packed) -> bool {
+        let (limit, length, mut holds_up) = (self.limit(), message.bytes().len(), false);
+        for id in subscribers {
+            let Some(queue) = self.queues.get_mut(id) else { continue };
+            self.woken.extend(queue.waiting.is_empty().then_some(id));
+            // a full queue still takes what was under way when its publishers began to wait
+            if self.bytes < self.most_bytes && (queue.bytes < limit || queue.holds_up(now, limit, self.stall_time)) {
+                let share = ITEM_BYTES + length / subscribers.len();
+                queue.waiting.push_back((Delivery::Message(message.clone()), share));
+                (queue.bytes, self.bytes) = (queue.bytes + ITEM_BYTES + length, self.bytes + share);
+            } else {
+                queue.push_gap(Gap { publisher: Some(publisher), missed: Some(1) });
+            }
+            holds_up |= queue.holds_up(now, limit, self.stall_time);
+        }
+        holds_up
+    }
+
+    pub(super) fn push_gap(&mut self, subscribers: &[u64], gap: Gap) {
+        for id in subscribers {
+            let Some(queue) = self.queues.get_mut(id) else { continue };
+            self.woken.extend(queue.waiting.is_empty().then_some(id));
+            queue.push_gap(gap);
+        }
+    }
+
+    pub(super) fn take(&mut self, id: u64) -> Option<Delivery> {
+        let queue = self.queues.get_mut(&id)?;
+        let (delivery, share) = queue.waiting.pop_front()?;
+        if let Delivery::Message(message) = &delivery {
+            let left = queue.bytes - ITEM_BYTES - message.bytes().len();
+            self.woken.extend((left < BEHIND / 2 && queue.bytes >= BEHIND / 2).then_some(0));
+            (queue.bytes, self.bytes) = (left, self.bytes - share);
+        }
+        if queue.waiting.is_empty() {
+            queue.waiting.shrink_to(64);
+        }
+        queue.full_since = None;
+        Some(delivery)
+    }
+}

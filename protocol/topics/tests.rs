@@ -1,0 +1,248 @@
+use std::{collections::BTreeMap, time::Duration};
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::{
+    identity::{Nid, NodeAddr},
+    packed::Packed,
+    value::Text,
+};
+
+/// Machines whose requests the test carries.
+struct World {
+    nids: Vec<Nid>,
+    nodes: Vec<Topics>,
+    now: Duration,
+    /// The items that have been carried.
+    items: usize,
+    /// The requests that were carried, of which any can arrive again.
+    old: Vec<(usize, usize, Request)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fate {
+    Arrives,
+    RequestLost,
+    AnswerLost,
+}
+
+impl World {
+    fn new(nodes: usize) -> World {
+        let nids: Vec<Nid> = (0..nodes).map(|index| NodeAddr::new("127.0.0.1", index as u16 + 1).key()).collect();
+        let nodes =
+            (0..).zip(&nids).map(|(index, nid)| Topics::new(*nid, index << 32, TopicsConfig::default())).collect();
+        let mut world = World { nids, nodes, now: Duration::ZERO, items: 0, old: Vec::new() };
+        (0..world.nodes.len()).for_each(|node| world.see(node, None));
+        world
+    }
+
+    fn see(&mut self, node: usize, without: Option<usize>) {
+        let members = self.nids.iter().enumerate().filter(|(index, _)| Some(*index) != without).map(|(_, nid)| *nid);
+        self.nodes[node].set_members(self.now, members);
+    }
+
+    fn carry(&mut self, from: usize, fate: Fate) -> usize {
+        let (requests, _) = self.nodes[from].requests(self.now);
+        let count = requests.len();
+        for Sending { to, token, request } in requests {
+            let receiver = self.nids.iter().position(|nid| *nid == to).unwrap();
+            self.items += request.batch.as_ref().map_or(0, |batch| batch.items.len());
+            self.old.push((from, receiver, request.clone()));
+            let answer =
+                (fate != Fate::RequestLost).then(|| self.nodes[receiver].receive(self.now, self.nids[from], request));
+            self.nodes[from].answered(
+                self.now,
+                to,
+                token,
+                answer.filter(|_| fate == Fate::Arrives).ok_or(Failure::Silent),
+            );
+        }
+        count
+    }
+
+    fn settle(&mut self) {
+        for _ in 0..1_000 {
+            if (0..self.nodes.len()).map(|node| self.carry(node, Fate::Arrives)).sum::<usize>() == 0 {
+                return;
+            }
+        }
+        panic!("the machines keep talking");
+    }
+
+    fn subscribe(&mut self, node: usize, topic: &str) -> u64 {
+        let (id, version) = self.nodes[node].subscribe(self.now, &topic.into()).unwrap();
+        self.settle();
+        assert!(self.nodes[node].establish(self.now, &topic.into(), version));
+        id
+    }
+
+    fn publish(&mut self, node: usize, topic: &str, message: &Packed) -> bool {
+        self.nodes[node].publish(self.now, &topic.into(), message).unwrap().is_some()
+    }
+}
+
+#[test]
+fn a_change_costs_one_item_for_each_member_however_many_topics_there_are() {
+    for topics in [10, 10_000] {
+        let mut world = World::new(3);
+        (0..topics).for_each(|topic| drop(world.nodes[0].subscribe(world.now, &topic.to_string().into())));
+        world.settle();
+        let before = world.items;
+        let id = world.subscribe(0, "new");
+        world.nodes[0].remove(&"new".into(), id);
+        world.settle();
+        assert_eq!(world.items - before, 4);
+        assert_eq!(world.nodes[1].figures().topics, topics);
+    }
+}
+
+#[test]
+fn a_subscriber_that_takes_nothing_holds_up_its_topic_alone_and_only_for_the_stall_time() {
+    let (mut world, message) = (World::new(2), Packed::new(&"x".repeat(50_000)).unwrap());
+    let (slow, _) = (world.subscribe(0, "slow"), world.subscribe(0, "quick"));
+    world.nodes[1].knows_members(world.now);
+    let mut published = 0;
+    while {
+        world.settle();
+        world.publish(1, "slow", &message)
+    } {
+        published += 1;
+    }
+    assert!(published < 50 && world.publish(1, "quick", &message), "{published}");
+    world.now += TopicsConfig::default().stall_time;
+    world.settle();
+    assert!(world.publish(1, "slow", &message) && world.publish(1, "slow", &message));
+    world.settle();
+    let taken: Vec<_> = std::iter::from_fn(|| world.nodes[0].take(slow)).collect();
+    assert_eq!(taken[published..], [Delivery::Gap(Gap { publisher: Some(world.nids[1]), missed: Some(2) })]);
+}
+
+#[test]
+fn a_publisher_that_ends_in_order_leaves_no_gap_and_one_that_fails_does() {
+    let mut world = World::new(3);
+    let (id, other) = (world.subscribe(0, "room"), world.subscribe(0, "other"));
+    for node in [1, 2] {
+        world.nodes[node].knows_members(world.now);
+        world.settle();
+        assert!(world.publish(node, "room", &Packed::NOTHING));
+    }
+    world.nodes[1].end();
+    world.settle();
+    world.nodes[0].set_members(world.now, [world.nids[0]]);
+    let taken: Vec<_> = std::iter::from_fn(|| world.nodes[0].take(id)).skip(2).collect();
+    assert_eq!(taken, [Delivery::Gap(Gap { publisher: Some(world.nids[2]), missed: None })]);
+    assert_eq!(world.nodes[0].take(other), None);
+}
+
+#[test]
+fn oversized_names_messages_and_states_are_refused_with_their_limits() {
+    let (mut world, long) = (World::new(1), Text::from("x".repeat(MOST_NAME_BYTES + 1)));
+    let (node, now, room) = (&mut world.nodes[0], Duration::ZERO, Text::from("room"));
+    let bytes = |count| Packed::from(bytes::Bytes::from(vec![0; count]));
+    assert!(node.subscribe(now, &long).unwrap_err().message.contains("1024"));
+    assert!(node.publish(now, &room, &bytes(MOST_MESSAGE_BYTES + 1)).unwrap_err().message.contains("4194304"));
+    let mut track = |count| node.track(now, &room, None, Presence { key: "ada".into(), state: bytes(count) });
+    assert!(track(MOST_STATE_BYTES + 1).unwrap_err().message.contains("65536"));
+    assert!((0..600).find_map(|_| track(MOST_STATE_BYTES).err()).unwrap().message.contains("33554432"));
+}
+
+#[derive(Clone, Debug)]
+enum Event {
+    Subscribe,
+    Unsubscribe,
+    Track,
+    Publish(bool),
+    Carry(Fate),
+    Repeat(usize),
+    See(Option<usize>),
+    Wait(u64),
+}
+
+fn events() -> impl Strategy<Value = Vec<(usize, Event)>> {
+    let event = prop_oneof![
+        2 => Just(Event::Subscribe),
+        1 => Just(Event::Unsubscribe),
+        1 => Just(Event::Track),
+        8 => any::<bool>().prop_map(Event::Publish),
+        12 => Just(Event::Carry(Fate::Arrives)),
+        2 => Just(Event::Carry(Fate::RequestLost)),
+        2 => Just(Event::Carry(Fate::AnswerLost)),
+        1 => any::<usize>().prop_map(Event::Repeat),
+        1 => (0..6_usize).prop_map(|node| Event::See((node < 3).then_some(node))),
+        3 => (0..6_000_u64).prop_map(Event::Wait),
+    ];
+    prop::collection::vec((0..3_usize, event), 0..150)
+}
+
+/// A subscriber, with the number of the next message that it must get of each publisher once `subscribe` has returned.
+struct Subscriber {
+    node: usize,
+    id: u64,
+    version: u64,
+    next: Option<[u8; 3]>,
+}
+
+proptest! {
+    #[test]
+    fn under_any_failures_subscribers_get_each_message_or_a_gap_and_presence_converges(events in events()) {
+        let (mut world, room) = (World::new(3), Text::from("room"));
+        let (mut published, mut subscribers, mut tracked) = ([0_u8; 3], Vec::<Subscriber>::new(), BTreeMap::new());
+        for (node, event) in events {
+            let (now, machine) = (world.now, &mut world.nodes[node]);
+            match event {
+                Event::Subscribe => {
+                    let (id, version) = machine.subscribe(now, &room).unwrap();
+                    subscribers.push(Subscriber { node, id, version, next: None });
+                }
+                Event::Unsubscribe => subscribers.extract_if(.., |of| of.node == node).for_each(|of| machine.remove(&room, of.id)),
+                Event::Track => match tracked.remove(&node) {
+                    Some(id) => machine.remove(&room, id),
+                    None => drop(tracked.insert(node, machine.track(now, &room, None, Presence { key: "ada".into(), state: Packed::NOTHING }).unwrap().0)),
+                },
+                Event::Publish(is_large) => {
+                    let mut bytes = vec![0; if is_large { 200_000 } else { 2 }];
+                    bytes[..2].copy_from_slice(&[node as u8, published[node]]);
+                    published[node] += u8::from(machine.is_member() && world.publish(node, "room", &bytes::Bytes::from(bytes).into()));
+                }
+                Event::Carry(fate) => drop(world.carry(node, fate)),
+                Event::Repeat(which) => {
+                    if let Some((from, to, request)) = world.old.get(which % world.old.len().max(1)).cloned() {
+                        world.nodes[to].receive(now, world.nids[from], request);
+                    }
+                }
+                Event::See(without) => world.see(node, without),
+                Event::Wait(milliseconds) => world.now += Duration::from_millis(milliseconds),
+            }
+            for subscriber in subscribers.iter_mut().filter(|subscriber| subscriber.next.is_none()) {
+                subscriber.next = world.nodes[subscriber.node].establish(world.now, &room, subscriber.version).then_some(published);
+            }
+        }
+        (0..3).for_each(|node| world.see(node, None));
+        for _ in 0..4 {
+            world.now += Duration::from_secs(5);
+            world.settle();
+        }
+        for Subscriber { node, id, next, .. } in subscribers {
+            let Some(mut next) = next else { continue };
+            let (mut excused, mut last) = ([false; 3], [None; 3]);
+            while let Some(delivery) = world.nodes[node].take(id) {
+                match delivery {
+                    Delivery::Gap(gap) => (0..3).for_each(|of| excused[of] |= gap.publisher.is_none_or(|nid| nid == world.nids[of])),
+                    Delivery::Message(message) => {
+                        let (of, number) = (usize::from(message.bytes()[0]), message.bytes()[1]);
+                        prop_assert!(last[of].replace(number) < Some(number), "{number} of {of} is out of order");
+                        prop_assert!(std::mem::take(&mut excused[of]) || number <= next[of], "{} of {of} is missing on {node}", next[of]);
+                        next[of] = next[of].max(number + 1);
+                    }
+                }
+            }
+            prop_assert!((0..3).all(|of| excused[of] || next[of] == published[of]), "{node} has {next:?} of {published:?}");
+        }
+        let mut expected: Vec<EntryId> = tracked.into_iter().map(|(node, id)| (world.nids[node], id)).collect();
+        expected.sort_unstable();
+        for node in &world.nodes {
+            prop_assert_eq!(&node.present("room").map(|(id, _)| *id).collect::<Vec<_>>(), &expected);
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! [`Comparison`]: pulls from a peer what a replica lacks. The [module](super) shows the exchange.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    replica::{Entry, Key, Replica, WIDTH},
+    seen::{Dot, SEEN_PARTS, Seen},
+};
+use crate::call::{CallError, ErrorKind};
+
+/// The bytes of entries from which on an answer takes no more. A guess: a node reads them in a few milliseconds.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// The number of dots from which on a question takes no further bucket, and the most ranges in an answer. Each takes about 12 bytes.
+const MOST_DOTS: usize = 1 << 16;
+
+/// A request of a comparison.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Question(Asked);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Asked {
+    /// The hash of all entries, and those of the seen dots.
+    Summary(u64, [u64; SEEN_PARTS]),
+    Parts(Vec<u8>),
+    /// Each with the dots that the asking replica does not need.
+    Buckets(Vec<(u16, Vec<Dot>)>),
+}
+
+/// The answer to a [`Question`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Answer {
+    writer: u64,
+    told: Told,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Told {
+    Same,
+    /// The seen dots that differ, and the hash of each part.
+    Summary(Seen, Vec<u64>),
+    /// The hash of each bucket in the parts.
+    Parts(Vec<u64>),
+    /// The entries, and the dead dots of each bucket that has been answered in full.
+    Buckets(Vec<(Key, Entry)>, Vec<Vec<Dot>>),
+}
+
+impl Replica {
+    fn hashes_of_parts(&self) -> Vec<u64> {
+        let mut hashes = vec![0; WIDTH];
+        self.buckets.iter().for_each(|(index, bucket)| hashes[usize::from(*index) / WIDTH] ^= bucket.hash);
+        hashes
+    }
+
+    fn hash(&self) -> u64 {
+        self.buckets.values().fold(0, |hash, bucket| hash ^ bucket.hash)
+    }
+
+    fn hashes_of_buckets<'a>(&'a self, parts: &'a [u8]) -> impl Iterator<Item = (u16, u64)> + 'a {
+        let indices = parts
+            .iter()
+            .take(WIDTH)
+            .flat_map(|part| (0..WIDTH as u16).map(move |index| u16::from(*part) * WIDTH as u16 + index));
+        indices.map(|index| (index, self.buckets.get(&index).map_or(0, |bucket| bucket.hash)))
+    }
+
+    fn entries_of(&self, bucket: u16) -> impl Iterator<Item = (&Key, &Entry)> {
+        self.buckets.get(&bucket).into_iter().flat_map(|bucket| &bucket.entries).map(|(key, (entry, _))| (key, entry))
+    }
+
+    /// Answers a question of a peer.
+    pub fn answer(&self, Question(asked): Question) -> Answer {
+        let told = match asked {
+            Asked::Summary(hash, seen) if hash == self.hash() && seen == self.seen.hashes() => Told::Same,
+            Asked::Summary(_, seen) => {
+                Told::Summary(self.seen.differing_from(&seen, MOST_DOTS), self.hashes_of_parts())
+            }
+            Asked::Parts(parts) => Told::Parts(self.hashes_of_buckets(&parts).map(|(_, hash)| hash).collect()),
+            Asked::Buckets(buckets) => self.page(buckets),
+        };
+        Answer { writer: self.writer, told }
+    }
+
+    fn page(&self, buckets: Vec<(u16, Vec<Dot>)>) -> Told {
+        let (mut entries, mut dead, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for (bucket, theirs) in buckets {
+            let mut theirs: BTreeSet<Dot> = theirs.into_iter().collect();
+            for (key, entry) in self.entries_of(bucket).filter(|(_, entry)| !theirs.remove(&entry.dot)) {
+                if bytes >= PAGE_BYTES {
+                    return Told::Buckets(entries, dead);
+                }
+                bytes += entry.bytes(key);
+                entries.push((key.clone(), entry.clone()));
+            }
+            dead.push(theirs.into_iter().filter(|dot| self.seen.contains(*dot)).collect());
+        }
+        Told::Buckets(entries, dead)
+    }
+}
+
+impl Answer {
+    /// Returns whether the replicas have been found to differ.
+    pub fn shows_difference(&self) -> bool {
+        matches!(self.told, Told::Summary(..))
+    }
+}
+
+/// What a comparison does next.
+#[derive(Debug)]
+pub enum Step {
+    /// It asks the peer.
+    Ask(Question),
+    /// It has ended.
+    Done,
+}
+
+/// One comparison with one peer.
+#[derive(Debug)]
+pub struct Comparison {
+    /// The writer of this replica, and that of the peer's once it has answered. If either begins anew, what was compared is void.
+    writers: (u64, Option<u64>),
+    /// What the peer had seen at first. It counts as seen here only at the end, or entries that have yet to come would pass for dead.
+    seen: Seen,
+    parts: Vec<u8>,
+    buckets: VecDeque<u16>,
+    /// The dots that came for the first bucket, which may take several pages. Some of them can be dead here.
+    brought: Vec<Dot>,
+}
+
+impl Comparison {
+    /// Begins a comparison.
+    pub fn begin(replica: &Replica) -> (Comparison, Question) {
+        let (seen, parts, buckets, brought) = Default::default();
+        let question = Question(Asked::Summary(replica.hash(), replica.seen.hashes()));
+        (Comparison { writers: (replica.writer, None), seen, parts, buckets, brought }, question)
+    }
+
+    /// Takes the answer to the last question.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Interrupted`] if one of the two replicas has begun anew, and the errors of [`Replica::merge`]. The comparison is over
+    /// then, and has done no harm.
+    pub fn next(
+        &mut self,
+        now: Duration,
+        replica: &mut Replica,
+        Answer { writer, told }: Answer,
+    ) -> Result<Step, CallError> {
+        if self.writers.0 != replica.writer || *self.writers.1.get_or_insert(writer) != writer {
+            return Err(CallError::new(ErrorKind::Interrupted, "a member was restarted while values were compared"));
+        }
+        match told {
+            Told::Same => {}
+            Told::Summary(seen, theirs) => {
+                let parts = (0..).zip(replica.hashes_of_parts().into_iter().zip(theirs));
+                (self.seen, self.parts) =
+                    (seen, parts.filter(|(_, (own, theirs))| own != theirs).map(|(part, _)| part).collect());
+                if !self.parts.is_empty() {
+                    return Ok(Step::Ask(Question(Asked::Parts(self.parts.clone()))));
+                }
+            }
+            Told::Parts(theirs) => {
+                let buckets = replica.hashes_of_buckets(&self.parts).zip(theirs);
+                self.buckets =
+                    buckets.filter(|((_, own), theirs)| own != theirs).map(|((index, _), _)| index).collect();
+            }
+            Told::Buckets(entries, dead) => self.take_page(now, replica, entries, dead)?,
+        }
+        if self.buckets.is_empty() {
+            replica.see(&self.seen);
+            return Ok(Step::Done);
+        }
+        let (mut asked, mut dots) = (Vec::new(), 0);
+        for bucket in &self.buckets {
+            let brought = self.brought.iter().copied().filter(|_| asked.is_empty());
+            let held: Vec<Dot> = replica.entries_of(*bucket).map(|(_, entry)| entry.dot).chain(brought).collect();
+            dots += held.len() + 1;
+            asked.push((*bucket, held));
+            if dots >= MOST_DOTS / 8 {
+                break;
+            }
+        }
+        Ok(Step::Ask(Question(Asked::Buckets(asked))))
+    }
+
+    fn take_page(
+        &mut self,
+        now: Duration,
+        replica: &mut Replica,
+        entries: Vec<(Key, Entry)>,
+        dead: Vec<Vec<Dot>>,
+    ) -> Result<(), CallError> {
+        if entries.is_empty() && dead.is_empty() {
+            return Err(CallError::new(ErrorKind::BadAnswer, "a page of values is empty"));
+        }
+        match dead.is_empty() {
+            true => self.brought.extend(entries.iter().map(|(_, entry)| entry.dot)),
+            false => self.brought.clear(),
+        }
+        // the entries come first, so that a watcher sees no removal of a key that was only replaced
+        for (key, entry) in entries {
+            let is_new = replica.merge(now, key, entry)?;
+            replica.figures.repaired += u64::from(is_new);
+        }
+        for dead in dead {
+            let Some(bucket) = self.buckets.pop_front() else { break };
+            if !dead.is_empty() {
+                replica.drop_if(Some(bucket), |entry, _| dead.binary_search(&entry.dot).is_ok());
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,394 @@
+//! [`Replica`]: the maps and counters of a group, as one member holds them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::seen::{Dot, Seen};
+use crate::{
+    call::{CallError, ErrorKind},
+    envelope::{bytes_of, check_length},
+    packed::Packed,
+    routing::{hash_bytes, mix},
+    value::Text,
+    watcher::{Difference, Watcher},
+};
+
+/// The longest key, and the longest name of a map or a counter, in bytes.
+pub const MOST_KEY_BYTES: usize = 1 << 10;
+
+/// The largest value, in bytes.
+pub const MOST_VALUE_BYTES: usize = 1 << 20;
+
+/// The bytes of all values of a group from which on a member refuses writes that add more. It takes twice as much from others, which
+/// write at the same time. All members must accept the same, so this is no setting.
+pub const MOST_BYTES: usize = 64 << 20;
+
+/// What an entry or a writer is charged beside its texts: about its size in memory.
+const ENTRY_BYTES: usize = 128;
+
+/// The number of parts, and of the buckets in each.
+pub(super) const WIDTH: usize = 64;
+
+/// The place of an entry in its map or counter.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Slot {
+    /// A key of a map.
+    Key(Text),
+    /// What a writer has added to a counter.
+    Writer(u64),
+}
+
+/// The name of a map or a counter, and a place in it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Key(pub Text, pub Slot);
+
+impl Key {
+    /// The entries of a counter share a bucket, so that it is read in one place.
+    fn bucket(&self) -> u16 {
+        let slot = if let Slot::Key(key) = &self.1 { hash_bytes(key.as_bytes()) } else { 0 };
+        (mix(hash_bytes(self.0.as_bytes()).wrapping_add(slot)) % (WIDTH * WIDTH) as u64) as u16
+    }
+}
+
+/// A write.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// Names the write.
+    pub dot: Dot,
+    /// Microseconds since 1970, as far as the writer knew.
+    pub stamp: u64,
+    /// The value, or no bytes if the write is a removal.
+    #[serde(with = "bytes_of")]
+    pub value: Packed,
+}
+
+impl Entry {
+    fn live(&self) -> Option<&Packed> {
+        Some(&self.value).filter(|value| !value.bytes().is_empty())
+    }
+
+    pub(super) fn bytes(&self, Key(name, slot): &Key) -> usize {
+        ENTRY_BYTES + name.len() + self.value.bytes().len() + if let Slot::Key(key) = slot { key.len() } else { 0 }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Bucket {
+    /// The hashes of the dots, combined by XOR.
+    pub hash: u64,
+    /// Each with the time at which it came.
+    pub entries: BTreeMap<Key, (Entry, Duration)>,
+}
+
+/// What a replica has on the disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Saved {
+    /// The entries.
+    pub entries: Vec<(Key, Entry)>,
+    /// The dots that it has seen.
+    pub seen: Seen,
+}
+
+/// What has changed since a replica was saved.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Unsaved {
+    /// Whether everything was dropped first.
+    pub is_cleared: bool,
+    /// The keys of entries.
+    pub keys: BTreeSet<Key>,
+    /// The writers with more seen dots.
+    pub writers: BTreeSet<u64>,
+}
+
+/// What a node holds and has counted of the values in a group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ValueFigures {
+    /// The entries of maps and counters.
+    pub entries: u64,
+    /// The removals that are still kept.
+    pub removals: u64,
+    /// The bytes of both, and of the writers.
+    pub bytes: u64,
+    /// The writes of this node.
+    pub writes: u64,
+    /// The entries that comparisons have brought, and not rumors.
+    pub repaired: u64,
+}
+
+/// The maps and counters of a group, as one member holds them.
+#[derive(Debug)]
+pub struct Replica {
+    pub(super) writer: u64,
+    written: u64,
+    /// The latest stamp that the replica has seen.
+    latest: u64,
+    pub(super) buckets: BTreeMap<u16, Bucket>,
+    /// Contains the dot of every entry.
+    pub(super) seen: Seen,
+    /// The watchers of each map, by their ids.
+    watchers: BTreeMap<Text, BTreeMap<u64, Watcher<Text, Packed>>>,
+    last_id: u64,
+    woken: Vec<u64>,
+    /// `None` if the replica is not saved.
+    unsaved: Option<Unsaved>,
+    pub(super) figures: ValueFigures,
+}
+
+impl Replica {
+    /// Returns a replica with what was saved, if it is one that is saved. No other replica may ever have had this `writer`.
+    pub fn new(writer: u64, saved: Option<Saved>) -> Replica {
+        let (buckets, seen, watchers, woken, figures) = Default::default();
+        let mut replica = Replica {
+            writer,
+            written: 0,
+            latest: 0,
+            buckets,
+            seen,
+            watchers,
+            last_id: 0,
+            woken,
+            unsaved: None,
+            figures,
+        };
+        if let Some(Saved { entries, seen }) = saved {
+            entries.into_iter().for_each(|(key, entry)| replica.apply(Duration::ZERO, key, entry));
+            replica.see(&seen);
+            replica.unsaved = Some(Unsaved::default());
+        }
+        replica
+    }
+
+    /// Drops everything, because the group was deleted, and goes on as another writer.
+    pub fn clear(&mut self, writer: u64) {
+        self.drop_if(None, |_, _| true);
+        (self.writer, self.written, self.seen) = (writer, 0, Seen::default());
+        self.unsaved.iter_mut().for_each(|unsaved| *unsaved = Unsaved { is_cleared: true, ..Unsaved::default() });
+    }
+
+    /// Returns the watchers that have something to take.
+    pub fn woken(&mut self) -> &mut Vec<u64> {
+        &mut self.woken
+    }
+
+    /// Returns what the replica holds and has counted.
+    pub fn figures(&self) -> ValueFigures {
+        ValueFigures { bytes: self.bytes() as u64, ..self.figures }
+    }
+
+    fn bytes(&self) -> usize {
+        self.figures.bytes as usize + ENTRY_BYTES * self.seen.0.len()
+    }
+
+    /// Returns the entry with a key, which can be a removal.
+    pub fn entry(&self, key: &Key) -> Option<&Entry> {
+        self.buckets.get(&key.bucket())?.entries.get(key).map(|(entry, _)| entry)
+    }
+
+    /// Returns the dots that the replica has seen.
+    pub fn seen(&self) -> &Seen {
+        &self.seen
+    }
+
+    /// Returns whether anything has yet to be saved.
+    pub fn has_unsaved(&self) -> bool {
+        self.unsaved.as_ref().is_some_and(|unsaved| *unsaved != Unsaved::default())
+    }
+
+    /// Returns what has changed since the last call.
+    pub fn take_unsaved(&mut self) -> Unsaved {
+        self.unsaved.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Returns the value of a key.
+    pub fn get(&self, map: &Text, key: &Text) -> Option<&Packed> {
+        self.entry(&Key(map.clone(), Slot::Key(key.clone())))?.live()
+    }
+
+    /// Returns the entries of a map, in the order of their keys.
+    pub fn entries(&self, map: &Text) -> Vec<(Text, Packed)> {
+        let keys = Key(map.clone(), Slot::Key(Text::default()))..Key(map.clone(), Slot::Writer(0));
+        let read = |(Key(_, slot), (entry, _)): (&Key, &(Entry, Duration))| match slot {
+            Slot::Key(key) => Some((key.clone(), entry.live()?.clone())),
+            Slot::Writer(_) => None,
+        };
+        let mut entries: Vec<_> =
+            self.buckets.values().flat_map(|bucket| bucket.entries.range(keys.clone())).filter_map(read).collect();
+        entries.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        entries
+    }
+
+    /// Returns the sum of a counter, or the nearest number that an `i64` holds.
+    pub fn count(&self, counter: &Text) -> i64 {
+        let (first, last) = (Key(counter.clone(), Slot::Writer(0)), Key(counter.clone(), Slot::Writer(u64::MAX)));
+        let entries =
+            self.buckets.get(&first.bucket()).into_iter().flat_map(|bucket| bucket.entries.range(&first..=&last));
+        let sum: i128 = entries.filter_map(|(_, (entry, _))| entry.value.read::<i64>().ok()).map(i128::from).sum();
+        sum.clamp(i64::MIN.into(), i64::MAX.into()) as i64
+    }
+
+    /// Sets or removes a key. `time_of_day` is in microseconds since 1970. Returns the write, for the other members.
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`] if a part is too long, and [`CallError::limit_exceeded`] past [`MOST_BYTES`]. Nothing has changed then.
+    pub fn set(
+        &mut self,
+        now: Duration,
+        time_of_day: u64,
+        map: &Text,
+        key: Text,
+        value: Option<Packed>,
+    ) -> Result<(Key, Entry), CallError> {
+        check_length("the key", key.len(), MOST_KEY_BYTES)?;
+        self.write(
+            now,
+            time_of_day,
+            Key(map.clone(), Slot::Key(key)),
+            value.unwrap_or_else(|| bytes::Bytes::new().into()),
+        )
+    }
+
+    /// Adds to a counter. Returns the write, for the other members.
+    ///
+    /// # Errors
+    /// As [`set`](Replica::set), and [`ErrorKind::BadArgument`] if the sum would not fit into an `i64`.
+    pub fn add(
+        &mut self,
+        now: Duration,
+        time_of_day: u64,
+        counter: &Text,
+        amount: i64,
+    ) -> Result<(Key, Entry), CallError> {
+        let key = Key(counter.clone(), Slot::Writer(self.writer));
+        let own = self.entry(&key).and_then(|entry| entry.value.read::<i64>().ok()).unwrap_or(0);
+        let overflows =
+            || CallError::new(ErrorKind::BadArgument, format!("adding {amount} would overflow the counter {counter}"));
+        let own = self.count(counter).checked_add(amount).and(own.checked_add(amount)).ok_or_else(overflows)?;
+        self.write(now, time_of_day, key, Packed::new(&own)?)
+    }
+
+    fn write(&mut self, now: Duration, time_of_day: u64, key: Key, value: Packed) -> Result<(Key, Entry), CallError> {
+        check_length("the name", key.0.len(), MOST_KEY_BYTES)?;
+        check_length("the value", value.bytes().len(), MOST_VALUE_BYTES)?;
+        let dot = Dot { writer: self.writer, number: self.written + 1 };
+        let entry = Entry { dot, stamp: time_of_day.max(self.latest.saturating_add(1)), value };
+        self.check_room(&key, &entry, MOST_BYTES)?;
+        (self.written, self.figures.writes) = (dot.number, self.figures.writes + 1);
+        self.apply(now, key.clone(), entry.clone());
+        Ok((key, entry))
+    }
+
+    fn check_room(&self, key: &Key, entry: &Entry, most: usize) -> Result<(), CallError> {
+        let (held, added) = (self.bytes(), entry.bytes(key));
+        if held + added <= most || self.entry(key).is_some_and(|replaced| replaced.bytes(key) >= added) {
+            return Ok(());
+        }
+        let why =
+            format!("the values of the group take {held} of {most} bytes, and this one needs {added}; remove some");
+        Err(CallError::limit_exceeded(why))
+    }
+
+    /// Takes a write of another member. Returns whether it was new.
+    ///
+    /// # Errors
+    /// [`CallError::limit_exceeded`] past twice [`MOST_BYTES`]. The write does not count as seen then.
+    pub fn merge(&mut self, now: Duration, key: Key, entry: Entry) -> Result<bool, CallError> {
+        if self.seen.contains(entry.dot) {
+            return Ok(false);
+        }
+        self.check_room(&key, &entry, 2 * MOST_BYTES)?;
+        self.apply(now, key, entry);
+        Ok(true)
+    }
+
+    fn apply(&mut self, now: Duration, key: Key, entry: Entry) {
+        self.see_range(entry.dot.writer, entry.dot.number, entry.dot.number);
+        self.latest = self.latest.max(entry.stamp);
+        if self.entry(&key).is_none_or(|held| (held.stamp, held.dot) < (entry.stamp, entry.dot)) {
+            self.replace(key, Some((entry, now)));
+        }
+    }
+
+    pub(super) fn see(&mut self, seen: &Seen) {
+        for (writer, ranges) in &seen.0 {
+            ranges.iter().for_each(|(first, last)| self.see_range(*writer, *first, *last));
+        }
+    }
+
+    fn see_range(&mut self, writer: u64, first: u64, last: u64) {
+        if self.seen.insert(writer, first, last)
+            && let Some(unsaved) = &mut self.unsaved
+        {
+            unsaved.writers.insert(writer);
+        }
+    }
+
+    /// The only place that changes an entry.
+    fn replace(&mut self, key: Key, entry: Option<(Entry, Duration)>) {
+        if let (Slot::Key(slot), Some(watchers)) = (&key.1, self.watchers.get_mut(&key.0)) {
+            let value = entry.as_ref().and_then(|(entry, _)| entry.live());
+            for (reader, watcher) in watchers {
+                self.woken.extend(watcher.note(slot.clone(), value.cloned()).then_some(*reader));
+            }
+        }
+        if let Some(unsaved) = &mut self.unsaved {
+            unsaved.keys.insert(key.clone());
+        }
+        let (index, figures) = (key.bucket(), &mut self.figures);
+        let bucket = self.buckets.entry(index).or_default();
+        let former = bucket.entries.remove(&key);
+        for (entry, sign) in
+            [(&former, -1), (&entry, 1)].into_iter().filter_map(|(held, sign)| Some((&held.as_ref()?.0, sign)))
+        {
+            bucket.hash ^= entry.dot.hash();
+            figures.bytes = figures.bytes.saturating_add_signed(sign * entry.bytes(&key) as i64);
+            let count = if entry.live().is_some() { &mut figures.entries } else { &mut figures.removals };
+            *count = count.saturating_add_signed(sign);
+        }
+        bucket.entries.extend(entry.map(|entry| (key, entry)));
+        if bucket.entries.is_empty() {
+            self.buckets.remove(&index);
+        }
+    }
+
+    /// Drops entries of one bucket, or of all. Their dots stay seen.
+    pub(super) fn drop_if(&mut self, bucket: Option<u16>, is_dead: impl Fn(&Entry, Duration) -> bool) {
+        let buckets = self.buckets.range(bucket.unwrap_or(0)..=bucket.unwrap_or(u16::MAX));
+        let dead = buckets.flat_map(|(_, bucket)| &bucket.entries).filter(|(_, (entry, came))| is_dead(entry, *came));
+        for key in dead.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+            self.replace(key, None);
+        }
+    }
+
+    /// Drops the removals that came this long ago. Until then, a removal also wins over earlier writes that its replica had not seen.
+    pub fn forget_removals(&mut self, now: Duration, age: Duration) {
+        if self.figures.removals > 0 {
+            self.drop_if(None, |entry, came| entry.live().is_none() && now.saturating_sub(came) >= age);
+        }
+    }
+
+    /// Adds a watcher of a map, which first learns the entries that there are. Returns its id.
+    pub fn watch(&mut self, map: &Text) -> u64 {
+        self.last_id += 1;
+        let watcher = Watcher::new(self.entries(map));
+        self.watchers.entry(map.clone()).or_default().insert(self.last_id, watcher);
+        self.last_id
+    }
+
+    /// Removes a watcher.
+    pub fn unwatch(&mut self, map: &str, id: u64) {
+        if self.watchers.get_mut(map).is_some_and(|watchers| watchers.remove(&id).is_some() && watchers.is_empty()) {
+            self.watchers.remove(map);
+        }
+    }
+
+    /// Takes what a watcher has yet to learn.
+    pub fn take_change(&mut self, map: &str, id: u64) -> Option<Difference<Text, Packed>> {
+        self.watchers.get_mut(map)?.get_mut(&id)?.take()
+    }
+}

@@ -1,0 +1,84 @@
+//! [`Seen`]: the writes that a replica has seen.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::routing::mix;
+
+/// The number of parts in which two replicas compare what they have seen.
+pub(super) const SEEN_PARTS: usize = 16;
+
+/// Names one write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Dot {
+    /// The replica that has made it.
+    pub writer: u64,
+    /// Counts the writes of that replica, from 1.
+    pub number: u64,
+}
+
+impl Dot {
+    pub(super) fn hash(self) -> u64 {
+        mix(mix(self.writer).wrapping_add(self.number))
+    }
+}
+
+/// The numbers of one writer, as the first and the last of each range. Ranges do not touch.
+pub type Ranges = BTreeMap<u64, u64>;
+
+/// A set of dots. Once no write is under way, it has one range for each writer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seen(pub BTreeMap<u64, Ranges>);
+
+impl Seen {
+    pub(super) fn contains(&self, dot: Dot) -> bool {
+        let before = self.0.get(&dot.writer).and_then(|ranges| ranges.range(..=dot.number).next_back());
+        before.is_some_and(|(_, last)| *last >= dot.number)
+    }
+
+    /// Adds a range. Returns whether that has changed the set.
+    pub(super) fn insert(&mut self, writer: u64, mut first: u64, mut last: u64) -> bool {
+        if first > last {
+            return false;
+        }
+        let ranges = self.0.entry(writer).or_default();
+        while let Some((&from, &to)) =
+            ranges.range(..=last.saturating_add(1)).next_back().filter(|(_, to)| to.saturating_add(1) >= first)
+        {
+            if from <= first && to >= last {
+                return false;
+            }
+            ranges.remove(&from);
+            (first, last) = (first.min(from), last.max(to));
+        }
+        ranges.insert(first, last);
+        true
+    }
+
+    pub(super) fn hashes(&self) -> [u64; SEEN_PARTS] {
+        let mut hashes = [0; SEEN_PARTS];
+        for (&writer, ranges) in &self.0 {
+            for (&number, &last) in ranges {
+                hashes[part_of(writer)] ^= mix(Dot { writer, number }.hash().wrapping_add(last));
+            }
+        }
+        hashes
+    }
+
+    /// Returns the parts of the set whose hashes differ from these, with this many ranges at the most.
+    pub(super) fn differing_from(&self, theirs: &[u64; SEEN_PARTS], mut room: usize) -> Seen {
+        let own = self.hashes();
+        let differs = |writer: u64| own[part_of(writer)] != theirs[part_of(writer)];
+        let fitting = self.0.iter().filter(|(writer, _)| differs(**writer)).map_while(|(writer, ranges)| {
+            let ranges: Ranges = ranges.iter().take(room).map(|(first, last)| (*first, *last)).collect();
+            room -= ranges.len();
+            (!ranges.is_empty()).then_some((*writer, ranges))
+        });
+        Seen(fitting.collect())
+    }
+}
+
+fn part_of(writer: u64) -> usize {
+    (writer % SEEN_PARTS as u64) as usize
+}

@@ -1,0 +1,193 @@
+use std::{collections::BTreeMap, time::Duration};
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::{
+    call::ErrorKind,
+    durable::{self, Entries, Memory, Recorder},
+    envelope::write_answer,
+    identity::Gid,
+    packed::Packed,
+    value::Text,
+};
+
+const NOW: Duration = Duration::ZERO;
+
+fn map() -> Text {
+    "map".into()
+}
+
+fn set(replica: &mut Replica, time_of_day: u64, key: usize, value: Option<u64>) -> (Key, Entry) {
+    replica
+        .set(NOW, time_of_day, &map(), key.to_string().into(), value.map(|value| Packed::new(&value).unwrap()))
+        .unwrap()
+}
+
+/// Lets a replica pull from another one for this many questions at the most. Returns the bytes that were exchanged.
+fn pull(replica: &mut Replica, peer: &Replica, questions: usize) -> usize {
+    let ((mut comparison, mut question), mut bytes) = (Comparison::begin(replica), 0);
+    for _ in 0..questions {
+        let answer = peer.answer(question.clone());
+        bytes += write_answer(&question).len() + write_answer(&answer).len();
+        match comparison.next(NOW, replica, answer).unwrap() {
+            Step::Ask(next) => question = next,
+            Step::Done => break,
+        }
+    }
+    bytes
+}
+
+#[test]
+fn a_member_that_returns_after_removals_were_forgotten_drops_the_keys_and_keeps_its_own_writes() {
+    let [mut one, mut away, mut newcomer] = [1, 2, 3].map(|writer| Replica::new(writer, None));
+    set(&mut one, 1, 0, Some(0));
+    pull(&mut away, &one, 9);
+    set(&mut away, 2, 1, Some(1));
+    set(&mut one, 3, 0, None);
+    one.forget_removals(NOW, Duration::ZERO);
+    assert_eq!((one.figures().entries, one.figures().removals), (0, 0));
+    // a member that has never had the key knows as well that it is gone
+    pull(&mut newcomer, &one, 9);
+    pull(&mut newcomer, &away, 9);
+    pull(&mut away, &newcomer, 9);
+    for replica in [newcomer, away] {
+        assert_eq!(replica.entries(&map()), [("1".into(), Packed::new(&1).unwrap())]);
+    }
+}
+
+#[test]
+fn a_write_after_a_read_wins_although_the_clock_is_behind() {
+    let [mut ahead, mut behind] = [1, 2].map(|writer| Replica::new(writer, None));
+    set(&mut ahead, 1 << 60, 0, Some(1));
+    pull(&mut behind, &ahead, 9);
+    set(&mut behind, 5, 0, Some(2));
+    pull(&mut ahead, &behind, 9);
+    assert_eq!(ahead.get(&map(), &"0".into()), Some(&Packed::new(&2).unwrap()));
+}
+
+#[test]
+fn the_cost_of_a_comparison_depends_on_what_differs_and_hardly_on_the_size() {
+    let costs = [200, 20_000].map(|entries| {
+        let [mut one, mut other] = [1, 2].map(|writer| Replica::new(writer, None));
+        (0..entries).for_each(|key| drop(set(&mut one, 1, key, Some(0))));
+        pull(&mut other, &one, 99);
+        assert_eq!(other.figures().entries, entries as u64);
+        assert!(pull(&mut other, &one, 99) < 100);
+        set(&mut one, 2, 7, Some(1));
+        pull(&mut other, &one, 99)
+    });
+    assert!(costs.iter().all(|bytes| *bytes < 2_000), "{costs:?}");
+}
+
+#[test]
+fn a_comparison_with_a_peer_that_restarts_meanwhile_takes_nothing_for_seen() {
+    let [mut one, mut newcomer, restarted] = [1, 2, 3].map(|writer| Replica::new(writer, None));
+    set(&mut one, 1, 0, Some(0));
+    let (mut comparison, question) = Comparison::begin(&newcomer);
+    let Ok(Step::Ask(question)) = comparison.next(NOW, &mut newcomer, one.answer(question)) else {
+        panic!("they differ")
+    };
+    assert!(comparison.next(NOW, &mut newcomer, restarted.answer(question)).is_err());
+    pull(&mut one, &newcomer, 9);
+    assert_eq!(one.figures().entries, 1);
+}
+
+#[test]
+fn a_full_replica_refuses_more_and_still_takes_removals_and_can_be_copied() {
+    let ([mut one, mut other], large) =
+        ([1, 2].map(|writer| Replica::new(writer, None)), bytes::Bytes::from(vec![1; MOST_VALUE_BYTES]));
+    let refused = (0..)
+        .find_map(|key: u32| one.set(NOW, 1, &map(), key.to_string().into(), Some(large.clone().into())).err())
+        .unwrap();
+    assert!(refused.kind.name() == "LimitExceeded" && refused.message.contains("67108864"), "{refused}");
+    set(&mut one, 2, 0, None);
+    let (mut comparison, mut question) = Comparison::begin(&other);
+    while let Step::Ask(next) = comparison.next(NOW, &mut other, one.answer(question)).unwrap() {
+        question = next;
+    }
+    assert_eq!((other.figures().entries, other.figures().removals), (62, 1));
+    one.add(NOW, 3, &map(), i64::MAX).unwrap();
+    assert_eq!(one.add(NOW, 4, &map(), 1).unwrap_err().kind, ErrorKind::BadArgument);
+}
+
+#[derive(Clone, Debug)]
+enum Event {
+    Set(usize, bool),
+    Add(i8),
+    Rumor(usize),
+    /// From a peer, with so many questions.
+    Pull(usize, usize),
+    Forget,
+    Restart,
+}
+
+fn events() -> impl Strategy<Value = Vec<(usize, u64, Event)>> {
+    let event = prop_oneof![
+        4 => (0..4_usize, any::<bool>()).prop_map(|(key, exists)| Event::Set(key, exists)),
+        2 => any::<i8>().prop_map(Event::Add),
+        4 => any::<usize>().prop_map(Event::Rumor),
+        3 => (1..3_usize, 1..5_usize).prop_map(|(peer, questions)| Event::Pull(peer, questions)),
+        1 => Just(Event::Forget),
+        1 => Just(Event::Restart),
+    ];
+    prop::collection::vec((0..3_usize, 0..100_u64, event), 0..60)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases / 4, ..ProptestConfig::default() })]
+
+    #[test]
+    fn replicas_converge_and_no_value_returns_that_one_of_them_has_replaced(events in events()) {
+        let mut replicas: Vec<Replica> = (0..3).map(|writer| Replica::new(writer, Some(Saved::default()))).collect();
+        let (mut files, mut rumors, mut replaced, mut sum) = (vec![Entries::new(); 3], Vec::new(), Vec::new(), 0);
+        let (mut latest, mut has_forgotten) = (BTreeMap::new(), false);
+        for (step, (node, time_of_day, event)) in (3..).zip(events) {
+            match event {
+                Event::Set(key, exists) => {
+                    replaced.extend(replicas[node].get(&map(), &key.to_string().into()).cloned());
+                    let (slot, entry) = set(&mut replicas[node], time_of_day, key, exists.then_some(step));
+                    rumors.push((slot, entry.clone()));
+                    let written = (entry.stamp, entry.dot, exists.then_some(step));
+                    latest.entry(key).and_modify(|last| *last = written.max(*last)).or_insert(written);
+                }
+                Event::Add(amount) => {
+                    sum += i64::from(amount);
+                    rumors.push(replicas[node].add(NOW, time_of_day, &map(), amount.into()).unwrap());
+                }
+                Event::Rumor(which) => {
+                    if let Some((key, entry)) = rumors.get(which % rumors.len().max(1)).cloned() {
+                        replicas[node].merge(NOW, key, entry).unwrap();
+                    }
+                }
+                Event::Pull(peer, questions) => {
+                    let [replica, peer] = replicas.get_disjoint_mut([node, (node + peer) % 3]).unwrap();
+                    pull(replica, peer, questions);
+                }
+                Event::Forget => {
+                    replicas[node].forget_removals(NOW, Duration::ZERO);
+                    has_forgotten = true;
+                }
+                Event::Restart => {
+                    let mut recorder = Recorder::new(&Memory::default(), 0);
+                    recorder.values(&Gid::all(), &mut replicas[node]);
+                    durable::apply(&recorder.take(), &mut files[node]);
+                    let saved = durable::read_values(&files[node]).unwrap().remove(&Gid::all()).unwrap_or_default();
+                    replicas[node] = Replica::new(step, Some(saved));
+                }
+            }
+        }
+        for (node, peer) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
+            let [replica, peer] = replicas.get_disjoint_mut([node, peer]).unwrap();
+            pull(replica, peer, 99);
+        }
+        let entries = replicas[0].entries(&map());
+        for replica in &replicas {
+            prop_assert_eq!((replica.entries(&map()), replica.count(&map()), replica.seen()), (entries.clone(), sum, replicas[0].seen()));
+        }
+        prop_assert!(entries.iter().all(|(_, value)| !replaced.contains(value)));
+        for (key, (.., value)) in latest.into_iter().filter(|(_, (.., value))| value.is_some() || !has_forgotten) {
+            prop_assert_eq!(replicas[0].get(&map(), &key.to_string().into()).map(|value| value.read().unwrap()), value);
+        }
+    }
+}
