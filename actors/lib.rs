@@ -16,7 +16,7 @@
 //! request/       Request, Response, and Invoke: the interface of every service; the arguments of `send`
 //! link/          both ends of the links between nodes, over any socket
 //! scripts/       shipped functions: code of other nodes, in a sandbox
-//! cluster/       what a node knows of the members: events, facts, offered actors
+//! cluster/       what a node knows of the members: events, facts, offered actors, topics and values
 //! persistence/   saves the state that outlives a process
 //! wiring/        the messages between the actors, their addresses, and the state that they share
 //! outbound/      calls on other nodes: lanes, the choice of a member, calls on all, one-way messages, bundles of rumors
@@ -25,6 +25,7 @@
 //! handle/        NodeHandle and Group: the typed Rust API
 //! service.rs     Service: how a service is written in Rust
 //! offer/         Offer, RemoteRecipient, GroupActor: the actors of an application, offered to every node
+//! sharing/       Topic, Map, Counter: what the members of a group share
 //! group/         the services of each group, written with Service
 //! node/          starts a node and the supervisors of its groups, and ends them
 //! ```
@@ -75,11 +76,13 @@ pub mod offer;
 mod outbound;
 mod persistence;
 mod platform;
+pub mod prelude;
 pub mod request;
 mod runtime;
 pub mod scripts;
 pub mod service;
 pub mod settings;
+pub mod sharing;
 mod telemetry;
 mod wiring;
 

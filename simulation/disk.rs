@@ -15,12 +15,11 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage};
 use chinwag_protocol::{
-    durable::{Change, Entries, Memory, append, create, read},
+    durable::{Change, Entries, Memory, append, create, read, read_values},
     identity::{Gid, NodeAddr},
 };
 use futures_util::future::BoxFuture;
-use rand::RngExt as _;
-use rand::rngs::ChaCha8Rng;
+use rand::{RngExt as _, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -124,7 +123,12 @@ impl Contents {
             knows_group: memory.groups.iter().any(|(config, _)| config.gid == *group),
             has_entered: memory.gossip.get(group).is_some_and(|gossip| gossip.entered),
             skipped: memory.performing,
-            durable: Durable { memory, epoch, storage: Arc::new(self.clone()) },
+            durable: Durable {
+                memory,
+                values: read_values(&entries).unwrap_or_default(),
+                epoch,
+                storage: Arc::new(self.clone()),
+            },
         }
     }
 }

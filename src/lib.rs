@@ -114,7 +114,9 @@ mod tls;
 
 /// The types of the actors that applications meet. The actors themselves are in the crate `chinwag-actors`.
 pub mod actors {
-    pub use chinwag_actors::{handle, load, meters, metrics, offer, scripts, service, settings, stub, transport};
+    pub use chinwag_actors::{
+        handle, load, meters, metrics, offer, scripts, service, settings, sharing, stub, transport,
+    };
 
     #[allow(deprecated, reason = "programs still use it")]
     #[doc(hidden)]
@@ -131,21 +133,7 @@ pub mod protocol {
 }
 
 pub use builder::Builder;
-pub use chinwag_actors::{
-    handle::{Answers, Group, Health, Lasting, NodeHandle},
-    local::membership,
-    offer::{GroupActor, Offer, RemoteMessage, RemoteRecipient, Scoped},
-    script::Script,
-    service::{Scope, Service},
-    settings::Settings,
-};
-pub use chinwag_protocol::{
-    call::{Aggregate, Answer, Call, CallError, ErrorKind, GroupReply, Remote},
-    group::GroupConfig,
-    identity::{Gid, Nid, NodeAddr, Sid},
-    value::Value,
-    wire::Limits,
-};
+pub use chinwag_actors::prelude::*;
 pub use config::{Config, ConfigError};
 pub use data::DataError;
 #[cfg(feature = "simulation")]

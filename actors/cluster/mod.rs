@@ -2,5 +2,6 @@
 
 pub(crate) mod events;
 pub(crate) mod facts;
+pub(crate) mod hub;
 pub(crate) mod offered;
 pub(crate) mod providers;

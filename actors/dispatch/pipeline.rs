@@ -123,7 +123,10 @@ impl Pipeline {
             Err(unknown) if is_offered(&self.caller.doors().facts.known(), &call.gid, &call.service) => {
                 Ok(Routed::Member(unknown))
             }
-            Err(unknown) => Err(unknown),
+            Err(unknown) => {
+                let fallback = self.table.borrow().fallback(&call.gid, &call.service, &call.method);
+                fallback.map(|(route, method)| Routed::Here(route, method)).ok_or(unknown)
+            }
         }
     }
 

@@ -72,6 +72,8 @@ impl Route {
 /// The route table of one node.
 pub(crate) struct Table {
     groups: BTreeMap<Gid, BTreeMap<String, Rc<Route>>>,
+    /// The built-in services that a group has unless the application has one of the same name.
+    fallbacks: BTreeMap<Gid, BTreeMap<String, Rc<Route>>>,
     callbacks: usize,
     /// How many services were put for a group, and not for the node itself.
     group_services: usize,
@@ -106,6 +108,7 @@ impl Table {
     pub(crate) fn new(directory: Directory, limits: ServiceLimits) -> Table {
         Table {
             groups: BTreeMap::new(),
+            fallbacks: BTreeMap::new(),
             callbacks: 0,
             group_services: 0,
             service_bytes: 0,
@@ -256,6 +259,22 @@ impl Table {
         }
     }
 
+    /// Adds a fallback to a group. It takes no name away from the application, so shipped code does not see it in the directory.
+    pub(crate) fn insert_fallback(&mut self, gid: &Gid, name: &str, methods: Vec<Text>, service: Rc<dyn Invoke>) {
+        if self.groups.contains_key(gid) {
+            self.fallbacks
+                .entry(gid.clone())
+                .or_default()
+                .insert(name.to_owned(), Route::new(Kind::BuiltIn, methods, service));
+        }
+    }
+
+    /// Returns the fallback of a group that has this method, and the index of the method.
+    pub(crate) fn fallback(&self, gid: &Gid, service: &str, method: &str) -> Option<(Rc<Route>, usize)> {
+        let route = self.fallbacks.get(gid)?.get(service)?;
+        Some((route.clone(), route.methods.iter().position(|name| name == method)?))
+    }
+
     /// Whether a group's services are running. All of a group's names are added at once, some time after `open_group`.
     pub(crate) fn is_running(&self, gid: &Gid) -> bool {
         self.groups.get(gid).is_some_and(|services| !services.is_empty())
@@ -266,12 +285,14 @@ impl Table {
         for service in self.groups.remove(gid).unwrap_or_default().values() {
             self.note_removed(gid, Some(service));
         }
+        self.fallbacks.remove(gid);
         self.directory.change(Change::RemoveGroup(gid.to_string()));
     }
 
     /// Removes all names.
     pub(crate) fn clear(&mut self) {
         self.groups.clear();
+        self.fallbacks.clear();
         (self.group_services, self.service_bytes) = (0, 0);
         self.directory.change(Change::Clear);
         // the rumors that wait for a service find that the node has ended

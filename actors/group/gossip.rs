@@ -11,20 +11,20 @@
 //! not stay in step. A call never overlaps the previous one, and a node that was delayed does not catch up on missed calls. A
 //! timer ends when its function is a callback that no longer exists, as the callback's node then says.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
+use std::time::Duration;
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, FromArguments, Remote, Reply},
     rumor::Urgency,
     value::{Function, Object, Text, Value},
 };
-use tokio::task::AbortHandle;
 
+use super::held::Held;
 use crate::{
     cluster::providers::is_offered,
-    limits::limiter::{Limiter, Permit},
+    limits::limiter::Limiter,
     local::gossip::compute_fanout,
-    request::{arguments::message_and_remote, options, stub, value},
+    request::{arguments::message_and_remote, options, stub},
     scripts::keep,
     service::{AnyService, Scope, Service},
     settings::defaults,
@@ -62,16 +62,10 @@ pub(crate) fn service() -> AnyService {
             })
         })
         .try_method("del", |timers: &mut Timers, (name,): (String,)| {
-            let stopped = timers.running.borrow_mut().remove(&name);
-            match stopped {
-                Some(_) => Ok(name),
-                None => Err(CallError::new(ErrorKind::NotFound, format!("no timer is named {name:?}"))),
-            }
+            let unknown = CallError::new(ErrorKind::NotFound, format!("no timer is named {name:?}"));
+            timers.running.end(name).map_err(|_| unknown)
         })
-        .method("list", |timers: &mut Timers, ()| {
-            let running = timers.running.borrow();
-            Value::Object(running.iter().map(|(name, timer)| (name.as_str(), timer.interval)).collect::<Object>())
-        })
+        .method("list", |timers: &mut Timers, ()| Value::Object(timers.running.list().into_iter().collect::<Object>()))
         .into()
 }
 
@@ -130,26 +124,14 @@ fn filtered(scope: &Scope, remote: &Remote, message: Vec<Value>, with: &[(Text, 
 /// The timers of one group on this node.
 #[derive(Clone)]
 struct Timers {
-    running: Rc<RefCell<BTreeMap<String, Timer>>>,
+    /// Each with its interval.
+    running: Held<f64>,
     places: Limiter,
-}
-
-/// A running timer. Dropping it stops it.
-struct Timer {
-    interval: f64,
-    task: AbortHandle,
-    _held: [Permit; 2],
 }
 
 impl Default for Timers {
     fn default() -> Timers {
-        Timers { running: Rc::default(), places: Limiter::new(defaults::TIMERS) }
-    }
-}
-
-impl Drop for Timer {
-    fn drop(&mut self) {
-        self.task.abort();
+        Timers { running: Held::default(), places: Limiter::new(defaults::TIMERS) }
     }
 }
 
@@ -162,28 +144,13 @@ impl Timers {
         let client = scope.caller().client();
         let full = |why| CallError::new(ErrorKind::Busy, format!("there are too many timers of the group: {why}"));
         let place = self.places.take(client, 1).map_err(full)?;
-        let large =
-            |why| CallError::new(ErrorKind::Busy, format!("the timers of this node take too many bytes: {why}"));
-        let memory = scope
-            .caller()
-            .doors()
-            .budgets
-            .timers
-            .take(client, defaults::TASK_BYTES + function.source().len())
-            .map_err(large)?;
-        let (name, phases) = scope.caller().doors().routes.deliver(NameAndChance).await?;
-        let caller = scope.caller().on_its_own();
-        // the task must not keep the timers of a group that is gone
-        let (running, own) = (Rc::downgrade(&self.running), name.clone());
-        let task = crate::runtime::task::spawn(async move {
+        let (_, phases) = scope.caller().doors().routes.deliver(NameAndChance).await?;
+        let (caller, bytes) = (scope.caller().on_its_own(), function.source().len());
+        let timer = async move {
             run_timer(caller, interval, phases, function).await;
-            if let Some(running) = running.upgrade() {
-                running.borrow_mut().remove(&own);
-            }
-        });
-        let timer = Timer { interval, task: task.abort_handle(), _held: [place, memory] };
-        self.running.borrow_mut().insert(name.clone(), timer);
-        value(name)
+            drop(place);
+        };
+        self.running.start(scope, bytes, interval, timer).await
     }
 }
 

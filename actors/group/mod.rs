@@ -5,8 +5,11 @@
 pub(crate) mod comm;
 pub(crate) mod gossip;
 pub(crate) mod groups;
+mod held;
 pub(crate) mod routes;
 pub(crate) mod status;
+mod topics;
+mod values;
 
 use std::{fmt, sync::Arc};
 
@@ -17,7 +20,9 @@ use crate::service::AnyService;
 #[derive(Clone)]
 pub struct GroupServices {
     pub(crate) definitions: Arc<[AnyService]>,
-    /// The name and the methods of each.
+    /// The services that give way to one of the application with the same name, because it may be older than they are.
+    pub(crate) fallbacks: Arc<[AnyService]>,
+    /// The name and the methods of each definition.
     pub(crate) names: Arc<[(String, Vec<String>)]>,
 }
 
@@ -27,7 +32,7 @@ impl GroupServices {
         let built_in = [comm::service(), gossip::service(), groups::service(), routes::service(), status::service()];
         let definitions: Arc<[AnyService]> = built_in.into_iter().chain(distributed).collect();
         let names = definitions.iter().map(|service| (service.name().to_owned(), service.methods())).collect();
-        GroupServices { definitions, names }
+        GroupServices { definitions, fallbacks: [topics::service(), values::maps(), values::counters()].into(), names }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use chinwag_protocol::{
-    call::{Call, CallContext},
+    call::{Call, CallContext, CallError},
     identity::Gid,
     routing::DRAINING,
 };
@@ -63,6 +63,19 @@ impl Health {
 }
 
 impl NodeHandle {
+    /// Waits until the node has joined through one of its seeds, or through another member. It then knows the members of its groups. A
+    /// node without seeds returns at once. There is no deadline, because a node keeps trying its seeds.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if the node ends first.
+    pub async fn joined(&self) -> Result<(), CallError> {
+        self.doors()
+            .until_joined()
+            .await
+            .then_some(())
+            .ok_or_else(|| CallError::stopping("the node has ended before it joined"))
+    }
+
     /// Says whether the node works and can be sent calls. This never fails, and returns within a second. A busy node and a node
     /// that is stopping answer too.
     ///

@@ -15,6 +15,7 @@ use super::node::NodeHandle;
 use crate::{
     cluster::events::Events,
     dispatch::rights::check_rights,
+    outbound::hubs,
     request::{FromPeer, Origin, Source},
     wiring::messages::{Close, Drain, Farewell, FinishSaving, Inputs, Stop, Subscribe},
 };
@@ -204,6 +205,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn farewell(&self) -> bool {
+        hubs::topics::end(self.doors()).await;
         self.doors().ask_membership(Farewell).await.is_ok()
     }
 

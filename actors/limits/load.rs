@@ -12,13 +12,15 @@
 //! | `groups` | groups that the node knows | [`MAX_GROUPS`](chinwag_protocol::group::MAX_GROUPS) |
 //! | `groupMembers` | the members of all groups but `all` | [`MAX_TOTAL_MEMBERS`](chinwag_protocol::group::MAX_TOTAL_MEMBERS) |
 //! | `groupArgumentBytes`, `groupAnswerBytes` | the memory of large arguments and answers of calls on groups | 256 MiB each |
-//! | `timerBytes` | the memory of the timers of `gossip.at` | 64 MiB |
+//! | `timerBytes` | the memory of the timers of `gossip.at`, and of the subscriptions and entries that calls have made | 64 MiB |
 //! | `groupOptionBytes` | the memory of the options of groups, and of nodes' keys beside `ip` and `port` | [`MAX_TOTAL_OPTION_BYTES`](chinwag_protocol::group::MAX_TOTAL_OPTION_BYTES) |
 //! | `gossip.retained` … `gossip.strangers` | the fullest group's | [`rumor::GossipConfig`](chinwag_protocol::rumor::GossipConfig) |
 //! | `gossip.totalBytes`, `gossip.deletedGroupBytes`, `gossip.outcomes`, `gossip.outcomeBytes` | those of all groups together | constants of the gossip service |
 //! | `gossip.performing`, `gossip.performs`, `gossip.performBytes` | messages that are being performed, those and the ones that wait for it, and the memory of both | [`Settings`](crate::settings::Settings), constants of the gossip service |
 //! | `gossip.unroutedBytes`, `postedBytes` | the memory of rumors that wait for their service, and of the messages that `do_send` has accepted and not yet delivered | 64 MiB each |
 //! | `facts.ownBytes`, `facts.memberBytes` | what this node and the other members say of themselves: tags and offers | constants of [`facts`](chinwag_protocol::facts) |
+//! | `topics.ownBytes`, `topics.memberBytes`, `topics.queuedBytes` | the subscriptions and entries of this node and of the others, and the messages that subscribers have yet to take; the fullest group's | 32, 256 and 256 MiB |
+//! | `values.heldBytes` | the maps and counters of the fullest group | 64 MiB |
 //! | `unauthorizedRequests` | requests without a valid signature since the start, on a node with a secret | nothing |
 //! | `sessions` | sessions of those that sign their requests | a constant of the HTTP server |
 //! | `data.unsaved` | with a folder for its state: changes that are not on the disk yet | |

@@ -4,8 +4,9 @@
 //! |---|---|---|
 //! | `send(args, {node, service, method[, gid]})` | the answer of the called method | its error |
 //! | `post(letters)` | used between chinwag nodes, see [`posts`](chinwag_protocol::link::posts) | |
+//! | `feed`, `merge`, `compare` | used between chinwag nodes, see [`topics`](chinwag_protocol::topics) and [`values`](chinwag_protocol::values) | |
 
-use std::{cell::RefCell, rc::Rc, time::Duration};
+use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use chinwag_protocol::{
@@ -18,16 +19,17 @@ use chinwag_protocol::{
 use rand::RngExt as _;
 use tokio::time::{Instant, timeout_at};
 
+use super::sharing::{self, Sharing};
 use crate::{
     dispatch::inbox::{Accepted, Inbox},
     limits::limiter::client_of,
     outbound::lanes::Lanes,
     request::{Invoke, Request, Response, arguments::message_and_remote, value},
-    wiring::state::NodeState,
+    wiring::{doors::Doors, state::NodeState},
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 2] = ["post", "send"];
+pub(crate) const METHODS: [&str; 5] = ["compare", "feed", "merge", "post", "send"];
 
 /// How often a post looks for room in the inbox.
 const ROOM_PAUSE: Duration = Duration::from_millis(5);
@@ -35,6 +37,7 @@ const ROOM_PAUSE: Duration = Duration::from_millis(5);
 struct Comm {
     lanes: Rc<Lanes>,
     posts: Rc<Posts>,
+    sharing: Sharing,
 }
 
 /// Receives one-way messages.
@@ -45,12 +48,17 @@ struct Posts {
 }
 
 /// Returns the service.
-pub(crate) fn service(state: Rc<NodeState>, lanes: Rc<Lanes>, inbox: Rc<Inbox>) -> Rc<dyn Invoke> {
-    Rc::new(Comm { lanes, posts: Rc::new(Posts { state, inbox, streams: RefCell::default() }) })
+pub(crate) fn service(state: Rc<NodeState>, doors: Arc<Doors>, lanes: Rc<Lanes>, inbox: Rc<Inbox>) -> Rc<dyn Invoke> {
+    let sharing = Sharing { state: state.clone(), doors };
+    Rc::new(Comm { lanes, sharing, posts: Rc::new(Posts { state, inbox, streams: RefCell::default() }) })
 }
 
 impl Invoke for Comm {
     fn invoke(&self, request: Request) -> Response {
+        if sharing::METHODS.contains(&request.call.method.as_str()) {
+            let blob = request.call.arguments.first().and_then(Packed::blob_of_value).unwrap_or_default();
+            return Response::Now(self.sharing.answer(&request.call.method, &blob).and_then(value));
+        }
         if request.call.method == "post" {
             let blob = request.call.arguments.first().and_then(Packed::blob_of_value);
             let receiving = self.posts.clone().receive(request, blob);
@@ -62,6 +70,10 @@ impl Invoke for Comm {
     }
 
     fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
+        if sharing::METHODS.contains(&request.call.method.as_str()) {
+            let answer = self.sharing.answer(&request.call.method, &message.as_blob().unwrap_or_default());
+            return Response::Now(answer.and_then(|answer| Packed::of_result(&answer)));
+        }
         if request.call.method != "post" {
             return request.with_value(&message, |request| self.invoke(request));
         }

@@ -67,7 +67,9 @@ impl LoadSources {
                 put(name, fill);
             }
         }
-        for (name, fill) in self.doors.facts.fills().into_iter().chain(self.doors.budgets.load()) {
+        for (name, fill) in
+            self.doors.facts.fills().into_iter().chain(self.doors.budgets.load()).chain(self.doors.hubs.fills())
+        {
             put(name, fill);
         }
         for (name, fill) in state.load.iter().flat_map(|read| read()) {

@@ -8,4 +8,5 @@ pub(crate) mod load_sources;
 pub mod membership;
 pub(crate) mod overview;
 pub mod routes;
+mod sharing;
 pub mod status;

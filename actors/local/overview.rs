@@ -42,6 +42,8 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         gossip: sources.gossip.heard.borrow().traffic(),
         requests: state.requests.borrow().iter().map(|(method, count)| ((*method).to_owned(), *count)).collect(),
         message_failures: sources.doors.reports.failures(),
+        topics: sources.doors.hubs.topic_figures(),
+        values: sources.doors.hubs.value_figures(),
         members,
         changes,
         scripts: state.scripts.counts(),

@@ -14,7 +14,7 @@ use crate::{
     runtime::supervise::{Deliver, Supervised},
     service::{AnyService, Scope},
     wiring::{
-        messages::{AddOffer, Close, Deleted, Drain, FinishSaving, Install, Keep, Reconcile, RemoveOffer, Stop},
+        messages::{AddOffer, Close, Deleted, Drain, FinishSaving, Install, Keep, Reconcile, RemoveOffer, Save, Stop},
         state::NodeState,
     },
 };
@@ -24,8 +24,8 @@ pub(crate) struct Lifecycle {
     state: Rc<NodeState>,
     node: NodeHandle,
     table: Rc<RefCell<Table>>,
-    /// The services of every group.
-    services: Arc<[AnyService]>,
+    /// The services of every group, and its fallbacks.
+    services: [Arc<[AnyService]>; 2],
     running: Rc<RefCell<Running>>,
 }
 
@@ -65,7 +65,7 @@ impl Lifecycle {
         state: Rc<NodeState>,
         node: NodeHandle,
         table: Rc<RefCell<Table>>,
-        services: Arc<[AnyService]>,
+        services: [Arc<[AnyService]>; 2],
         running: Rc<RefCell<Running>>,
     ) -> Lifecycle {
         Lifecycle { state, node, table, services, running }
@@ -209,7 +209,8 @@ async fn drain(state: Rc<NodeState>, node: NodeHandle) {
     }
     node.refuse_calls();
     let end = state.clock.after(WORK);
-    let has_work = || state.admission.under_way() != (0, 0) || state.budgets.has_messages();
+    let has_work =
+        || state.admission.under_way() != (0, 0) || state.budgets.has_messages() || doors.hubs.has_messages();
     while has_work() && state.clock.until(end) > Duration::ZERO {
         // what the calls under way change is still stored
         if let Some(saving) = state.saving.as_ref().filter(|_| state.admission.under_way() == (0, 0)) {
@@ -243,6 +244,18 @@ impl Handler<Stop> for Lifecycle {
         if let Some(on_stop) = on_stop {
             on_stop();
         }
+    }
+}
+
+impl Handler<Save> for Lifecycle {
+    type Result = ResponseFuture<bool>;
+
+    fn handle(&mut self, _: Save, _: &mut Context<Lifecycle>) -> Self::Result {
+        let Some(saving) = self.state.saving.clone() else { return Box::pin(std::future::ready(true)) };
+        Box::pin(async move {
+            saving.saved().await;
+            !saving.is_failing()
+        })
     }
 }
 

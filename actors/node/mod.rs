@@ -29,11 +29,15 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     peer::MAX_GROUPS,
     value::{Object, Value},
+    values::Saved,
 };
+use futures_util::future::OptionFuture;
+use tokio::sync::Notify;
 
 use crate::{
     cluster::{
         facts::{Facts, tag_key},
+        hub::Hubs,
         offered::Offers,
     },
     dispatch::{
@@ -56,6 +60,7 @@ use crate::{
         lifecycle::{Lifecycle, Running},
     },
     outbound::{
+        hubs,
         lanes::{Comm, Lanes},
         threads::CommHere,
     },
@@ -92,7 +97,7 @@ use crate::{
 pub fn start(environment: Environment) -> NodeHandle {
     let Environment { me, seed, clock, settings, services, group_services, on_stop, on_lost, .. } = environment;
     let (mut known, founded) = known_groups(&me, environment.groups, environment.sharing, environment.founding);
-    let Restored { saving, returning, former, epoch, tags, permanent } = match environment.durable {
+    let Restored { saving, returning, former, epoch, tags, permanent, values } = match environment.durable {
         Some(durable) => restore(&me, clock, durable, &mut known),
         None => Restored::default(),
     };
@@ -151,6 +156,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         facts: Arc::new(Facts::new(&state.me)),
         group_changes: state.groups.changes.clone(),
         offers: Offers::new(&seed),
+        hubs: Hubs::new(&state.settings, state.incarnation, state.saving.is_some()),
         budgets: state.budgets.clone(),
         reports: Reports::default(),
         has_threads: environment.threads,
@@ -201,7 +207,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     };
     add("routes", &routes::METHODS, Rc::new(methods.clone()));
     add("groups", &groups::METHODS, through_mailbox(&groups, start_groups));
-    add("comm", &comm::METHODS, comm::service(state.clone(), lanes, inbox.clone()));
+    add("comm", &comm::METHODS, comm::service(state.clone(), doors.clone(), lanes, inbox.clone()));
     add("status", &status::METHODS, through_mailbox(&status, start_status));
     // the pipeline passes the requests of peers on before it looks into the table, so this route only lists the methods
     let mut gossip_methods = gossip::METHODS.to_vec();
@@ -224,7 +230,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     }
     let running = Rc::new(RefCell::new(Running::new(on_stop)));
     let (s, n, t, r) = (state.clone(), node.clone(), table.clone(), running.clone());
-    let definitions = group_services.definitions;
+    let definitions = [group_services.definitions, group_services.fallbacks];
     let make = move || Lifecycle::new(s.clone(), n.clone(), t.clone(), definitions.clone(), r.clone());
     let installer = make();
     let closers: [Box<dyn Fn()>; 7] = [
@@ -257,6 +263,9 @@ pub fn start(environment: Environment) -> NodeHandle {
         running.borrow_mut().close_with([close]);
     }
     lifecycle.start(make);
+    for (gid, saved) in values {
+        hubs::values::hub(caller.doors(), &gid, saved);
+    }
     if !permanent.is_empty() {
         crate::runtime::task::spawn(put_again(caller, permanent));
     }
@@ -277,10 +286,16 @@ struct Restored {
     epoch: i64,
     tags: BTreeMap<String, Value>,
     permanent: Vec<durable::Service>,
+    values: BTreeMap<Gid, Saved>,
 }
 
 /// Continues with what the former process of a node has left: its groups, and the groups that it is in from the start.
-fn restore(me: &NodeAddr, clock: Clock, Durable { memory, epoch, storage }: Durable, known: &mut Groups) -> Restored {
+fn restore(
+    me: &NodeAddr,
+    clock: Clock,
+    Durable { memory, values, epoch, storage }: Durable,
+    known: &mut Groups,
+) -> Restored {
     let recorder = Recorder::new(&memory, epoch);
     if memory.performing > 0 {
         log::warn!(
@@ -310,6 +325,7 @@ fn restore(me: &NodeAddr, clock: Clock, Durable { memory, epoch, storage }: Dura
         epoch,
         tags: memory.tags,
         permanent: memory.services,
+        values,
     }
 }
 
@@ -339,14 +355,18 @@ fn keep_saving(
             recorder.tags(own, &state.settings.membership.tags);
         }
         gossip.record(recorder, state.now());
+        for hub in doors.hubs.values.all() {
+            hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
+        }
     });
-    let (ending, saver) = (saving.clone(), saving.clone());
+    let (ending, saver, doors) = (saving.clone(), saving.clone(), caller.doors().clone());
     let running = crate::runtime::task::spawn(async move {
         let noticed = async || {
             tokio::select! {
                 biased;
                 Ok(()) = facts.changed() => {}
                 Ok(()) = groups.changed() => {}
+                Some(()) = OptionFuture::from(doors.hubs.unsaved.as_ref().map(Notify::notified)) => {}
                 else => pending().await,
             }
         };

@@ -17,13 +17,14 @@ use crate::{
 /// Runs one group's services for as long as it lives.
 pub(crate) struct Supervisor {
     table: Rc<RefCell<Table>>,
-    services: Arc<[AnyService]>,
+    /// The services, and the fallbacks.
+    services: [Arc<[AnyService]>; 2],
     scope: Scope,
     running: Vec<Box<dyn Fn()>>,
 }
 
 impl Supervisor {
-    pub(crate) fn new(table: Rc<RefCell<Table>>, services: Arc<[AnyService]>, scope: Scope) -> Supervisor {
+    pub(crate) fn new(table: Rc<RefCell<Table>>, services: [Arc<[AnyService]>; 2], scope: Scope) -> Supervisor {
         Supervisor { table, services, scope, running: Vec::new() }
     }
 }
@@ -32,10 +33,14 @@ impl Actor for Supervisor {
     type Context = Context<Supervisor>;
 
     fn started(&mut self, _: &mut Context<Supervisor>) {
-        for service in &*self.services {
+        let [services, fallbacks] = &self.services;
+        for (index, service) in services.iter().chain(fallbacks.iter()).enumerate() {
             let Install { name, methods, start } = service.clone().prepare(self.scope.clone());
             let (instance, close) = start();
-            self.table.borrow_mut().insert(self.scope.gid(), &name, Kind::BuiltIn, methods, instance);
+            match index < services.len() {
+                true => self.table.borrow_mut().insert(self.scope.gid(), &name, Kind::BuiltIn, methods, instance),
+                false => self.table.borrow_mut().insert_fallback(self.scope.gid(), &name, methods, instance),
+            }
             self.running.push(close);
         }
         log::debug!(target: "chinwag::groups", "{} runs {} services", self.scope.gid(), self.running.len());

@@ -10,8 +10,8 @@ use chinwag_protocol::{
 };
 
 use super::{
-    method,
-    receiver::{Accepts, Created, Instance, RemoteMessage, Scoped},
+    method::{self, Incoming},
+    receiver::{Accepts, Created, Instance, Named, RemoteMessage, Scoped},
 };
 use crate::{
     cluster::{
@@ -145,7 +145,15 @@ impl<I: Instance> Offer<I> {
         self
     }
 
-    /// Adds a type of message, which other nodes send by this name.
+    /// Adds a type of message that states its own name. See [`Named`].
+    pub fn takes<M: Named>(self) -> Offer<I>
+    where
+        I: Accepts<M>,
+    {
+        self.handles::<M>(M::NAME)
+    }
+
+    /// Adds a type of message, which other nodes send by this name. [`takes`](Offer::takes) leaves no room for a wrong name.
     ///
     /// ```
     /// use actix::Actor as _;
@@ -421,6 +429,24 @@ impl AnyOffer {
     /// ```
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Offers a function instead of an actor. It runs on the node's thread, gets the messages of all `methods` as values, and is dropped
+    /// when its caller gives up. Its error reaches the caller, who learns that the call was performed.
+    pub fn from_fn<F: Future<Output = Result<Value, CallError>> + 'static>(
+        name: impl Into<Text>,
+        methods: impl IntoIterator<Item: Into<Text>>,
+        function: impl Fn(Incoming) -> F + Send + Sync + 'static,
+    ) -> AnyOffer {
+        let methods: Vec<Text> = methods.into_iter().map(Into::into).collect();
+        let (names, function): (_, method::Function) =
+            (methods.clone(), Arc::new(move |incoming| Box::pin(function(incoming))));
+        let start = move |scope: &Scope, service: &Text| -> (Arc<Offered>, End) {
+            let made =
+                names.iter().map(|name| method::of_function(name, &function, Arc::downgrade(scope.caller().doors())));
+            (Arc::new(Offered::new(service.clone(), made.collect(), Box::new(|| true))), Box::new(|| {}))
+        };
+        AnyOffer { name: name.into(), gid: Gid::local(), each_group: false, methods, start: Arc::new(start) }
     }
 
     /// Checks what does not depend on the node.

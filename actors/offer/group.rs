@@ -3,7 +3,6 @@
 use std::{
     fmt,
     sync::{Arc, Mutex, PoisonError},
-    time::Duration,
 };
 
 use chinwag_protocol::{
@@ -11,14 +10,16 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     link::posts::Letter,
     packed::Packed,
-    routing::hash_key,
     rumor::Urgency,
     value::{ConversionError, Text, Value},
 };
 use serde::Serialize;
 use tokio::{sync::watch, task::unconstrained, time::timeout_at};
 
-use super::{address::RemoteRecipient, receiver::RemoteMessage};
+use super::{
+    address::RemoteRecipient,
+    receiver::{Named, RemoteMessage},
+};
 use crate::{
     cluster::{
         facts::KnownFacts,
@@ -27,10 +28,10 @@ use crate::{
     handle::Group,
     outbound::{
         bundling::{check_first_peers, spread},
-        choice::{Choice, Offerer, Offering, Retry},
+        choice::Offering,
     },
     request::options,
-    wiring::{caller::Caller, messages::Broadcast},
+    wiring::{caller::Caller, messages::Broadcast, outboxes::Mark},
 };
 
 /// An actor that members of a group offer, as one address for messages of the type `M`. Returned by [`Group::actor`].
@@ -73,13 +74,15 @@ pub struct GroupActor<M: RemoteMessage>(pub(super) Arc<Shared<M>>);
 pub(super) struct Shared<M: RemoteMessage> {
     pub(super) caller: Caller,
     gid: Result<Gid, CallError>,
-    name: Text,
+    pub(super) name: Text,
     pub(super) method: Text,
     /// The tags that a member must have.
     with: Vec<(Text, Value)>,
     known: Mutex<Option<Known<M>>>,
     /// Held until a rumor is in its outbox, so that none overtakes one that waits for the members to be read.
     turn: tokio::sync::Mutex<()>,
+    /// Passes once the last one-way message has its member, if it had to wait for the members to be read.
+    pub(super) undecided: Mutex<Option<Mark>>,
 }
 
 /// The members that offer the actor, and how to notice that there may be others.
@@ -112,12 +115,19 @@ impl<M: RemoteMessage> Shared<M> {
         self.gid.as_ref().map_err(Clone::clone)
     }
 
+    /// The members that offer the actor, unless something may have changed since they were read.
+    pub(super) fn known_offering(&self) -> Option<Arc<Offering<RemoteRecipient<M>>>> {
+        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_current = |known: &&Known<M>| {
+            matches!((known.facts.has_changed(), known.groups.has_changed()), (Ok(false), Ok(false)))
+        };
+        known.as_ref().filter(is_current).map(|known| known.offering.clone())
+    }
+
     /// The members that offer the actor. This asks the node only if something has changed.
     pub(super) async fn offering(&self) -> Result<Arc<Offering<RemoteRecipient<M>>>, CallError> {
-        if let Some(known) = &*self.known.lock().unwrap_or_else(PoisonError::into_inner)
-            && matches!((known.facts.has_changed(), known.groups.has_changed()), (Ok(false), Ok(false)))
-        {
-            return Ok(known.offering.clone());
+        if let Some(offering) = self.known_offering() {
+            return Ok(offering);
         }
         let gid = self.gid()?;
         // a change after this is a reason to ask again
@@ -164,42 +174,8 @@ impl<M: RemoteMessage> GroupActor<M> {
             with,
             known: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
+            undecided: Mutex::default(),
         }))
-    }
-
-    /// One member, for each message: the less loaded of two random ones that have the method.
-    ///
-    /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
-    /// # run(async |node, shop| {
-    /// let total = shop.actor::<Total>("inventory", "total");
-    /// assert_eq!(total.any().send(Total).await?, 3);
-    /// # Ok(()) });
-    /// ```
-    #[must_use]
-    pub fn any(&self) -> OneMember<M> {
-        OneMember { actor: self.clone(), choice: Ok(Choice::Any) }
-    }
-
-    /// The member that this key belongs to. While the members stay the same, it is always the same one. When a member comes or goes,
-    /// only the keys that it gets or had move, 1/n of all on average. The [hash](chinwag_protocol::routing) is documented and does
-    /// not change. A key has one owner for all methods of the actor, and a message fails if the owner lacks its method.
-    ///
-    /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
-    /// # run(async |node, shop| {
-    /// let total = shop.actor::<Total>("inventory", "total");
-    /// // all messages about one customer reach the same member
-    /// assert_eq!(total.by_key("Ann").send(Total).await?, 3);
-    /// # Ok(()) });
-    /// ```
-    #[must_use]
-    pub fn by_key<K: Serialize + ?Sized>(&self, key: &K) -> OneMember<M> {
-        let hash = hash_key(key);
-        let refused = |why| CallError::new(ErrorKind::BadArgument, format!("the key of a message: {why}"));
-        OneMember { actor: self.clone(), choice: hash.map(Choice::Owner).map_err(refused) }
     }
 
     /// The actor of a certain member.
@@ -229,7 +205,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// busy, or reports a [gap](crate::local::membership::Event::Gap). The messages of one node reach each actor in the order of these calls.
     ///
     /// Returns once a first member has the message. It waits, without a deadline, while a member that makes progress is too far behind.
-    /// (While a provider is of an earlier release, or not yet known, the wait ends with [`ErrorKind::Busy`] before the deadline.)
+    /// (While a provider is of an earlier release, or not yet known, it waits for half of the deadline at the most.)
     /// Messages that wait at the same time travel together, so send many at once for throughput.
     ///
     /// # Errors
@@ -344,70 +320,12 @@ fn unsendable(why: ConversionError) -> CallError {
     CallError::new(ErrorKind::BadArgument, format!("the message: {why}"))
 }
 
-/// One member for each message. Returned by [`GroupActor::any`] and [`GroupActor::by_key`].
-///
-/// ```
-/// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-/// # use example::*;
-/// # run(async |node, shop| {
-/// let owner = shop.actor::<Total>("inventory", "total").by_key("Ann");
-/// assert_eq!(owner.send(Total).await?, 3);
-/// # Ok(()) });
-/// ```
-pub struct OneMember<M: RemoteMessage> {
-    actor: GroupActor<M>,
-    choice: Result<Choice, CallError>,
-}
-
-impl<M: RemoteMessage> fmt::Debug for OneMember<M> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OneMember").field("actor", &self.actor).field("choice", &self.choice).finish()
-    }
-}
-
-impl<M: RemoteMessage> OneMember<M> {
-    /// Sends a message, and waits for the result. A message that fails is only sent to another member if it was certainly not performed,
-    /// because its member is stopping, or for [`any`](GroupActor::any) also if the member cannot be reached. See
-    /// [`idempotent`](OneMember::idempotent) for other failures.
-    ///
-    /// # Errors
-    /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownGroup`], and the errors of
-    /// [`RemoteRecipient::send`].
-    ///
-    /// ```
-    /// use chinwag_protocol::call::Performed;
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
-    /// # run(async |node, shop| {
-    /// let restock = shop.actor::<Restock>("inventory", "restock");
-    /// match restock.any().send(Restock { count: 2 }).await {
-    ///     Ok(()) => println!("there are two more"),
-    ///     Err(error) if error.performed() == Performed::No => println!("there are no more: {error}"),
-    ///     Err(error) => println!("there may be two more: {error}"),
-    /// }
-    /// # Ok(()) });
-    /// ```
-    pub async fn send(&self, message: M) -> Result<M::Result, CallError> {
-        let (mut typed, mut serialized) = (Some(message), None);
-        let send = move |member: &Offerer<RemoteRecipient<M>>, left: Option<Duration>| {
-            let address = left.map(|left| member.address.with_deadline(left));
-            address.as_ref().unwrap_or(&member.address).send_or_again(typed.take(), &mut serialized)
-        };
-        self.send_by(Retry::IfRefused, send).await
-    }
-
-    /// Chooses a member, and calls `send` for it.
-    pub(super) async fn send_by<F: Future<Output = Result<M::Result, CallError>>>(
-        &self,
-        retry: Retry,
-        send: impl FnMut(&Offerer<RemoteRecipient<M>>, Option<Duration>) -> Option<F>,
-    ) -> Result<M::Result, CallError> {
-        let (choice, GroupActor(actor)) = (self.choice.clone()?, &self.actor);
-        actor.offering().await?.send_to_one(&actor.caller, (choice, retry), send).await
-    }
-}
-
 impl Group {
+    /// An actor that members of the group offer, for a message that states its own name. See [`Named`].
+    pub fn actor_for<M: Named>(&self, name: impl Into<Text>) -> GroupActor<M> {
+        self.actor(name, M::NAME)
+    }
+
     /// An actor that members of the group offer, for messages of the type `M`. See [`GroupActor`].
     ///
     /// ```
@@ -427,6 +345,7 @@ impl Group {
             with: Vec::new(),
             known: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
+            undecided: Mutex::default(),
         }))
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chinwag_protocol::call::CallError;
 
-use super::{address::RemoteRecipient, group::OneMember, receiver::RemoteMessage};
+use super::{address::RemoteRecipient, one_member::OneMember, receiver::RemoteMessage};
 use crate::outbound::choice::{Offerer, Retry};
 
 /// One member for each message, or another one if that fails. Returned by [`OneMember::idempotent`].
@@ -58,11 +58,11 @@ impl<M: RemoteMessage + Clone> Idempotent<M> {
     /// assert_eq!(total.send(Total).await.unwrap_err().kind, ErrorKind::NoOffer);
     /// # Ok(()) });
     /// ```
-    pub async fn send(&self, message: M) -> Result<M::Result, CallError> {
+    pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
         let send = move |member: &Offerer<RemoteRecipient<M>>, left: Option<Duration>| {
             let address = left.map(|left| member.address.with_deadline(left));
             Some(address.as_ref().unwrap_or(&member.address).send(message.clone()))
         };
-        self.0.send_by(Retry::Idempotent, send).await
+        self.0.clone().send_by(Retry::Idempotent, send)
     }
 }

@@ -5,8 +5,12 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use actix::Message;
-use chinwag_protocol::{call::CallError, identity::Gid, value::Text};
+use actix::{Message, ResponseFuture};
+use chinwag_protocol::{
+    call::{Answer, CallError},
+    identity::Gid,
+    value::{Text, Value},
+};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
@@ -55,6 +59,49 @@ pub(crate) fn scoped<M: RemoteMessage>(
     node: Weak<Doors>,
 ) -> Method {
     create(service, method, LocalAddress::Scoped(receiver, gid.clone()), node)
+}
+
+/// A message for a function that is offered with [`AnyOffer::from_fn`](super::AnyOffer::from_fn).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Incoming {
+    /// The method that it was sent to.
+    pub method: String,
+    /// The message.
+    pub message: Value,
+    /// Whether it is a rumor or a one-way message. Nobody waits for the result then, and there is no deadline.
+    pub is_one_way: bool,
+}
+
+pub(super) type Function = Arc<dyn Fn(Incoming) -> ResponseFuture<Result<Value, CallError>> + Send + Sync>;
+
+/// Creates a method that calls a function.
+pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>) -> Method {
+    let function = function.clone();
+    let perform = Arc::new(move |Request { call, is_one_way, .. }: Request, place: Place| {
+        // a function has no mailbox that abandoned messages could fill
+        place.answered();
+        let checked = node
+            .upgrade()
+            .ok_or_else(|| stopping(&call))
+            .and_then(|doors| check_tags(&doors, &call, call.arguments.get(1)));
+        if let Err(refused) = checked {
+            return Response::Now(Err(refused));
+        }
+        let message = call.arguments.into_iter().next().unwrap_or(Value::Null);
+        let result = function(Incoming { method: call.method.into(), message, is_one_way });
+        Response::Later(Box::pin(async move { result.await.map(Answer::Value).map_err(CallError::of_handler) }))
+    });
+    let of_values = perform.clone();
+    Method {
+        name: method.clone(),
+        perform: Box::new(move |request, _, place| of_values(request, place)),
+        perform_packed: Box::new(move |request, message, place| {
+            request.with_value(&message, |request| perform(request, place))
+        }),
+        schema: None,
+        local: Arc::new(()),
+    }
 }
 
 fn create<M: RemoteMessage>(service: &Text, method: &Text, address: LocalAddress<M>, node: Weak<Doors>) -> Method {

@@ -23,6 +23,7 @@
 
 mod address;
 mod all_members;
+mod bridge;
 mod changes;
 mod definition;
 mod each_group;
@@ -30,6 +31,7 @@ mod group;
 mod idempotent;
 mod keeper;
 mod method;
+mod one_member;
 mod one_way;
 mod receiver;
 mod singleton;
@@ -45,17 +47,19 @@ use chinwag_protocol::{
 };
 
 use self::definition::End;
-pub(crate) use self::keeper::keep;
 pub use self::{
     address::RemoteRecipient,
     all_members::AllMembers,
     changes::OfferChanges,
     definition::{AnyOffer, Offer},
-    group::{GroupActor, OneMember},
+    group::GroupActor,
     idempotent::Idempotent,
-    receiver::{Accepts, Created, Instance, RemoteMessage, Scoped},
+    method::Incoming,
+    one_member::OneMember,
+    receiver::{Accepts, Created, Instance, Named, RemoteMessage, Scoped},
     singleton::{Singleton, Term},
 };
+pub(crate) use self::{address::reading, keeper::keep};
 pub use crate::cluster::providers::Provider;
 use crate::{
     cluster::{offered::Offered, providers::unlisted_name},

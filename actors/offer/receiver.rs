@@ -53,6 +53,36 @@ where
 {
 }
 
+/// A message that states its name once, so that its senders and its actor cannot disagree on it.
+///
+/// ```
+/// use actix::{Actor, Context, Handler, Message};
+/// use chinwag_actors::offer::{Named, Offer};
+/// use serde::{Deserialize, Serialize};
+///
+/// #[derive(Message, Serialize, Deserialize)]
+/// #[rtype(result = "u32")]
+/// struct Count;
+/// impl Named for Count { const NAME: &str = "count"; }
+///
+/// struct Inventory;
+/// impl Actor for Inventory { type Context = Context<Inventory>; }
+/// impl Handler<Count> for Inventory {
+///     type Result = u32;
+///     fn handle(&mut self, _: Count, _: &mut Context<Inventory>) -> u32 { 3 }
+/// }
+/// # use chinwag_actors::{environment::Environment, node};
+/// # actix::System::new().block_on(async {
+/// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+/// node.offer(Offer::new("inventory", Inventory.start()).takes::<Count>()).await?;
+/// assert_eq!(node.group("all").actor_for::<Count>("inventory").any().send(Count).await?, 3);
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
+pub trait Named: RemoteMessage {
+    /// The method by which the message is sent, also from other languages.
+    const NAME: &'static str;
+}
+
 /// A message with the context that it was sent in. Calls that the handler makes through the scope inherit the deadline and the
 /// depth of the call that brought the message.
 ///

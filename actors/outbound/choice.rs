@@ -241,6 +241,14 @@ impl<A> Offering<A> {
         Err(failed.unwrap_or_else(|| self.no_offer()))
     }
 
+    /// Chooses the member for a message that is sent once.
+    pub(crate) fn one(&self, doors: &Doors, choice: Choice) -> Result<&Offerer<A>, CallError> {
+        if choice != Choice::Any && !self.unknown.is_empty() {
+            return Err(without_membership());
+        }
+        self.choose(doors, choice, &[]).ok_or_else(|| self.no_offer())
+    }
+
     /// Chooses among the members that have not been tried.
     fn choose(&self, doors: &Doors, choice: Choice, tried: &[Nid]) -> Option<&Offerer<A>> {
         let fits = |member: &&Offerer<A>| {

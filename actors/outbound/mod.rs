@@ -3,6 +3,7 @@
 pub(crate) mod bundling;
 pub(crate) mod choice;
 pub(crate) mod fan_out;
+pub(crate) mod hubs;
 pub(crate) mod lanes;
 pub(crate) mod posting;
 pub(crate) mod threads;

@@ -2,9 +2,13 @@
 //!
 //! [`chinwag_protocol::durable`] decides what is stored and what it means. The program that starts the node does the I/O.
 
-use std::{fmt, io, pin::Pin, sync::Arc};
+use std::{collections::BTreeMap, fmt, io, pin::Pin, sync::Arc};
 
-use chinwag_protocol::durable::{Change, Memory};
+use chinwag_protocol::{
+    durable::{Change, Memory},
+    identity::Gid,
+    values::Saved,
+};
 
 /// What a [`Storage`] returns.
 pub type StorageFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -22,6 +26,8 @@ pub trait Storage: Send + Sync {
 pub struct Durable {
     /// What the former process has left.
     pub memory: Memory,
+    /// The shared values that it has left, by group.
+    pub values: BTreeMap<Gid, Saved>,
     /// When the node starts, in microseconds since 1970.
     pub epoch: i64,
     /// Stores the changes from now on.

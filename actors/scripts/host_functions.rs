@@ -201,7 +201,7 @@ fn define_lost(state: &Rc<EngineState>, ctx: &Ctx<'_>, name: String) -> Result<(
 fn holds_functions([gid, service, method]: &[String; 3]) -> bool {
     match (service.as_str(), method.as_str()) {
         ("routes", "put") | ("membership", "subscribe") | ("groups", "put") => gid == "local",
-        ("gossip", "at") => true,
+        ("gossip", "at") | ("topics", "subscribe") | ("maps", "watch") => true,
         _ => false,
     }
 }

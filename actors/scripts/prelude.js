@@ -124,13 +124,13 @@
       given(error, value);
     };
   };
-  const method = (gid, service, name) => {
+  const method = (gid, service, name, taken = functionAt(service, name)) => {
     const call = (...args) => {
       if (putting[gid]) return void putting[gid].calls.push(() => call(...args));
       if (isOwned && gid === 'local' && service === 'groups' && name === 'put') return put(args);
       let callback = 0;
       const last = args.length - 1;
-      if (typeof args[last] === 'function' && last > functionAt(service, name)) {
+      if (typeof args[last] === 'function' && last > taken) {
         callback = host.nextNumber();
         const given = args.pop();
         callbacks[callback] = isOwned ? noting(given, new errors.Error()) : given;
@@ -150,7 +150,7 @@
   // that every object inherits, such as `constructor`, so listed names and own names come before inherited ones. Code can
   // add names, but it cannot replace what is listed, even before it is, or what the object begins with
   const lookups = new WeakMap();
-  const lookup = (path, list, make, own, added, provide = () => {}) => {
+  const lookup = (path, list, make, own, added, provide = () => {}, otherwise = () => {}) => {
     const target = own || added || {};
     const fixed = create(null);
     if (own) for (const key of ownKeys(own)) fixed[key] = true;
@@ -167,7 +167,7 @@
       get: (object, key, self) => {
         if (listed(object, key)) return make(key);
         provide(key);
-        return reflectGet(object, key, self);
+        return reflectHas(object, key) ? reflectGet(object, key, self) : otherwise(key);
       },
       has: (object, key) => {
         if (listed(object, key)) return true;
@@ -236,12 +236,24 @@
     defineProperty(own, name, { value: service, writable: true, enumerable: true, configurable: true });
     services[name] = { make, version, service };
   };
+  // the services that a group has unless code has one of the same name, with the place of the function that each method takes
+  const fallbacks = {
+    __proto__: null,
+    topics: { publish: -1, subscribe: 1, unsubscribe: -1, track: -1, renew: -1, untrack: -1, present: -1 },
+    maps: { set: -1, remove: -1, get: -1, entries: -1, watch: 1, unwatch: -1 },
+    counters: { add: -1, get: -1 },
+  };
+  const fallback = (gid, name) => {
+    const methods = gid === 'local' ? undefined : fallbacks[name];
+    const list = (key) => key === undefined ? ownKeys(methods) : hasOwn(methods, key);
+    return methods && lookup(`distribution.${gid}.${name}`, list, (key) => method(gid, name, key, methods[key]));
+  };
   const group = (gid) => {
     if (!opened[gid]) {
       const own = assigned[gid] || (assigned[gid] = {});
       const list = (key) => host.services(listedAs(gid), key);
       const find = (key) => { if (typeof key === 'string' && gid !== 'local' && makers[key]) provide(gid, own, key); };
-      opened[gid] = lookup(`distribution.${gid}`, list, (key) => service(gid, key), undefined, own, find);
+      opened[gid] = lookup(`distribution.${gid}`, list, (key) => service(gid, key), undefined, own, find, (key) => fallback(gid, key));
     }
     return opened[gid];
   };

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+pub use chinwag_protocol::{topics::TopicFigures, values::ValueFigures};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -37,6 +38,12 @@ pub struct Metrics {
     /// The rumors and one-way messages that this node could not perform or deliver, or whose handlers have failed.
     #[serde(default)]
     pub message_failures: Vec<MessageFailures>,
+    /// The topics of each group in which a member uses them.
+    #[serde(default)]
+    pub topics: BTreeMap<String, TopicFigures>,
+    /// The same for maps and counters.
+    #[serde(default)]
+    pub values: BTreeMap<String, ValueFigures>,
     /// How many nodes have each status, this node included. Statuses have the names that `membership.list` returns.
     pub members: BTreeMap<String, u64>,
     /// What happened to members.
@@ -73,7 +80,7 @@ pub struct Traffic {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct MessageFailures {
-    /// `rumor`, or `message` for one of `do_send`.
+    /// `rumor`, `message` for one of `do_send`, or `value` for a shared value or an entry of presence that has another type.
     pub kind: String,
     /// `missing` if there was no such service or method, `refused` if it was not performed for another reason, `failed` if its handler
     /// returned an error, and `unknown` if its handler or its connection ended without an answer.

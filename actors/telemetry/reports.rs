@@ -26,6 +26,8 @@ const BLOCKING: Duration = Duration::from_secs(1);
 pub(crate) enum MessageKind {
     Rumor,
     OneWay,
+    /// A message of a topic, an entry of presence, or a shared value.
+    Shared,
 }
 
 impl MessageKind {
@@ -33,6 +35,7 @@ impl MessageKind {
         match self {
             MessageKind::Rumor => "rumor",
             MessageKind::OneWay => "message",
+            MessageKind::Shared => "value",
         }
     }
 }
@@ -72,6 +75,13 @@ impl Reports {
             target: "chinwag::messages", sid:% = origin;
             "this node has missed {count} rumors of {origin} in {gid}, which no member retains any more"
         );
+    }
+
+    /// Logs a gap of a subscriber. The topics count it.
+    pub(crate) fn gap(&self, topic: &dyn fmt::Display, gap: &dyn fmt::Display) {
+        if let Some(topic) = self.due("gap", topic) {
+            log::warn!(target: "chinwag::topics", "a subscriber of {topic} has a gap: {gap}");
+        }
     }
 
     /// Logs that a rumor waits for a method which the node does not have.

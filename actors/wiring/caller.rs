@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeSet,
     future::Future,
+    pin::pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -15,6 +16,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     value::{Function, Value},
 };
+use futures_util::{Stream, StreamExt as _};
 
 use crate::{
     request::{Origin, Sender, Source, stub},
@@ -141,6 +143,23 @@ impl Caller {
     pub(crate) async fn run(&self, function: Function, arguments: Vec<Value>) -> Reply {
         let message = Apply { function, arguments, origin: self.origin() };
         self.doors.routes.deliver(message).await?
+    }
+
+    /// Calls a subscribed function with each event, one at a time, until it has failed often in a row: its subscriber may be gone.
+    pub(crate) async fn run_with_each(&self, function: Function, events: impl Stream<Item = Value>) {
+        const MOST_FAILURES: u32 = 16;
+        let (mut events, mut failures) = (pin!(events), 0);
+        while let Some(event) = events.next().await {
+            let Err(why) = self.run(function.clone(), vec![event]).await else {
+                failures = 0;
+                continue;
+            };
+            failures += 1;
+            log::warn!(target: "chinwag::messages", cause:% = why; "a subscribed function failed: {why}");
+            if failures == MOST_FAILURES {
+                return log::warn!(target: "chinwag::messages", "the function failed {failures} times in a row and is dropped");
+            }
+        }
     }
 
     /// Registers a closure as a function that other nodes can call.

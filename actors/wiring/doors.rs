@@ -25,7 +25,7 @@ use tokio::{
 
 use super::messages::Dispatch;
 use crate::{
-    cluster::{facts::Facts, offered::Offers},
+    cluster::{facts::Facts, hub::Hubs, offered::Offers},
     limits::budgets::Budgets,
     platform::transport::{Replier, Typed},
     request::{FromPeer, Request, Response, Source},
@@ -40,8 +40,8 @@ use crate::{
         messages::{
             AddCallback, AddOffer, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs, DispatchPacked,
             Drain, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts, Keep,
-            Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, ScriptsIdle, SendCall,
-            SetFanout, StartService, Stop, Subscribe, Unreachable,
+            Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, Save, ScriptsIdle,
+            SendCall, SetFanout, StartService, Stop, Subscribe, Unreachable,
         },
         outboxes::{Mark, Outboxes, Target},
     },
@@ -78,7 +78,7 @@ door! {
 }
 door! {
     /// The actor that starts and ends what the node runs.
-    LifecycleDoor: Reconcile, Install, AddOffer, RemoveOffer, Keep, Drain, Stop, FinishSaving, Close
+    LifecycleDoor: Reconcile, Install, AddOffer, RemoveOffer, Keep, Drain, Stop, Save, FinishSaving, Close
 }
 
 /// The pipeline, as callers on the node's own thread reach it without a message.
@@ -153,6 +153,8 @@ pub(crate) struct Doors {
     pub group_changes: Arc<GroupChanges>,
     /// The actors that this node offers.
     pub offers: Offers,
+    /// The topics and the shared values of the groups.
+    pub hubs: Hubs,
     pub budgets: Arc<Budgets>,
     pub reports: Reports,
     /// Whether actors can have threads of their own. They cannot in a simulation.
@@ -219,6 +221,13 @@ impl Doors {
     /// Whether the node has joined through a seed or a member, or has no seeds.
     pub(crate) fn has_joined(&self) -> bool {
         self.joined.load(Ordering::Acquire)
+    }
+
+    /// Waits until the node has joined or has ended, and returns whether it has joined.
+    pub(crate) async fn until_joined(&self) -> bool {
+        let mut changes = self.group_changes.subscribe();
+        while !self.has_joined() && !self.offers.is_closed() && changes.changed().await.is_ok() {}
+        self.has_joined()
     }
 
     /// Makes the node refuse every further call.

@@ -325,6 +325,11 @@ pub(crate) struct Stop;
 #[rtype(result = "()")]
 pub(crate) struct Drain;
 
+/// Waits until all that has changed so far is on the disk. The result is false if the disk takes no changes.
+#[derive(Debug, Message)]
+#[rtype(result = "bool")]
+pub(crate) struct Save;
+
 /// Waits for the messages of gossip that the node performs, and saves its state for the last time.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]

@@ -4,7 +4,10 @@ use std::{
     cell::{Cell, Ref, RefCell, RefMut},
     collections::BTreeMap,
     rc::Rc,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -133,6 +136,13 @@ impl NodeState {
         if let Some(reachable) = &self.reachable {
             // an error means that nobody will serve the node any more
             let _ = reachable.clone().wait_for(|reachable| *reachable).await;
+        }
+    }
+
+    /// Notes whether the node has joined. Those who wait for it look whenever the groups change.
+    pub(crate) fn set_joined(&self, has_joined: bool) {
+        if self.joined.swap(has_joined, Ordering::AcqRel) != has_joined {
+            self.groups.changes.report();
         }
     }
 

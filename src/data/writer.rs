@@ -1,6 +1,7 @@
 //! The thread that writes a node's state.
 
 use std::{
+    collections::BTreeMap,
     fs::OpenOptions,
     io,
     path::Path,
@@ -10,8 +11,9 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage, StorageFuture};
 use chinwag_protocol::{
-    durable::{Change, Memory},
-    identity::NodeAddr,
+    durable::{Change, Memory, read_values},
+    identity::{Gid, NodeAddr},
+    values::Saved,
 };
 use fd_lock::RwLock;
 use tokio::sync::oneshot;
@@ -77,12 +79,12 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
             }
             Err(why) => return drop(say.send(Err(DataError::Folder { folder, why }))),
         };
-        let (folder, memory, life) = match begin(&folder, &me, now_in_millis) {
+        let (folder, found) = match begin(&folder, &me, now_in_millis) {
             Ok(begun) => begun,
             Err(why) => return drop(say.send(Err(why))),
         };
         // an error means that the node is not started after all
-        let _ = say.send(Ok((memory, life)));
+        let _ = say.send(Ok(found));
         let closed = write(folder, &jobs);
         drop(locked);
         drop(lock);
@@ -91,10 +93,10 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     };
     let thread = std::thread::Builder::new().name("chinwag-data".to_owned()).stack_size(STACK);
     thread.spawn(run).map_err(failed)?;
-    let (memory, life) =
+    let (memory, values, life) =
         opened.recv().map_err(|_| failed(io::Error::other("the thread that reads it has ended")))??;
     let epoch = i64::try_from(now.as_micros()).unwrap_or(i64::MAX);
-    Ok((Durable { memory, epoch, storage: Arc::new(Writer(send)) }, life))
+    Ok((Durable { memory, values, epoch, storage: Arc::new(Writer(send)) }, life))
 }
 
 /// Opens the file whose lock keeps other nodes away.
@@ -108,10 +110,15 @@ fn lock_file(folder: &Path) -> Result<RwLock<std::fs::File>, DataError> {
     opened.map(RwLock::new).map_err(|why| DataError::Folder { folder: folder.to_owned(), why })
 }
 
+/// What the former process has left, and the life of this one.
+type Found = (Memory, BTreeMap<Gid, Saved>, u64);
+
 /// Reads the state, and reserves the life of the process that begins.
-fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Memory, u64), DataError> {
+fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataError> {
     let (mut folder, mut entries) = Folder::open(path)?;
-    let mut memory = Memory::read(&entries).map_err(|why| DataError::Unreadable { file: folder.state(), why })?;
+    let unreadable = |why| DataError::Unreadable { file: folder.state(), why };
+    let (mut memory, values) =
+        (Memory::read(&entries).map_err(unreadable)?, read_values(&entries).map_err(unreadable)?);
     if let Some(owner) = memory.node.as_ref().filter(|owner| !owner.is_same_node(me)) {
         let (owner, me) = (Box::new(owner.clone()), Box::new(me.bare()));
         return Err(DataError::OfAnother { file: folder.state(), owner, me });
@@ -130,7 +137,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Memory, u64), 
         // the first batch reserves the life
         memory.life = reserved;
     }
-    Ok((folder, memory, life))
+    Ok((folder, (memory, values, life)))
 }
 
 /// Writes until the node has ended. Returns the sender that is dropped once the folder is free.

@@ -5,6 +5,7 @@
 //! | a request that the key of the cluster has signed; anybody, on a node without keys | all |
 //! | … the key of tools | all but the requests of gossip and membership |
 //! | … the key of readers | what nodes say of themselves |
+//! | `Authorization: Bearer SECRET`, on loopback or over TLS | those of the secret, and at most those of a tool |
 //! | an unsigned request from an address that the node admits | all |
 //! | a browser that has signed in to the dashboard | see `dashboard/` |
 //! | any other request | none: 401 |
@@ -31,7 +32,6 @@ use actix_web::{
     },
 };
 use chinwag_actors::load::Fill;
-#[cfg(feature = "metrics")]
 use chinwag_protocol::auth::BodyHasher;
 use chinwag_protocol::{
     auth::{Challenge, Digest, Key, KeyId, KeyRole, MAX_AGE, Refused, SCHEME, Sessions, Signer, Stamp, Subject},
@@ -197,6 +197,11 @@ impl Gate {
                 false => Err(self.refuse(UNSIGNED)),
             };
         };
+        if let Some((scheme, secret)) = header.to_str().ok().and_then(|header| header.split_once(' '))
+            && scheme.eq_ignore_ascii_case("bearer")
+        {
+            return Ok(admitted(self.check_bearer(request, prefix, keys, secret)?, None));
+        }
         let stamp = header.as_bytes().strip_prefix(SCHEME.as_bytes()).and_then(Stamp::parse);
         let Some(stamp) = stamp else { return Err(self.refuse("the header Authorization is not a signature")) };
         let Some(key) = keys.find(stamp.key) else {
@@ -225,27 +230,36 @@ impl Gate {
         Ok(admitted(rights_of(key.role()), Some(Box::new(stamp))))
     }
 
-    /// Does what [`check`](Gate::check) does, for a request that only reads. Its sender can state the secret of readers instead of
-    /// signing.
-    #[cfg(feature = "metrics")]
-    pub(super) fn check_reader(&self, request: Head<'_>, prefix: &str) -> Result<Admitted, Unauthorized> {
-        let stated = Stated::of(request.headers());
-        let secret = stated.authorization.text().and_then(|header| header.strip_prefix("Bearer "));
-        let (Some(secret), Some(keys)) = (secret, &self.entry.keys) else {
-            return self.check(request, &stated, prefix);
-        };
-        let claimed = Key::new(secret.trim(), KeyRole::Reader).ok();
-        let known =
-            claimed.as_ref().and_then(|key| keys.find(key.id()).filter(|known| known.role() == KeyRole::Reader));
+    /// Admits a client that cannot sign, and states a secret instead. The secret of readers may also come in the open for `/metrics`.
+    fn check_bearer(&self, request: Head<'_>, prefix: &str, keys: &Keys, secret: &str) -> Result<Rights, Unauthorized> {
+        let is_private = request.identity().is_some()
+            || request.peer_addr().is_some_and(|peer| peer.ip().to_canonical().is_loopback());
+        let is_scraping = request.is_read() && request.path().strip_prefix(prefix) == Some("/metrics");
+        if !is_private && !is_scraping {
+            return Err(self.refuse(
+                "a bearer token is taken only on loopback or over TLS, because others could read it; sign the request",
+            ));
+        }
         // comparing signatures takes the same time whatever the secret is
         let subject = Subject { method: "", host: b"", path: "", headers: std::array::from_fn(|_| &b""[..]) };
-        let sign = |key: &Key| Stamp::sign(key, Challenge::default(), 0, 0, BodyHasher::hash(b""), &subject);
-        match claimed.zip(known) {
-            Some((claimed, known)) if sign(&claimed).is_signed_by(&known, &subject) => {
-                Ok(Admitted { rights: Rights::READ, stamp: None })
-            }
-            _ => Err(self.refuse("the text after Bearer is not the secret of readers (--reader-secret-file)")),
-        }
+        let has_role = |role: &KeyRole| {
+            let Ok(claimed) = Key::new(secret.trim(), *role) else { return false };
+            let stamp = Stamp::sign(&claimed, Challenge::default(), 0, 0, BodyHasher::hash(b""), &subject);
+            keys.find(claimed.id()).is_some_and(|known| known.role() == *role && stamp.is_signed_by(&known, &subject))
+        };
+        let roles =
+            if is_private { &[KeyRole::Reader, KeyRole::Tool, KeyRole::Cluster][..] } else { &[KeyRole::Reader] };
+        let unknown = match is_private {
+            true => "the text after Bearer is no secret of this node",
+            false => "the text after Bearer is not the secret of readers (--reader-secret-file)",
+        };
+        // nodes sign
+        roles
+            .iter()
+            .copied()
+            .find(has_role)
+            .map(|role| rights_of(role).and(Rights::TOOL))
+            .ok_or_else(|| self.refuse(unknown))
     }
 
     /// Returns the rights with which a batch of a link arrives.

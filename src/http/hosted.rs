@@ -18,13 +18,13 @@ use chinwag_protocol::{
 };
 
 use super::{
-    events::EVENTS,
     link::CALLS,
     reading::is_path_of_call,
     request::Head,
     response::refuse,
     server::{Answer, Served, Unrouted, answer_call, answer_other},
     state::ServerState,
+    streams::Source,
 };
 use crate::tls::Tls;
 
@@ -70,7 +70,7 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
     // without a prefix, the node also gets each `POST` to a page that the application does not have
     let may_be_astray = guest.prefix.is_empty() && request.method() == Method::POST;
     let is_for_node = is_call && (!may_be_astray || is_path_of_call(request.path()));
-    if guest.prefix.is_empty() && !is_for_node && ![EVENTS, CALLS].contains(&request.path()) {
+    if guest.prefix.is_empty() && !is_for_node && request.path() != CALLS && Source::of(request.path()).is_none() {
         // the application has no such page
         return Ok(request.into_response(HttpResponse::NotFound().finish()));
     }

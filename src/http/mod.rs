@@ -7,7 +7,7 @@ pub(crate) mod connection;
 #[cfg(feature = "dashboard")]
 pub(crate) mod dashboard;
 mod decoding;
-pub(crate) mod events;
+
 pub(crate) mod gate;
 pub(crate) mod health;
 pub(crate) mod hosted;
@@ -30,6 +30,7 @@ mod signer;
 mod slow;
 pub(crate) mod state;
 mod stated;
+pub(crate) mod streams;
 
 use actix_web::http::header::{HeaderName, HeaderValue};
 use chinwag_protocol::call::{CallError, ErrorKind};

@@ -1,4 +1,4 @@
-//! Follows the events of another node: the client's side of `events.rs`.
+//! Follows the events of another node: the client's side of `streams/`.
 
 use std::{fmt, time::Duration};
 
@@ -14,15 +14,16 @@ use chinwag_protocol::{
     wire::{self, Limits},
 };
 use futures_util::{StreamExt as _, stream::LocalBoxStream};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     THIS_VERSION, VERSION,
     client::HttpTransport,
     connection::Exchange,
-    events::EVENTS,
     requests::{refused, unreachable},
     signer,
+    streams::EVENTS,
 };
 
 /// How long a node may say nothing. It sends a comment every few seconds while nothing happens, so one that says nothing for as long as
@@ -61,7 +62,7 @@ impl RemoteEvents {
     /// ```
     pub async fn next(&mut self) -> Option<Value> {
         loop {
-            while let Some(end) = self.text.windows(2).position(|two| two == b"\n\n") {
+            while let Some(end) = memchr::memmem::find(&self.text, b"\n\n") {
                 let event: Vec<u8> = self.text.drain(..end + 2).collect();
                 let data = event.split(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(b"data: "));
                 // anything else is a comment
@@ -70,7 +71,7 @@ impl RemoteEvents {
                 }
             }
             let part = timeout(SILENCE, self.parts.next()).await.ok()??.ok()?;
-            if self.text.len() + part.len() > Limits::default().bytes {
+            if self.text.len() + part.len() > 2 * Limits::default().bytes {
                 return None;
             }
             self.text.extend_from_slice(&part);
@@ -97,12 +98,31 @@ impl HttpTransport {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn events(&self, of: &NodeAddr, time_left: Duration) -> Result<RemoteEvents, CallError> {
-        let late = |_| CallError::new(ErrorKind::DeadlineExceeded, format!("{of} did not answer in time"));
-        timeout_at(Instant::now() + time_left, self.open_events(of)).await.map_err(late)?
+        self.stream(of, EVENTS, &[], time_left).await
     }
 
-    async fn open_events(&self, of: &NodeAddr) -> Result<RemoteEvents, CallError> {
-        let url = format!("http://{}{}{EVENTS}", of.authority(), of.prefix());
+    /// Follows the server-sent events at any path of a node, such as `/chat/topics/subscribe` with the parameter `topic`.
+    ///
+    /// # Errors
+    /// As [`events`](HttpTransport::events).
+    pub async fn stream(
+        &self,
+        of: &NodeAddr,
+        path: &str,
+        parameters: &[(&str, &str)],
+        time_left: Duration,
+    ) -> Result<RemoteEvents, CallError> {
+        let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
+        let mut target = path.split('/').map(encode).collect::<Vec<_>>().join("/");
+        for (index, (name, value)) in parameters.iter().enumerate() {
+            target += &format!("{}{}={}", if index == 0 { '?' } else { '&' }, encode(name), encode(value));
+        }
+        let late = |_| CallError::new(ErrorKind::DeadlineExceeded, format!("{of} did not answer in time"));
+        timeout_at(Instant::now() + time_left, self.open_events(of, &target)).await.map_err(late)?
+    }
+
+    async fn open_events(&self, of: &NodeAddr, target: &str) -> Result<RemoteEvents, CallError> {
+        let url = format!("http://{}{}{target}", of.authority(), of.prefix());
         let head = self.client().get(url).insert_header((HOST, of.authority()));
         let head = head.insert_header((VERSION.clone(), THIS_VERSION.clone())).freeze();
         let head = head.map_err(|why| unreachable(of, &why))?;

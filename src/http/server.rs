@@ -4,7 +4,8 @@
 //! POST /GID/SERVICE/METHOD  [argument, …]  -> 200  [error, value]
 //! POST /SERVICE/METHOD                     -> the same on `local`
 //! PUT                                      -> the same as POST; nodes send it, as those of the JavaScript reference do
-//! GET /local/membership/events             -> 200  server-sent events, see `events.rs`
+//! GET /local/membership/events             -> 200  server-sent events, see `streams/`
+//! GET /GID/topics/subscribe, /GID/maps/watch  the same
 //! GET /local/comm/calls                    -> 101  a link of another node, see `link/`
 //! GET /healthz, GET /readyz                -> 200  or 503, see `health.rs`
 //! GET /metrics                             -> 200  figures for monitoring, see `metrics/`
@@ -51,8 +52,7 @@ use futures_util::future::LocalBoxFuture;
 
 use super::{
     accepted::Asking,
-    check_version, events,
-    events::EVENTS,
+    check_version,
     gate::{Admitted, Unauthorized},
     health,
     hosts::from_browser,
@@ -65,6 +65,7 @@ use super::{
     slow::Charge,
     state::{ServerState, UnderWay},
     stated::Stated,
+    streams::{self, Source},
 };
 
 #[allow(deprecated, reason = "programs still use them")]
@@ -308,14 +309,12 @@ pub(super) async fn answer_other(
             Err(refused) => refuse_unauthorized(refused, body, state).await,
         };
     }
-    let is_events = path == Some(EVENTS);
+
     let admitted = match state.gate.check(request, &stated, prefix) {
         Ok(admitted) => admitted,
         Err(refused) => return refuse_unauthorized(refused, body, state).await,
     };
-    if !is_events {
-        return not_allowed(request, prefix);
-    }
+    let Some(source) = path.and_then(Source::of) else { return not_allowed(request, prefix) };
     if node.is_stopping() {
         let error = CallError::stopping("the node is stopping");
         return refuse(StatusCode::SERVICE_UNAVAILABLE, error, Form::Plain);
@@ -325,7 +324,11 @@ pub(super) async fn answer_other(
     }
     // nothing follows the stream
     asking.iter().for_each(Asking::complete);
-    events::stream(node, request.client(), state.heartbeat, asking).await
+    streams::respond(
+        streams::open(source, request, admitted.rights, node, &state.resumable).await,
+        state.heartbeat,
+        asking,
+    )
 }
 
 /// Refuses the method of a request, and names those that its path allows.
@@ -334,7 +337,7 @@ fn not_allowed(request: Head<'_>, prefix: &str) -> HttpResponse {
         // without a dashboard, or in an application's server, nothing is there
         "" | "/" | "/healthz" | "/readyz" | "/metrics" if request.is_read() => "",
         "" | "/" | "/healthz" | "/readyz" | "/metrics" => "GET, HEAD",
-        EVENTS | CALLS => "GET, POST, PUT",
+        path if path == CALLS || Source::of(path).is_some() => "GET, POST, PUT",
         _ => "POST, PUT",
     };
     let message = format!(

@@ -8,8 +8,6 @@ use std::{
     time::Duration,
 };
 
-#[cfg(doc)]
-use chinwag_actors::handle::NodeHandle;
 use chinwag_actors::{load::Fill, settings::Settings};
 use chinwag_protocol::{
     call::{CallContext, MAX_DEADLINE},
@@ -18,7 +16,10 @@ use chinwag_protocol::{
     wire::Limits,
 };
 
-use super::{gate::Gate, hosts::Hosts, slow::SlowClients};
+use super::{gate::Gate, hosts::Hosts, slow::SlowClients, streams::Resumable};
+
+#[cfg(doc)]
+use chinwag_actors::handle::NodeHandle;
 
 /// How long a client may take to send the head of a request.
 pub(crate) const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,6 +52,8 @@ pub(crate) struct ServerState {
     pub closed: AtomicBool,
     /// How often a stream of events sends a comment while there are none.
     pub heartbeat: Duration,
+    /// The subscriptions of clients to topics.
+    pub resumable: Resumable,
     /// The number of ids that the node has given to requests.
     pub served: AtomicU64,
 }
@@ -70,6 +73,7 @@ impl ServerState {
             connections: (Arc::default(), settings.connections),
             closed: AtomicBool::new(false),
             heartbeat: settings.membership.heartbeat,
+            resumable: Resumable::default(),
             served: AtomicU64::new(0),
         }
     }

@@ -34,6 +34,14 @@ impl Node {
         self.handle.health().await
     }
 
+    /// Waits until the node has joined through one of its seeds. See [`NodeHandle::joined`].
+    ///
+    /// # Errors
+    /// As [`NodeHandle::joined`].
+    pub async fn joined(&self) -> Result<(), CallError> {
+        self.handle.joined().await
+    }
+
     /// The node's address, which is its identity. See [`NodeHandle::addr`].
     ///
     /// ```

@@ -17,7 +17,7 @@
 //! restarted node that knows nobody is *welcomed*: the members that hear of its new life say so in their probes, and it joins through the
 //! first of them.
 
-use std::{rc::Rc, sync::atomic::Ordering, time::Duration};
+use std::{rc::Rc, time::Duration};
 
 use chinwag_protocol::{
     call::CallError,
@@ -47,7 +47,7 @@ impl Membership {
 
     /// Continues where joining was when the node left.
     pub(super) fn resume_joining(&self) {
-        self.state.joined.store(self.membership.borrow().join.has_joined(), Ordering::Release);
+        self.state.set_joined(self.membership.borrow().join.has_joined());
         self.spawn_joining(self.join_driver().run());
         self.watch_seeds();
     }
@@ -130,7 +130,7 @@ impl JoinDriver {
         let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
         let members = all.iter().filter(|(_, member)| member.nid != state.nid).map(|(_, member)| member.node.clone());
         let step = state.chance(|chance| membership.join.next(state.now(), members, chance));
-        state.joined.store(membership.join.has_joined(), Ordering::Release);
+        state.set_joined(membership.join.has_joined());
         if !membership.join.waits_for_seeds() && membership.swim.expects_to_join() {
             membership.swim.expect_to_join(false);
         }

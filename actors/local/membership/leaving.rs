@@ -1,7 +1,5 @@
 //! Leaving the cluster, entering it again, and removing a member that cannot leave by itself.
 
-use std::sync::atomic::Ordering;
-
 use actix::{Context, ResponseFuture};
 use chinwag_protocol::{call::CallError, identity::NodeAddr, member_list::Removal, swim::Input, value::Value};
 use tokio::time::timeout_at;
@@ -12,7 +10,7 @@ impl Membership {
     /// Leaves. Completes when the first peers have the farewell, at the latest after [`FAREWELL`].
     pub(super) fn leave(&mut self, context: &mut Context<Membership>) -> ResponseFuture<()> {
         self.membership.borrow_mut().end_tasks();
-        self.state.joined.store(false, Ordering::Release);
+        self.state.set_joined(false);
         self.drive([Input::Leave], context);
         let farewell = self.membership.borrow_mut().farewell.take();
         let deadline = self.state.clock.after(FAREWELL);

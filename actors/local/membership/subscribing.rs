@@ -4,19 +4,15 @@ use std::rc::Rc;
 
 use chinwag_protocol::{
     call::{CallError, Reply},
-    value::{Function, Value},
+    value::Value,
 };
+use futures_util::stream;
 
 use super::{actor::Membership, state::Task};
 use crate::{
-    cluster::events::Events,
     request::{Origin, value},
     scripts::keep,
-    wiring::caller::Caller,
 };
-
-/// After how many consecutive failures a subscribed function is dropped, because its subscriber may be gone.
-const MAX_FAILURES: u32 = 16;
 
 /// The length of the longest function that can subscribe, in bytes of text. A node keeps the texts of all subscribers, so
 /// this times their number is at most 64 MiB. The text of a stub has about 300 bytes.
@@ -42,7 +38,8 @@ impl Membership {
         let id = self.state.uuid().to_string();
         let (shared, name, function) = (Rc::downgrade(&self.membership), id.clone(), keep(function));
         let calling = async move {
-            call_with_each(caller, function, events).await;
+            let events = stream::unfold(events, async |mut events| Some((events.next().await?.to_value(), events)));
+            caller.run_with_each(function, events).await;
             let ended = shared.upgrade().and_then(|membership| membership.borrow_mut().subscriptions.remove(&name));
             // Dropping the entry aborts this task, so it comes last.
             drop(ended);
@@ -50,23 +47,5 @@ impl Membership {
         let task = crate::runtime::task::spawn(calling);
         membership.subscriptions.insert(id.clone(), Task(task.abort_handle()));
         value(id)
-    }
-}
-
-/// Calls a function with each event, one at a time.
-async fn call_with_each(caller: Caller, function: Function, mut events: Events) {
-    let mut failures = 0;
-    while let Some(event) = events.next().await {
-        match caller.run(function.clone(), vec![event.to_value()]).await {
-            Ok(_) => failures = 0,
-            Err(why) => {
-                failures += 1;
-                log::warn!(target: "chinwag::membership", cause:% = why; "a subscribed function failed: {why}");
-                if failures == MAX_FAILURES {
-                    log::warn!(target: "chinwag::membership", "the function failed {failures} times in a row and is dropped");
-                    return;
-                }
-            }
-        }
     }
 }

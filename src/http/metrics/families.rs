@@ -8,7 +8,7 @@ use std::fmt;
 use chinwag_actors::{
     load::{CERTIFICATE, is_limit},
     meters::{BOUNDS, MeteredMethod},
-    metrics::{Change, Metrics, Traffic},
+    metrics::{Change, Metrics, TopicFigures, Traffic, ValueFigures},
 };
 use prometheus_client::{
     collector::Collector,
@@ -50,6 +50,7 @@ impl Collector for Families {
         self.gossip(to)?;
         self.members(to)?;
         self.message_failures(to)?;
+        self.sharing(to)?;
         self.load(to)
     }
 }
@@ -106,6 +107,40 @@ impl Families {
         counter(to, "chinwag_peer_requests", "Requests of gossip and membership that this node made.", None, requests)?;
         let help = "How long nodes had held the messages of gossip that were new here.";
         histogram(to, "chinwag_gossip_age", help, [(Labels::new(), ages.micros, &ages.classes[..])])
+    }
+
+    /// The figures are sums over all groups: applications can make up any number of groups, topics and maps.
+    fn sharing(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let topics = |read: fn(&TopicFigures) -> u64| one(self.metrics.topics.values().map(read).sum::<u64>());
+        let values = |read: fn(&ValueFigures) -> u64| one(self.metrics.values.values().map(read).sum::<u64>());
+        for (name, help, value) in [
+            (
+                "chinwag_topics",
+                "Topics with a subscriber or an entry of presence on any member.",
+                topics(|of| of.topics),
+            ),
+            ("chinwag_topic_subscribers", "Subscribers on this node.", topics(|of| of.subscribers)),
+            ("chinwag_topic_entries", "Entries of presence on this node.", topics(|of| of.tracked)),
+            ("chinwag_value_entries", "Entries of shared maps and counters.", values(|of| of.entries)),
+            ("chinwag_value_removals", "Removed keys of shared maps that are still kept.", values(|of| of.removals)),
+        ] {
+            gauge(to, name, help, None, value)?;
+        }
+        for (name, help, value) in [
+            ("chinwag_topic_published", "Messages that this node published.", topics(|of| of.published)),
+            (
+                "chinwag_topic_sent",
+                "Messages that this node published, once for each member with subscribers.",
+                topics(|of| of.sent),
+            ),
+            ("chinwag_topic_received", "Messages of topics that members brought.", topics(|of| of.received)),
+            ("chinwag_topic_gaps", "Gaps that subscribers on this node had.", topics(|of| of.gaps)),
+            ("chinwag_value_writes", "Writes of this node to shared maps and counters.", values(|of| of.writes)),
+            ("chinwag_value_repairs", "Entries that comparisons brought, and not rumors.", values(|of| of.repaired)),
+        ] {
+            counter(to, name, help, None, value)?;
+        }
+        Ok(())
     }
 
     fn members(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Every caller with the right to read may get them. Prometheus cannot sign requests, but it can send the secret of readers as
-//! `Authorization: Bearer SECRET`. No other secret is accepted in this way, because anybody on the way could read it.
+//! `Authorization: Bearer SECRET`. No other secret is accepted in the open, because anybody on the way could read it.
 
 mod families;
 
@@ -26,7 +26,7 @@ use chinwag_protocol::{
 use prometheus_client::encoding::{prometheus_text, text};
 
 use self::families::Families;
-use super::{gate::Gate, request::Head, response::refuse};
+use super::{gate::Gate, request::Head, response::refuse, stated::Stated};
 
 /// The path, after the prefix of the node.
 const PATH: &str = "/metrics";
@@ -38,7 +38,7 @@ pub(super) async fn answer(request: Head<'_>, prefix: &str, node: &NodeHandle, g
     if !request.is_read() || request.path().strip_prefix(prefix) != Some(PATH) {
         return None;
     }
-    let admitted = gate.check_reader(request, prefix);
+    let admitted = gate.check(request, &Stated::of(request.headers()), prefix);
     let admitted = admitted.and_then(|admitted| gate.admit(&admitted, BodyHasher::default().finish()));
     if let Err(refused) = admitted {
         return Some(refused.response(Form::Plain));

@@ -196,6 +196,23 @@ async function services() {
   $("#services").classList.toggle("none", !rows.length);
 }
 
+async function sharing() {
+  const { node } = state;
+  // a node of an earlier release has neither
+  const { topics = {}, values = {} } = await status("metrics");
+  await frame();
+  if (node !== state.node) return;
+  const gids = [...new Set([...Object.keys(topics), ...Object.keys(values)])].sort();
+  const make = (gid) => h("tr", {}, h("td", {}, gid), ...Array.from({ length: 9 }, () => h("td", { class: "n" })));
+  list($("#sharing tbody"), gids, (gid) => gid, make, (row, gid) => {
+    const of = { ...topics[gid], ...values[gid] };
+    const counts = ["topics", "subscribers", "tracked", "published", "received", "gaps", "entries", "writes"].map((key) => whole(of[key] ?? 0));
+    [...counts, bytes(of.bytes ?? 0)].forEach((count, index) => text(row.children[index + 1], count));
+    attribute(row.children[6], "class", of.gaps ? "n warn" : "n");
+  });
+  $("#sharing").classList.toggle("none", !gids.length);
+}
+
 // Shows the text of functions that somebody has put on the node.
 async function read(gid, service) {
   const dialog = $("#source");
@@ -302,6 +319,7 @@ const tasks = [
   new Task(() => rumor.refresh(), 1500),
   new Task(holds, 2000),
   new Task(services, 5000),
+  new Task(sharing, 3000),
   new Task(views, 60),
 ];
 

@@ -1,0 +1,282 @@
+//! [`Hub`]: the topics or the shared values of one group, which every thread of the program reads and changes.
+//!
+//! A message or a read would otherwise cross to the node's thread and back. A task on that thread makes the requests (`outbound/hubs/`).
+
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use chinwag_protocol::{
+    call::CallError,
+    identity::Gid,
+    topics::{MOST_STATED_BYTES, TopicFigures, Topics, TopicsConfig},
+    values::{MOST_BYTES, Replica, Schedule, ValueFigures},
+};
+use tokio::{sync::Notify, time::Instant};
+
+use crate::{
+    limits::load::Fill,
+    runtime::{clock::Clock, errors::stopping},
+    settings::Settings,
+};
+
+/// A state machine that readers wait for.
+pub(crate) trait Machine: Send + 'static {
+    /// The readers that have something to take. The id 0 stands for all who wait in [`Hub::until`].
+    fn woken(&mut self) -> &mut Vec<u64>;
+
+    /// Whether the node is a member of the group, as far as the machine has been told.
+    fn is_member(&self) -> bool;
+}
+
+impl Machine for Topics {
+    fn woken(&mut self) -> &mut Vec<u64> {
+        Topics::woken(self)
+    }
+
+    fn is_member(&self) -> bool {
+        Topics::is_member(self)
+    }
+}
+
+/// The shared values of a group on this node.
+pub(crate) struct Values {
+    pub replica: Replica,
+    pub schedule: Schedule,
+    pub is_member: bool,
+}
+
+impl Machine for Values {
+    fn woken(&mut self) -> &mut Vec<u64> {
+        self.replica.woken()
+    }
+
+    fn is_member(&self) -> bool {
+        self.is_member
+    }
+}
+
+struct Shared<M> {
+    machine: M,
+    readers: BTreeMap<u64, Waker>,
+    is_closed: bool,
+}
+
+/// A state machine behind a lock. Nobody who waits for it needs a timer, so it works under any executor.
+pub(crate) struct Hub<M> {
+    pub gid: Gid,
+    shared: Mutex<Shared<M>>,
+    /// Wakes the task that makes the requests.
+    pub work: Notify,
+    progress: Notify,
+    /// Whether somebody has begun to wait since the last progress. The task then looks again soon, because time alone can end a wait.
+    is_awaited: AtomicBool,
+    clock: Clock,
+    started: Instant,
+}
+
+impl<M: Machine> Hub<M> {
+    pub(crate) fn new(gid: Gid, machine: M, clock: Clock, started: Instant) -> Hub<M> {
+        let shared = Mutex::new(Shared { machine, readers: BTreeMap::new(), is_closed: false });
+        Hub {
+            gid,
+            shared,
+            work: Notify::new(),
+            progress: Notify::new(),
+            is_awaited: AtomicBool::new(false),
+            clock,
+            started,
+        }
+    }
+
+    /// The time since the node started, by its clock.
+    pub(crate) fn now(&self) -> Duration {
+        self.clock.since(self.started)
+    }
+
+    fn locked<T>(&self, work: impl FnOnce(&mut Shared<M>) -> T) -> T {
+        let mut shared = lock(&self.shared);
+        let result = work(&mut shared);
+        let Shared { machine, readers, .. } = &mut *shared;
+        let has_progress = machine.woken().contains(&0);
+        let woken: Vec<Waker> = machine.woken().drain(..).filter_map(|id| readers.remove(&id)).collect();
+        // a reader on another thread would otherwise find the lock taken
+        drop(shared);
+        woken.into_iter().for_each(Waker::wake);
+        if has_progress {
+            self.note_progress();
+        }
+        result
+    }
+
+    /// Works on the machine. No code of the application may run in here.
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut M) -> T) -> T {
+        self.locked(|shared| work(&mut shared.machine))
+    }
+
+    /// Takes the next item of a reader, which is woken once there is one. Returns `None` after the last one of a node that has ended.
+    pub(crate) fn poll<T>(
+        &self,
+        id: u64,
+        task: &Context<'_>,
+        take: impl FnOnce(&mut M) -> Option<T>,
+    ) -> Poll<Option<T>> {
+        self.locked(|shared| match take(&mut shared.machine) {
+            None if !shared.is_closed => {
+                shared.readers.insert(id, task.waker().clone());
+                Poll::Pending
+            }
+            item => Poll::Ready(item),
+        })
+    }
+
+    /// Removes a reader.
+    pub(crate) fn remove(&self, id: u64, remove: impl FnOnce(&mut M)) {
+        // a waker can own a task, so it is dropped outside of the lock
+        let _waker = self.locked(|shared| {
+            remove(&mut shared.machine);
+            shared.readers.remove(&id)
+        });
+        self.work.notify_one();
+        self.note_progress();
+    }
+
+    /// Tries something again and again, until it has a result.
+    ///
+    /// # Errors
+    /// Those of `attempt`, and `Stopping` once the node has ended.
+    pub(crate) async fn until<T>(
+        &self,
+        mut attempt: impl FnMut(&mut M, Duration) -> Result<Option<T>, CallError>,
+    ) -> Result<T, CallError> {
+        loop {
+            let (progress, now) = (pin!(self.progress.notified()), self.now());
+            let mut was_awaited = true;
+            let result = self.locked(|shared| {
+                let result =
+                    if shared.is_closed { Err(stopping(&"this call")) } else { attempt(&mut shared.machine, now) };
+                // this is set within the lock, so that whoever changes the machine next sees it
+                was_awaited = !matches!(result, Ok(None)) || self.is_awaited.swap(true, Ordering::AcqRel);
+                result
+            });
+            if let Some(result) = result? {
+                return Ok(result);
+            }
+            if !was_awaited {
+                self.work.notify_one();
+            }
+            progress.await;
+        }
+    }
+
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.is_awaited.load(Ordering::Acquire)
+    }
+
+    /// Lets all who wait try again.
+    pub(crate) fn note_progress(&self) {
+        if self.is_awaited.swap(false, Ordering::AcqRel) {
+            self.progress.notify_waiters();
+        }
+    }
+
+    /// Ends all waits, because the node has ended.
+    pub(crate) fn close(&self) {
+        let readers = self.locked(|shared| {
+            shared.is_closed = true;
+            std::mem::take(&mut shared.readers)
+        });
+        readers.into_values().for_each(Waker::wake);
+        self.note_progress();
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The hubs of one kind, by group.
+pub(crate) struct ByGroup<M>(Mutex<BTreeMap<Gid, Arc<Hub<M>>>>);
+
+impl<M> ByGroup<M> {
+    /// Returns the hub of a group, and whether it was made now.
+    pub(crate) fn find_or(&self, gid: &Gid, make: impl FnOnce() -> Hub<M>) -> (Arc<Hub<M>>, bool) {
+        let mut hubs = lock(&self.0);
+        let is_new = !hubs.contains_key(gid);
+        (hubs.entry(gid.clone()).or_insert_with(|| Arc::new(make())).clone(), is_new)
+    }
+
+    pub(crate) fn all(&self) -> Vec<Arc<Hub<M>>> {
+        lock(&self.0).values().cloned().collect()
+    }
+
+    /// Removes a hub if only its task holds it. Returns whether it has.
+    pub(crate) fn remove_unused(&self, hub: &Arc<Hub<M>>) -> bool {
+        let mut hubs = lock(&self.0);
+        Arc::strong_count(hub) == 2 && hubs.remove(&hub.gid).is_some()
+    }
+}
+
+/// The hubs of a node. A group has none until a member uses topics or values in it.
+pub(crate) struct Hubs {
+    pub topics: ByGroup<Topics>,
+    pub values: ByGroup<Values>,
+    pub config: TopicsConfig,
+    /// How long a removal is kept.
+    pub removal_time: Duration,
+    /// When the node started, in milliseconds since 1970.
+    pub epoch: u64,
+    /// Notified when values have changed, on a node that saves its state.
+    pub unsaved: Option<Notify>,
+}
+
+impl Hubs {
+    pub(crate) fn new(settings: &Settings, epoch: u64, saves: bool) -> Hubs {
+        let mut config = TopicsConfig::default();
+        (config.stall_time, config.most_bytes) = (settings.stall_time, settings.fitted(config.most_bytes));
+        let (topics, values) = (ByGroup(Mutex::default()), ByGroup(Mutex::default()));
+        Hubs { topics, values, config, removal_time: settings.retained_age, epoch, unsaved: saves.then(Notify::new) }
+    }
+
+    /// Notes that values may have changed.
+    pub(crate) fn touch(&self) {
+        self.unsaved.iter().for_each(Notify::notify_one);
+    }
+
+    pub(crate) fn topic_figures(&self) -> BTreeMap<String, TopicFigures> {
+        self.topics.all().iter().map(|hub| (hub.gid.to_string(), hub.with(|topics| topics.figures()))).collect()
+    }
+
+    pub(crate) fn value_figures(&self) -> BTreeMap<String, ValueFigures> {
+        self.values.all().iter().map(|hub| (hub.gid.to_string(), hub.with(|values| values.replica.figures()))).collect()
+    }
+
+    /// Returns how full each hub is.
+    pub(crate) fn fills(&self) -> Vec<(&'static str, Fill)> {
+        let fill = |name, held, most: usize| (name, Fill { held, most: most as u64 });
+        let topics = self.topic_figures().into_values().flat_map(|figures| {
+            [
+                fill("topics.ownBytes", figures.stated_bytes, MOST_STATED_BYTES),
+                fill("topics.memberBytes", figures.member_bytes, self.config.most_bytes),
+                fill("topics.queuedBytes", figures.queued_bytes, self.config.most_bytes),
+            ]
+        });
+        topics
+            .chain(
+                self.value_figures().into_values().map(|figures| fill("values.heldBytes", figures.bytes, MOST_BYTES)),
+            )
+            .collect()
+    }
+
+    /// Whether messages of topics wait for members that answer.
+    pub(crate) fn has_messages(&self) -> bool {
+        self.topics.all().iter().any(|hub| !hub.with(|topics| topics.is_flushed(hub.now())))
+    }
+}

@@ -1,0 +1,126 @@
+//! [`Held`]: what a service of a group keeps for callers that have no handle, under names by which they end it.
+
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind, Reply},
+    value::{Function, Value},
+};
+use futures_util::Stream;
+use tokio::task::AbortHandle;
+
+use crate::{
+    dispatch::rights::is_code, limits::limiter::Permit, request::value, runtime::task::spawn, scripts::keep,
+    service::Scope, settings::defaults, wiring::messages::NameAndChance,
+};
+
+/// Tasks by name, each with a `T`. They end with the service.
+pub(super) struct Held<T>(Rc<RefCell<BTreeMap<String, Task<T>>>>);
+
+struct Task<T> {
+    running: AbortHandle,
+    with: T,
+    _memory: Permit,
+}
+
+impl<T> Drop for Task<T> {
+    fn drop(&mut self) {
+        self.running.abort();
+    }
+}
+
+impl<T> Default for Held<T> {
+    fn default() -> Held<T> {
+        Held(Rc::default())
+    }
+}
+
+impl<T> Clone for Held<T> {
+    fn clone(&self) -> Held<T> {
+        Held(self.0.clone())
+    }
+}
+
+impl<T: Clone + 'static> Held<T> {
+    /// Runs a task that holds so many bytes, and answers with its name.
+    pub(super) async fn start(
+        &self,
+        scope: &Scope,
+        bytes: usize,
+        with: T,
+        task: impl Future<Output = ()> + 'static,
+    ) -> Reply {
+        let (caller, doors) = (scope.caller(), scope.caller().doors());
+        let full = |why| {
+            CallError::new(
+                ErrorKind::Busy,
+                format!("the timers and subscriptions of this node take too many bytes: {why}"),
+            )
+        };
+        let memory = doors.budgets.timers.take(caller.client(), defaults::TASK_BYTES + bytes).map_err(full)?;
+        let (name, _) = doors.routes.deliver(NameAndChance).await?;
+        let (held, own) = (Rc::downgrade(&self.0), name.clone());
+        let running = spawn(async move {
+            task.await;
+            drop(held.upgrade().and_then(|held| held.borrow_mut().remove(&own)));
+        });
+        self.0.borrow_mut().insert(name.clone(), Task { running: running.abort_handle(), with, _memory: memory });
+        value(name)
+    }
+
+    /// Calls a function with each event, with the rights of the caller, and answers with the name of the subscription.
+    pub(super) async fn follow(
+        &self,
+        scope: &Scope,
+        with: T,
+        function: &Function,
+        events: impl Stream<Item = Value> + 'static,
+    ) -> Reply {
+        let (caller, kept) = (scope.caller().on_its_own(), keep(function));
+        self.start(scope, function.source().len(), with, async move { caller.run_with_each(kept, events).await }).await
+    }
+
+    pub(super) fn list(&self) -> Vec<(String, T)> {
+        self.0.borrow().iter().map(|(name, task)| (name.clone(), task.with.clone())).collect()
+    }
+
+    pub(super) fn find(&self, name: &str) -> Result<T, CallError> {
+        let shown: String = name.chars().take(64).collect();
+        let unknown = || {
+            CallError::new(ErrorKind::NotFound, format!("nothing is named {shown:?} on this node; it may have ended"))
+        };
+        self.0.borrow().get(name).map(|task| task.with.clone()).ok_or_else(unknown)
+    }
+
+    /// Ends a task, and answers with its name.
+    pub(super) fn end(&self, name: String) -> Result<String, CallError> {
+        self.find(&name)?;
+        self.0.borrow_mut().remove(&name);
+        Ok(name)
+    }
+}
+
+/// Returns the function among the arguments. Deserializing it would keep only its text, and not its variables.
+pub(super) fn function_at<'a>(method: &str, arguments: &'a [Value], index: usize) -> Result<&'a Function, CallError> {
+    match arguments.get(index).unwrap_or(&Value::Undefined) {
+        Value::Function(function) => Ok(function),
+        other => {
+            let why = format!(
+                "expected a function, got {}; over HTTP, GET this path for server-sent events",
+                other.type_name()
+            );
+            Err(CallError::argument(method, index + 1, "function", why))
+        }
+    }
+}
+
+/// Checks that a value is there and is no code, which would otherwise reach members that take none from its sender.
+pub(super) fn data(value: Value) -> Result<Value, CallError> {
+    match &value {
+        Value::Undefined => Err(CallError::new(ErrorKind::BadArgument, "the value is missing; null is a value, too")),
+        _ if is_code(&value) => {
+            Err(CallError::new(ErrorKind::BadArgument, "the value contains a function, and only data is shared"))
+        }
+        _ => Ok(value),
+    }
+}

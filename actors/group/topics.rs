@@ -1,0 +1,106 @@
+//! A group's `topics`: [`Topic`](crate::sharing::Topic) for JavaScript and HTTP.
+//!
+//! | method | answers |
+//! |---|---|
+//! | `publish(topic, message)` | null |
+//! | `subscribe(topic, function[, {presence}])` | a name; the function gets each message and gap, and with `presence` the joins and leaves |
+//! | `unsubscribe(name)` | the name |
+//! | `track(topic, key[, state[, {ttl}]])` | a name; the entry of a caller from outside ends after `ttl` milliseconds, by default a minute |
+//! | `renew(name[, state])` | the name; the time of the entry begins again |
+//! | `untrack(name)` | the name |
+//! | `present(topic)` | `[{id, key, state}, …]` |
+
+use std::{future::pending, rc::Rc, time::Duration};
+
+use chinwag_protocol::{
+    call::{CallError, FromArguments as _, Reply},
+    value::Value,
+};
+use futures_util::{StreamExt as _, stream};
+use serde::Deserialize;
+use tokio::{sync::Notify, time::timeout};
+
+use super::held::{Held, data, function_at};
+use crate::{
+    service::{AnyService, Scope, Service},
+    sharing::{Messages, Present, Tracked},
+};
+
+/// How long the entry of a caller from outside lasts unless it is renewed. Nothing else shows that such a caller is gone.
+const LEASE: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Default)]
+struct State {
+    subscriptions: Held<()>,
+    /// Each with what renews it.
+    entries: Held<Rc<(Tracked, Notify)>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct SubscribeOptions {
+    presence: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TrackOptions {
+    ttl: Option<u32>,
+}
+
+/// Returns the definition of the service.
+pub(super) fn service() -> AnyService {
+    Service::new("topics", |_| State::default())
+        .async_method("publish", |_, scope, (topic, message): (String, Value)| async move {
+            scope.group().topic(topic).publish(data(message)?).await
+        })
+        .raw("subscribe", |state, scope, arguments, _| Box::pin(subscribe(state.clone(), scope, arguments)))
+        .try_method("unsubscribe", |state, (name,)| state.subscriptions.end(name))
+        .raw("track", |state, scope, arguments, _| Box::pin(track(state.clone(), scope, arguments)))
+        .async_method("renew", |state, _, (name, update): (String, Value)| {
+            let entry = state.entries.find(&name);
+            async move {
+                let (tracked, renewed) = &*entry?;
+                renewed.notify_one();
+                if update != Value::Undefined {
+                    tracked.update(data(update)?).await?;
+                }
+                Ok::<_, CallError>(name)
+            }
+        })
+        .try_method("untrack", |state, (name,)| state.entries.end(name))
+        .async_method("present", |_, scope, (topic,): (String,)| async move {
+            let topic = scope.group().topic::<Value>(topic);
+            topic.synced().await.map(|()| topic.present().iter().map(Present::to_value).collect::<Vec<_>>())
+        })
+        .into()
+}
+
+async fn subscribe(state: State, scope: Scope, arguments: Vec<Value>) -> Reply {
+    let function = function_at("topics.subscribe", &arguments, 1)?.clone();
+    let (topic, _, options) =
+        <(String, Value, Option<SubscribeOptions>)>::from_arguments("topics.subscribe", arguments)?;
+    let topic = scope.group().topic::<Value>(topic);
+    let messages = topic.messages().await?.map(Messages::to_event);
+    let changes = stream::iter(options.unwrap_or_default().presence.then(|| topic.changes()))
+        .flatten()
+        .map(|change| change.to_value());
+    state.subscriptions.follow(&scope, (), &function, stream::select(changes, messages)).await
+}
+
+async fn track(state: State, scope: Scope, arguments: Vec<Value>) -> Reply {
+    let (topic, key, said, options) =
+        <(String, String, Option<Value>, Option<TrackOptions>)>::from_arguments("topics.track", arguments)?;
+    let tracked = scope.group().topic::<Value>(topic).track(key, data(said.unwrap_or(Value::Null))?).await?;
+    let lease = options
+        .and_then(|options| options.ttl)
+        .map(|ttl| Duration::from_millis(ttl.into()))
+        .or(scope.peer().map(|_| LEASE));
+    let (entry, clock) = (Rc::new((tracked, Notify::new())), scope.caller().doors().clock);
+    let lasting = entry.clone();
+    let lasts = async move {
+        let Some(lease) = lease else { return pending().await };
+        while timeout(clock.to_real(lease), lasting.1.notified()).await.is_ok() {}
+    };
+    state.entries.start(&scope, 0, entry, lasts).await
+}

@@ -1,0 +1,27 @@
+//! What applications use. The crate `chinwag` has all of it at its root.
+
+pub use chinwag_protocol::{
+    self as protocol,
+    call::{Aggregate, Answer, Call, CallError, ErrorKind, GroupReply, Performed, Remote},
+    group::GroupConfig,
+    identity::{Gid, Nid, NodeAddr, Sid},
+    value::Value,
+    wire::Limits,
+};
+
+pub use crate::{
+    self as actors,
+    handle::{Answers, Group, Health, Lasting, Member, NodeHandle, TagMap, Tags},
+    local::membership::{self, Event, Events},
+    offer::{
+        AllMembers, AnyOffer, GroupActor, Idempotent, Incoming, Named, Offer, OfferChanges, OneMember, Provider,
+        RemoteMessage, RemoteRecipient, Scoped, Singleton, Term,
+    },
+    script::Script,
+    service::{Scope, Service},
+    settings::Settings,
+    sharing::{
+        Counter, Gap, Map, MapChange, MapChanges, Messages, PresenceChange, PresenceChanges, Present, Subscription,
+        Topic, Tracked,
+    },
+};

@@ -1,0 +1,59 @@
+//! [`Counter`]: a sum to which every member can add.
+
+use std::sync::Arc;
+
+use chinwag_protocol::{call::CallError, value::Text};
+
+use super::place::Place;
+use crate::{cluster::hub::Values, handle::Group, outbound::hubs::values};
+
+/// A counter of a group, on which all members converge. Returned by [`Group::counter`]. What a node has added stays when the node is gone.
+///
+/// ```
+/// # use chinwag_actors::{environment::Environment, node};
+/// # actix::System::new().block_on(async {
+/// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+/// let visits = node.group("all").counter("visits");
+/// visits.add(3).await?;
+/// visits.add(-1).await?;
+/// assert_eq!(visits.get(), 2);
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
+#[derive(Clone, Debug)]
+pub struct Counter(Arc<Place<Values>>);
+
+impl Group {
+    /// A counter of the group, which begins at 0. Any text of up to 1 KiB is a name. See [`Counter`].
+    pub fn counter(&self, name: impl Into<Text>) -> Counter {
+        Counter(Place::of_values(self, name.into()))
+    }
+}
+
+impl Counter {
+    /// Adds to the counter, and returns as [`Map::set`](super::Map::set) does.
+    ///
+    /// # Errors
+    /// As [`Map::set`](super::Map::set), and `BadArgument` if the sum would overflow.
+    pub fn add(&self, amount: i64) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
+        let place = self.0.clone();
+        async move {
+            values::write(&place.caller, place.hub()?, |replica, now, time_of_day| {
+                replica.add(now, time_of_day, &place.name, amount)
+            })
+            .await
+        }
+    }
+
+    /// Returns the sum, as far as this node knows it. This asks no other node.
+    pub fn get(&self) -> i64 {
+        self.0.hub().map_or(0, |hub| hub.with(|values| values.replica.count(&self.0.name)))
+    }
+
+    /// Waits until this node has caught up with the members, as [`Map::synced`](super::Map::synced) does.
+    ///
+    /// # Errors
+    /// As [`Map::synced`](super::Map::synced).
+    pub async fn synced(&self) -> Result<(), CallError> {
+        self.0.synced().await
+    }
+}

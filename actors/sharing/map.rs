@@ -1,0 +1,225 @@
+//! [`Map`]: keys and values on which all members converge.
+
+use std::{
+    fmt,
+    marker::PhantomData,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, ready},
+};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    packed::Packed,
+    value::{Text, Value},
+    values::Saved,
+    watcher::Difference,
+};
+use futures_util::Stream;
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::place::{Place, event};
+use crate::{cluster::hub::Values, handle::Group, outbound::hubs::values};
+
+/// A map of a group, of which every member has a copy. Returned by [`Group::map`].
+///
+/// Of two writes to a key, the later one wins, and a write always wins over what its node has read. Members that join late, were cut off
+/// or restart catch up. A node with a folder for its state keeps the map there. There are no transactions and no compare-and-set.
+///
+/// A key is stored as JSON has it in an object: a text as it is, and anything else as its JSON text.
+///
+/// ```
+/// # use chinwag_actors::{environment::Environment, node};
+/// # actix::System::new().block_on(async {
+/// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+/// let flags = node.group("all").map::<String, bool>("flags");
+/// flags.set("dark-mode", true).await?;
+/// assert_eq!(flags.get("dark-mode")?, Some(true));
+/// flags.remove("dark-mode").await?;
+/// assert!(flags.entries()?.is_empty());
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
+pub struct Map<K, V>(Arc<Place<Values>>, PhantomData<fn(K, V) -> (K, V)>);
+
+impl<K, V> Clone for Map<K, V> {
+    fn clone(&self) -> Map<K, V> {
+        Map(self.0.clone(), PhantomData)
+    }
+}
+
+impl<K, V> fmt::Debug for Map<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Map({})", self.0)
+    }
+}
+
+impl Group {
+    /// A map of the group. Any text of up to 1 KiB is a name, and a map needs no setup. See [`Map`].
+    pub fn map<K, V>(&self, name: impl Into<Text>) -> Map<K, V> {
+        Map(Place::of_values(self, name.into()), PhantomData)
+    }
+}
+
+impl Place<Values> {
+    pub(super) fn of_values(group: &Group, name: Text) -> Arc<Place<Values>> {
+        Place::new(group, name, |doors, gid| values::hub(doors, gid, Saved::default()))
+    }
+
+    pub(super) async fn synced(&self) -> Result<(), CallError> {
+        self.joined_hub().await?.until(|values, _| Ok(values.schedule.has_caught_up().then_some(()))).await
+    }
+
+    fn write_key(&self, key: &impl Serialize) -> Result<Text, CallError> {
+        match serde_json::to_value(key) {
+            Ok(serde_json::Value::String(text)) => Ok(text.into()),
+            Ok(other) => Ok(other.to_string().into()),
+            Err(why) => Err(CallError::new(ErrorKind::BadArgument, format!("a key of {self}: {why}"))),
+        }
+    }
+
+    fn read_key<K: DeserializeOwned>(&self, key: &str) -> Result<K, CallError> {
+        let read = serde_json::from_value(key.into()).or_else(|_| serde_json::from_str(key));
+        read.map_err(|why| {
+            CallError::new(ErrorKind::BadArgument, format!("the key {key:?} of {self} has another type: {why}"))
+        })
+    }
+}
+
+impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V> {
+    /// Sets a key. Returns once the value is on this node's disk, if it has one, and with a first other member, unless none answers.
+    /// Writes that wait at the same time travel together, so make many at once for throughput.
+    ///
+    /// # Errors
+    /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, [`ErrorKind::BadArgument`] if the key has more than 1 KiB or
+    /// the value more than 1 MiB, `LimitExceeded` if the values of the group take 64 MiB, and [`ErrorKind::Stopping`]. Nothing has changed
+    /// then. An error that says that it was [performed](CallError::performed) means that the disk has failed.
+    pub fn set<Q: Into<K>>(
+        &self,
+        key: Q,
+        value: V,
+    ) -> impl Future<Output = Result<(), CallError>> + Send + use<K, V, Q> {
+        Map::<K, V>::write(self.0.clone(), self.0.write_key(&key.into()), self.0.pack(&value).map(Some))
+    }
+
+    /// Removes a key, as [`set`](Map::set) sets it. It is no error if there is none.
+    ///
+    /// # Errors
+    /// As [`set`](Map::set).
+    pub fn remove<Q: Into<K>>(&self, key: Q) -> impl Future<Output = Result<(), CallError>> + Send + use<K, V, Q> {
+        Map::<K, V>::write(self.0.clone(), self.0.write_key(&key.into()), Ok(None))
+    }
+
+    async fn write(
+        place: Arc<Place<Values>>,
+        key: Result<Text, CallError>,
+        value: Result<Option<Packed>, CallError>,
+    ) -> Result<(), CallError> {
+        let (key, value) = (key?, value?);
+        values::write(&place.caller, place.hub()?, |replica, now, time_of_day| {
+            replica.set(now, time_of_day, &place.name, key, value)
+        })
+        .await
+    }
+
+    /// Returns the value of a key. This asks no other node; see [`synced`](Map::synced).
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`] if the value is no `V`.
+    pub fn get(&self, key: impl Into<K>) -> Result<Option<V>, CallError> {
+        let (place, key) = (&self.0, self.0.write_key(&key.into())?);
+        place
+            .hub()?
+            .with(|values| values.replica.get(&place.name, &key).cloned())
+            .map(|value| place.read(&value))
+            .transpose()
+    }
+
+    /// Returns all entries, in the order of the texts of their keys. This asks no other node.
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`] if a key is no `K` or a value no `V`.
+    pub fn entries(&self) -> Result<Vec<(K, V)>, CallError> {
+        let place = &self.0;
+        let entries = place.hub()?.with(|values| values.replica.entries(&place.name));
+        entries.iter().map(|(key, value)| Ok((place.read_key(key)?, place.read(value)?))).collect()
+    }
+
+    /// Returns the changes as a stream, which begins with the entries that there are.
+    pub fn watch(&self) -> MapChanges<K, V> {
+        let id = self.0.hub().map(|hub| hub.with(|values| values.replica.watch(&self.0.name))).unwrap_or_default();
+        MapChanges(self.clone(), id)
+    }
+
+    /// Waits until this node has caught up with the members. Call this once after the start: until then, reads can miss keys. It gives up
+    /// on members that stay silent for five seconds.
+    ///
+    /// # Errors
+    /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, and [`ErrorKind::Stopping`].
+    pub async fn synced(&self) -> Result<(), CallError> {
+        self.0.synced().await
+    }
+}
+
+/// A change of a [`Map`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MapChange<K, V> {
+    /// The key has this value now.
+    Set(K, V),
+    /// The key is gone.
+    Removed(K),
+}
+
+impl MapChange<String, Value> {
+    /// Returns the change as JavaScript and server-sent events have it: `{event: 'set', key, value}` or `{event: 'removed', key}`.
+    pub fn to_value(&self) -> Value {
+        match self {
+            MapChange::Set(key, value) => event("set", [("key", key.as_str().into()), ("value", value.clone())]),
+            MapChange::Removed(key) => event("removed", [("key", key.as_str().into())]),
+        }
+    }
+}
+
+/// The changes of a map, beginning with its entries. Returned by [`Map::watch`].
+///
+/// A reader that falls behind skips values that have been replaced, so it always arrives at the present map and never has a gap. An entry
+/// of another type is left out, and is logged and counted.
+#[must_use = "changes are received with `next`"]
+#[derive(Debug)]
+pub struct MapChanges<K, V>(Map<K, V>, u64);
+
+impl<K, V> Drop for MapChanges<K, V> {
+    fn drop(&mut self) {
+        let MapChanges(Map(place, _), id) = &*self;
+        place.hub().into_iter().for_each(|hub| hub.remove(*id, |values| values.replica.unwatch(&place.name, *id)));
+    }
+}
+
+impl<K: DeserializeOwned, V: DeserializeOwned> MapChanges<K, V> {
+    /// Waits for the next change. Returns `None` once the node has ended. If the wait is cancelled, nothing is lost.
+    pub async fn next(&mut self) -> Option<MapChange<K, V>> {
+        futures_util::StreamExt::next(self).await
+    }
+}
+
+impl<K: DeserializeOwned, V: DeserializeOwned> Stream for MapChanges<K, V> {
+    type Item = MapChange<K, V>;
+
+    fn poll_next(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<MapChange<K, V>>> {
+        let MapChanges(Map(place, _), id) = &*self;
+        let Ok(hub) = place.hub() else { return Poll::Ready(None) };
+        while let Some(difference) = ready!(hub.poll(*id, task, |values| values.replica.take_change(&place.name, *id)))
+        {
+            let change = match difference {
+                Difference::Added(key, value) | Difference::Changed(key, value) => {
+                    place.read_key(&key).and_then(|key| Ok(MapChange::Set(key, place.read(&value)?)))
+                }
+                Difference::Removed(key, _) => place.read_key(&key).map(MapChange::Removed),
+            };
+            match change {
+                Ok(change) => return Poll::Ready(Some(change)),
+                Err(why) => place.report(&why),
+            }
+        }
+        Poll::Ready(None)
+    }
+}

@@ -1,0 +1,25 @@
+//! What the members of a group share: topics with presence, maps and counters.
+//!
+//! ```text
+//! group.topic::<Said>("room:42")      publish, subscribe, messages; track, present, changes
+//! group.map::<String, Flag>("flags")  set, remove, get, entries, watch
+//! group.counter("visits")             add, get
+//! ```
+//!
+//! All handles are cheap to clone and work on any thread, also in a program without actors. Reads are local. The protocols are
+//! [`chinwag_protocol::topics`] and [`chinwag_protocol::values`].
+
+mod counter;
+mod map;
+mod place;
+mod presence;
+mod subscription;
+mod topic;
+
+pub use self::{
+    counter::Counter,
+    map::{Map, MapChange, MapChanges},
+    presence::{PresenceChange, PresenceChanges, Present, Tracked},
+    subscription::{Gap, Messages, Subscription},
+    topic::Topic,
+};

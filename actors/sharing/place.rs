@@ -1,0 +1,91 @@
+//! [`Place`]: a topic, a map or a counter of a group, as every handle knows it.
+
+use std::{fmt, sync::Arc};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    identity::Gid,
+    packed::Packed,
+    topics::Topics,
+    value::{Object, Text, Value},
+};
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::{
+    cluster::hub::{Hub, Machine},
+    handle::Group,
+    offer::reading,
+    outbound::hubs::require_member,
+    telemetry::reports::MessageKind,
+    wiring::{caller::Caller, doors::Doors},
+};
+
+pub(super) struct Place<M> {
+    pub caller: Caller,
+    pub name: Text,
+    /// An error if the name of the group is not valid.
+    hub: Result<Arc<Hub<M>>, CallError>,
+}
+
+impl<M> fmt::Display for Place<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} in {}", self.name, self.hub.as_ref().map_or("no group", |hub| hub.gid.as_str()))
+    }
+}
+
+impl<M> fmt::Debug for Place<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl<M: Machine> Place<M> {
+    pub(super) fn new(group: &Group, name: Text, hub: impl FnOnce(&Arc<Doors>, &Gid) -> Arc<Hub<M>>) -> Arc<Place<M>> {
+        let caller = group.caller().clone();
+        Arc::new(Place { hub: group.gid().map(|gid| hub(caller.doors(), gid)), caller, name })
+    }
+
+    pub(super) fn hub(&self) -> Result<&Arc<Hub<M>>, CallError> {
+        self.hub.as_ref().map_err(Clone::clone)
+    }
+
+    /// Returns the hub once it knows that this node is a member of the group.
+    pub(super) async fn joined_hub(&self) -> Result<&Arc<Hub<M>>, CallError> {
+        let hub = self.hub()?;
+        require_member(&self.caller, hub).await.map(|()| hub)
+    }
+
+    pub(super) fn pack<T: Serialize>(&self, value: &T) -> Result<Packed, CallError> {
+        Packed::new(value).map_err(|why| CallError::new(ErrorKind::BadArgument, format!("a value for {self}: {why}")))
+    }
+
+    pub(super) fn read<T: DeserializeOwned>(&self, value: &Packed) -> Result<T, CallError> {
+        let read = reading(&self.caller, || value.read());
+        read.map_err(|why| CallError::new(ErrorKind::BadArgument, format!("a value of {self} has another type: {why}")))
+    }
+
+    /// Logs and counts what a reader does not get.
+    pub(super) fn report(&self, why: &CallError) {
+        self.caller.doors().reports.message_failed(MessageKind::Shared, self, why);
+    }
+}
+
+/// A subscriber, a watcher or an entry of a topic. Dropping this removes it.
+#[derive(Debug)]
+pub(super) struct InTopic {
+    pub place: Arc<Place<Topics>>,
+    pub id: u64,
+}
+
+impl Drop for InTopic {
+    fn drop(&mut self) {
+        if let Ok(hub) = self.place.hub() {
+            hub.remove(self.id, |topics| topics.remove(&self.place.name, self.id));
+        }
+    }
+}
+
+/// Returns an event as JavaScript and server-sent events have it.
+pub(super) fn event<const N: usize>(name: &str, fields: [(&str, Value); N]) -> Value {
+    Value::Object([("event", Value::from(name))].into_iter().chain(fields).collect::<Object>())
+}

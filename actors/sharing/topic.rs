@@ -1,0 +1,164 @@
+//! [`Topic`]: messages for whoever subscribes, on any member.
+
+use std::{fmt, marker::PhantomData, sync::Arc};
+
+use actix::{Message, Recipient};
+#[cfg(doc)]
+use chinwag_protocol::call::ErrorKind;
+use chinwag_protocol::{call::CallError, topics::Topics, value::Text};
+use serde::{Serialize, de::DeserializeOwned};
+use tokio::task::coop::consume_budget;
+
+use super::{
+    place::Place,
+    presence::{PresenceChanges, Present, Tracked},
+    subscription::{Gap, Messages, Subscription},
+};
+use crate::{handle::Group, outbound::hubs};
+
+/// A topic of a group, with messages of the type `M`. Returned by [`Group::topic`].
+///
+/// A subscriber gets every message that is published after its subscription has returned, once, in the order of each publisher. Where that
+/// is impossible, it gets a [`Gap`]. A message goes to each node that has subscribers once, and to no other.
+///
+/// ```
+/// # use chinwag_actors::{environment::Environment, node};
+/// # actix::System::new().block_on(async {
+/// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+/// let room = node.group("all").topic::<String>("room:42");
+/// let mut messages = room.messages().await?;
+/// room.publish("hello".to_owned()).await?;
+/// assert_eq!(messages.next().await, Some(Ok("hello".to_owned())));
+///
+/// let here = room.track("ada", "typing").await?;
+/// assert_eq!(room.present::<String>()[0].key, "ada");
+/// drop(here);
+/// assert!(room.present::<String>().is_empty());
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
+pub struct Topic<M>(Arc<Place<Topics>>, PhantomData<fn(M) -> M>);
+
+impl<M> Clone for Topic<M> {
+    fn clone(&self) -> Topic<M> {
+        Topic(self.0.clone(), PhantomData)
+    }
+}
+
+impl<M> fmt::Debug for Topic<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Topic({})", self.0)
+    }
+}
+
+impl Group {
+    /// A topic of the group. Any text of up to 1 KiB is a name, and a topic needs no setup. See [`Topic`].
+    pub fn topic<M>(&self, name: impl Into<Text>) -> Topic<M> {
+        Topic(Place::new(self, name.into(), hubs::topics::hub), PhantomData)
+    }
+}
+
+impl<M: Serialize> Topic<M> {
+    /// Publishes a message. It is no error if nobody subscribes.
+    ///
+    /// Returns once the message is queued for every node with subscribers, and waits while one of these is too far behind. Await each
+    /// message before the next one to keep their order. Messages that are queued at the same time travel together.
+    ///
+    /// # Errors
+    /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, [`ErrorKind::BadArgument`] if the message has more than 4 MiB
+    /// or no form on the wire, and [`ErrorKind::Stopping`].
+    pub fn publish(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
+        let (place, message) = (self.0.clone(), self.0.pack(&message));
+        async move {
+            // a publisher that never has to wait would keep its thread from the tasks that send and receive
+            consume_budget().await;
+            let (message, hub) = (message?, place.joined_hub().await?);
+            let is_first = hub.until(|topics, now| topics.publish(now, &place.name, &message)).await?;
+            hub.work.notify_one();
+            if is_first {
+                hub.until(|topics, now| Ok(topics.has_introduced(now, &place.name).then_some(()))).await?;
+            }
+            Ok(())
+        }
+    }
+}
+
+impl<M: DeserializeOwned + 'static> Topic<M> {
+    /// Subscribes, and returns the messages as a stream. Returns once every member knows of the subscription, but waits no longer than
+    /// two seconds for a silent one.
+    ///
+    /// # Errors
+    /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, [`ErrorKind::Busy`] if its subscriptions and entries take
+    /// 32 MiB already, [`ErrorKind::BadArgument`] if the name is too long, and [`ErrorKind::Stopping`].
+    pub fn messages(&self) -> impl Future<Output = Result<Messages<M>, CallError>> + Send + use<M> {
+        Messages::subscribe(self.0.clone())
+    }
+}
+
+impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Topic<M> {
+    /// Subscribes an actor, as [`messages`](Topic::messages) does. Its gaps are logged and [counted](Subscription::gaps).
+    ///
+    /// # Errors
+    /// As [`messages`](Topic::messages).
+    pub fn subscribe(
+        &self,
+        actor: Recipient<M>,
+    ) -> impl Future<Output = Result<Subscription, CallError>> + Send + use<M> {
+        let messages = self.messages();
+        async move { Subscription::forward(messages.await?, actor, None) }
+    }
+
+    /// The same for an actor that also gets each [`Gap`], in its place among the messages.
+    ///
+    /// # Errors
+    /// As [`messages`](Topic::messages).
+    pub fn subscribe_with_gaps(
+        &self,
+        actor: Recipient<M>,
+        gaps: Recipient<Gap>,
+    ) -> impl Future<Output = Result<Subscription, CallError>> + Send + use<M> {
+        let messages = self.messages();
+        async move { Subscription::forward(messages.await?, actor, Some(gaps)) }
+    }
+}
+
+impl<M> Topic<M> {
+    /// Says that somebody is present, until the result is dropped or this node ends. Returns once every member that answers has the entry.
+    ///
+    /// # Errors
+    /// As [`messages`](Topic::messages), and [`ErrorKind::BadArgument`] if the key has more than 1 KiB or the state more than 64 KiB.
+    pub fn track<K: Into<Text>, S: Serialize>(
+        &self,
+        key: K,
+        state: S,
+    ) -> impl Future<Output = Result<Tracked, CallError>> + Send + use<M, K, S> {
+        let (place, key, state) = (self.0.clone(), key.into(), self.0.pack(&state));
+        async move { Tracked::new(place, key, state?).await }
+    }
+
+    /// Returns who is present on any member, in the order of their keys. This asks no other node. An entry whose state is no `S` is left
+    /// out, and is logged and counted.
+    pub fn present<S: DeserializeOwned>(&self) -> Vec<Present<S>> {
+        let place = &self.0;
+        let read = |topics: &mut Topics| {
+            topics.present(&place.name).map(|(id, presence)| (*id, presence.clone())).collect::<Vec<_>>()
+        };
+        let entries = place.hub().map(|hub| hub.with(read)).unwrap_or_default();
+        let mut present: Vec<Present<S>> =
+            entries.into_iter().filter_map(|(id, presence)| Present::read(place, id, presence)).collect();
+        present.sort_by(|one, other| one.key.cmp(&other.key));
+        present
+    }
+
+    /// Returns the joins and leaves as a stream, which begins with a join for each entry that there is.
+    pub fn changes<S: DeserializeOwned>(&self) -> PresenceChanges<S> {
+        PresenceChanges::new(self.0.clone())
+    }
+
+    /// Waits until this node has the entries of every member that answers. Only a node that has just started may lack some.
+    ///
+    /// # Errors
+    /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, and [`ErrorKind::Stopping`].
+    pub async fn synced(&self) -> Result<(), CallError> {
+        self.0.joined_hub().await?.until(|topics, now| Ok(topics.knows_members(now).then_some(()))).await
+    }
+}

@@ -1,0 +1,175 @@
+//! Lets a client go on with the messages of a topic after its connection has broken.
+//!
+//! A subscription outlives its connection for a while, and keeps the last events that it has sent. The id of an event names the
+//! subscription and counts its events. A client that states its last id gets all later events, or else first a `gap`.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    pin::Pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use actix_web::web::Bytes;
+use chinwag_actors::sharing::{Messages, Topic};
+use chinwag_protocol::{
+    call::CallError,
+    identity::Gid,
+    value::{Object, Value},
+};
+use futures_util::{Stream, StreamExt as _};
+use tokio::runtime::Handle;
+
+use super::text::text;
+
+/// How long a subscription waits for its client. A guess: browsers connect again after three seconds.
+const LINGER: Duration = Duration::from_secs(30);
+
+/// The bytes of sent events that a subscription keeps, beside the last one. A guess: what a network holds of a usual stream.
+const KEPT_BYTES: usize = 64 << 10;
+
+/// With more subscriptions than this, one ends with its connection. A guess: twice the connections of a node.
+const MOST_LINGERING: usize = 16_384;
+
+struct Subscription {
+    topic: (Gid, String),
+    messages: Messages<Value>,
+    /// The last events, of which the last one has the number `count`.
+    sent: VecDeque<Bytes>,
+    bytes: usize,
+    count: u64,
+    /// Counts the connections. Only the latest gets events: the node may not have noticed yet that an earlier one has broken.
+    connection: u64,
+}
+
+type Shared = Arc<Mutex<Subscription>>;
+
+/// The subscriptions of the clients of a node, by their names.
+#[derive(Clone, Default)]
+pub(crate) struct Resumable(Arc<Mutex<BTreeMap<String, Shared>>>);
+
+impl std::fmt::Debug for Resumable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Resumable")
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn event(name: &str, missed: Option<Value>) -> Value {
+    let gap = missed.into_iter().flat_map(|missed| [("missed", missed), ("sid", Value::Null)]);
+    Value::Object([("event", Value::from(name))].into_iter().chain(gap).collect::<Object>())
+}
+
+impl Resumable {
+    /// Returns the events of a topic after the one with the id `last`, or from now on.
+    pub(super) async fn follow(
+        &self,
+        topic: &Topic<Value>,
+        name: (Gid, String),
+        last: Option<&str>,
+    ) -> Result<Following, CallError> {
+        if let Some(following) = last.and_then(|last| self.resume(&name, last)) {
+            return Ok(following);
+        }
+        let messages = topic.messages().await?;
+        let shared = Arc::new(Mutex::new(Subscription {
+            topic: name,
+            messages,
+            sent: VecDeque::new(),
+            bytes: 0,
+            count: 0,
+            connection: 0,
+        }));
+        let name = format!("{:032x}", rand::random::<u128>());
+        lock(&self.0).insert(name.clone(), shared.clone());
+        // the gap comes before the new id, so that a client that has the id has also been told of the gap
+        let gap = last.map(|_| text(event("gap", Some(Value::Null)), None));
+        let first = gap.into_iter().chain([text(event("subscribed", None), Some(&format!("{name}-0")))]).collect();
+        Ok(Following { all: self.clone(), name, shared, connection: 0, first })
+    }
+
+    fn resume(&self, topic: &(Gid, String), last: &str) -> Option<Following> {
+        let (name, number) = last.trim().split_once('-')?;
+        let all = lock(&self.0);
+        let shared = all.get(name)?;
+        let mut subscription = lock(shared);
+        let behind = subscription.count.checked_sub(number.parse().ok()?).filter(|_| subscription.topic == *topic)?;
+        subscription.connection += 1;
+        subscription.messages.set_away(false);
+        let kept = subscription.sent.len();
+        let missed = behind.saturating_sub(kept as u64);
+        // the events that are no longer kept can have been gaps themselves
+        let gap = (missed > 0).then(|| text(event("gap", Some(Value::Null)), None));
+        let first =
+            gap.into_iter().chain(subscription.sent.range(kept - (behind - missed) as usize..).cloned()).collect();
+        Some(Following {
+            all: self.clone(),
+            name: name.to_owned(),
+            shared: shared.clone(),
+            connection: subscription.connection,
+            first,
+        })
+    }
+
+    /// Ends a subscription, unless it has a later connection.
+    fn end(&self, name: &str, connection: u64) {
+        let mut all = lock(&self.0);
+        if all.get(name).is_some_and(|shared| lock(shared).connection == connection) {
+            all.remove(name);
+        }
+    }
+}
+
+/// The events of a subscription on one connection.
+pub(super) struct Following {
+    all: Resumable,
+    name: String,
+    shared: Shared,
+    connection: u64,
+    first: VecDeque<Bytes>,
+}
+
+impl Stream for Following {
+    type Item = Bytes;
+
+    fn poll_next(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        if let Some(event) = self.first.pop_front() {
+            return Poll::Ready(Some(event));
+        }
+        let mut subscription = lock(&self.shared);
+        if subscription.connection != self.connection {
+            return Poll::Ready(None);
+        }
+        let Some(item) = ready!(subscription.messages.poll_next_unpin(task)) else { return Poll::Ready(None) };
+        subscription.count += 1;
+        let event = text(Messages::to_event(item), Some(&format!("{}-{}", self.name, subscription.count)));
+        while subscription.bytes > KEPT_BYTES {
+            subscription.bytes -= subscription.sent.pop_front().map_or(subscription.bytes, |oldest| oldest.len());
+        }
+        subscription.bytes += event.len();
+        subscription.sent.push_back(event.clone());
+        Poll::Ready(Some(event))
+    }
+}
+
+impl Drop for Following {
+    fn drop(&mut self) {
+        let (all, name, connection) = (self.all.clone(), std::mem::take(&mut self.name), self.connection);
+        let subscription = lock(&self.shared);
+        if subscription.connection == connection {
+            subscription.messages.set_away(true);
+        }
+        drop(subscription);
+        match Handle::try_current().ok().filter(|_| lock(&all.0).len() <= MOST_LINGERING) {
+            None => all.end(&name, connection),
+            Some(runtime) => drop(runtime.spawn(async move {
+                tokio::time::sleep(LINGER).await;
+                all.end(&name, connection);
+            })),
+        }
+    }
+}
