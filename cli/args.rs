@@ -8,6 +8,7 @@ use clap::Args;
 use crate::{
     access::AccessArgs,
     limits::LimitArgs,
+    outside::{self, Outside},
     tuning::TuningArgs,
     values::{self, List},
 };
@@ -46,6 +47,11 @@ pub(crate) struct NodeArgs {
     /// Tag that the node has from the start, such as zone=b; the value is JSON or else text; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
     pub(crate) tag: Vec<List<(String, Value)>>,
+    /// Offer a program as a service, such as stock.count=./stock.py or stock.count=http://127.0.0.1:9000; it gets each message as JSON,
+    /// and answers with JSON or text; may be repeated
+    #[arg(long, value_name = "NAME.METHOD=COMMAND|URL", value_parser = outside::parse)]
+    #[allow(rustdoc::bare_urls, reason = "this is the text of --help")]
+    pub(crate) offer: Vec<Outside>,
     /// Name of the cluster; clusters with different names never merge [default: empty]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,

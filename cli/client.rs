@@ -226,6 +226,19 @@ impl Client {
         }
     }
 
+    /// Follows the server-sent events of a group's service.
+    pub(crate) async fn stream(
+        &self,
+        gid: &Gid,
+        path: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<RemoteEvents, Failure> {
+        match self.transport.stream(&self.node, &format!("/{gid}/{path}"), parameters, self.timeout).await {
+            Ok(events) => Ok(events),
+            Err(why) => Err(self.failure(&why).await),
+        }
+    }
+
     /// Tells a node that was not reached from one that reports that another was not. Both errors have the same kind, so the node is
     /// asked again.
     pub(crate) async fn failure(&self, why: &CallError) -> Failure {

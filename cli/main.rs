@@ -35,6 +35,7 @@ mod manual;
 mod memory;
 mod node;
 mod outputs;
+mod outside;
 mod reload;
 mod resolving;
 mod screen;

@@ -19,12 +19,17 @@ use std::{
 
 use chinwag::{
     Call, CallError, Config, DashboardMode, ErrorKind, HttpTransport, Node, NodeAddr, Output, StartError, Value,
-    actors::{scripts, scripts::Console, scripts::ConsoleLevel, stub, transport::Transport},
+    actors::{
+        scripts::{self, Console, ConsoleLevel},
+        stub,
+        transport::Transport,
+    },
     membership,
-    protocol::call::CallContext,
-    protocol::value::{Function, Object},
+    protocol::{
+        call::CallContext,
+        value::{Function, Object},
+    },
 };
-
 use tokio::sync::oneshot;
 
 use crate::{
@@ -36,6 +41,7 @@ use crate::{
     manager::{Standing, is_managed, tell_manager},
     memory,
     outputs::Outputs,
+    outside,
     reload::{Settings, reload},
     settings::Setting,
     typed, usage,
@@ -60,6 +66,7 @@ pub(super) async fn run(
     if let Err(why) = read_config(&mut args, end_with_stdin) {
         return fail(&why).into();
     }
+    let offers = outside::offers(&args.offer);
     let mut config = match configuration(args) {
         Ok(config) => config,
         Err(why) => return fail(&typed::explained(&why)).into(),
@@ -69,7 +76,7 @@ pub(super) async fn run(
     let on_start = config.on_start.clone();
     let (scripts, asked) = (config.settings.scripts.clone(), asked_address(&config));
     let (secrets, tls) = (config.secrets.clone(), config.tls.clone());
-    let mut builder = builder(config, outputs);
+    let mut builder = offers.into_iter().fold(builder(config, outputs), chinwag::Builder::offer);
     if detach {
         builder = builder.children_outlive_it();
     }

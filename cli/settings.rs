@@ -218,6 +218,8 @@ fn in_variable(option: &Arg, value: &OsStr) -> Result<Vec<OsString>, String> {
     let text = value.to_string_lossy();
     match option.get_action() {
         ArgAction::SetTrue => Ok(values::switch(&text)?.then(|| "true".into()).into_iter().collect()),
+        // a command can have commas
+        ArgAction::Append if option.get_long() == Some("offer") => Ok(text.lines().map(OsString::from).collect()),
         // a variable cannot be repeated, so every comma separates
         ArgAction::Append => Ok(values::parts(&text).into_iter().map(OsString::from).collect()),
         _ => Ok(vec![value.to_owned()]),

@@ -34,7 +34,7 @@ use crate::{
     ending::{Ended, Ending, fail},
     files, memory, node,
     outputs::Outputs,
-    typed, values,
+    outside, typed, values,
 };
 
 /// How long a script waits until its node has joined. A guess: a seed that runs answers within a second.
@@ -77,6 +77,7 @@ async fn start(
     outputs: &Outputs,
     console: impl Fn(ConsoleLevel, &str) + Send + Sync + 'static,
 ) -> Result<Node, String> {
+    let offers = outside::offers(&args.offer);
     let mut config: Config = node::configuration(args).map_err(|why| typed::explained(&why))?;
     if !config.settings.scripts.enabled {
         return Err("a prompt needs scripts; leave out --scripts off".to_owned());
@@ -89,10 +90,11 @@ async fn start(
     }
     let joins = !config.settings.membership.seeds.is_empty();
     // what a person or a script starts is there to be used afterwards
-    let builder = node::builder(config, outputs).children_outlive_it();
+    let builder =
+        offers.into_iter().fold(node::builder(config, outputs).children_outlive_it(), chinwag::Builder::offer);
     let node = builder.start().await.map_err(|why| typed::explained(&why))?;
     tokio::task::spawn_local(memory::give_back());
-    if joins && tokio::time::timeout(JOINING, joined(&node)).await.is_err() {
+    if joins && tokio::time::timeout(JOINING, node.joined()).await.is_err() {
         log::warn!(target: "chinwag::node", "the node has not joined yet, and the code begins");
     }
     let reached = match connect {
@@ -109,13 +111,6 @@ async fn start(
             node.stop().await;
             Err(why.to_string())
         }
-    }
-}
-
-/// Waits until a node has joined, so that code finds its groups.
-async fn joined(node: &Node) {
-    while !node.handle().health().await.joined {
-        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 

@@ -71,7 +71,7 @@ pub(crate) struct SimulateArgs {
     pub(super) swarm: Option<u64>,
     /// Kinds of failures that a swarm draws besides losses, partitions and crashes: usual, all, none, or a
     /// comma-separated list of silent, restarts, clocks, puts, late-puts, early, returns, joins, large-joins, clusters,
-    /// takeovers, merges, lies, disks, secrets
+    /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing
     #[arg(long, value_name = "KINDS", requires = "swarm", value_parser = kinds, default_value = "usual")]
     pub(super) kinds: Kinds,
     /// Run the scenario in this JSON file, instead of spreading a rumor

@@ -7,18 +7,22 @@ mod bench;
 mod chaos;
 mod doctor;
 mod events;
+mod following;
 mod gossip;
 mod groups;
 mod join;
 mod leave;
 mod logs;
+mod map;
 mod members;
 mod offers;
 mod ping;
 mod query;
 mod routes;
 mod stop;
+mod tags;
 mod top;
+mod topics;
 mod trace;
 
 use clap::Subcommand;
@@ -69,6 +73,16 @@ pub(super) enum Verb {
     Gossip(gossip::GossipArgs),
     /// Show how a message of gossip travelled from node to node
     Trace(trace::TraceArgs),
+    /// Publish a message on a topic
+    Pub(topics::PubArgs),
+    /// Print the messages of a topic, and who is present in it
+    Sub(topics::SubArgs),
+    /// Read, change and watch a map that the members of a group share
+    Map(map::MapArgs),
+    /// Read a counter that the members of a group share, and add to it
+    Counter(map::CounterArgs),
+    /// Show and change the tags of a node
+    Tags(tags::TagsArgs),
 }
 
 pub(super) async fn run(verb: Verb) -> Ended {
@@ -90,6 +104,11 @@ pub(super) async fn run(verb: Verb) -> Ended {
         Verb::Chaos(args) => chaos::run(args).await,
         Verb::Query(args) => query::run(args).await,
         Verb::Trace(args) => trace::run(args).await,
+        Verb::Pub(args) => topics::publish(args).await,
+        Verb::Sub(args) => topics::subscribe(args).await,
+        Verb::Map(args) => map::run(args).await,
+        Verb::Counter(args) => map::count(args).await,
+        Verb::Tags(args) => tags::run(args).await,
         Verb::Top(args) => return top::run(args).await.unwrap_or_else(|why| ended(Err(why))),
     };
     ended(done)

@@ -1,0 +1,125 @@
+//! `chinwag map` and `chinwag counter`: the values that the members of a group share.
+
+use chinwag::{Call, Gid, Value};
+use clap::{Args, Subcommand};
+
+use super::following::{follow, json, text};
+use crate::{
+    call::{arguments, print_value},
+    client::{Client, ConnectArgs, Failure},
+    escape::plain,
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  chinwag map set shop flags dark-mode true
+  chinwag map get shop flags dark-mode
+  chinwag map watch shop flags")]
+pub(crate) struct MapArgs {
+    #[command(subcommand)]
+    verb: MapVerb,
+}
+
+#[derive(Debug, Args)]
+struct Which {
+    /// Group
+    gid: Gid,
+    /// Name of the map
+    map: String,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum MapVerb {
+    /// Set a key on all members
+    #[command(alias = "put", after_help = "Examples:\n  chinwag map set shop limits ada '{daily: 20}'")]
+    Set {
+        #[command(flatten)]
+        which: Which,
+        /// Key
+        key: String,
+        /// Value, as an argument of `chinwag call`
+        #[arg(allow_negative_numbers = true)]
+        value: String,
+    },
+    /// Print the value of a key; fails if there is none
+    #[command(after_help = "Examples:\n  chinwag map get shop flags dark-mode")]
+    Get {
+        #[command(flatten)]
+        which: Which,
+        /// Key
+        key: String,
+    },
+    /// Remove a key on all members
+    #[command(aliases = ["remove", "del"], after_help = "Examples:\n  chinwag map rem shop flags dark-mode")]
+    Rem {
+        #[command(flatten)]
+        which: Which,
+        /// Key
+        key: String,
+    },
+    /// Print all entries
+    #[command(after_help = "Examples:\n  chinwag map ls shop flags")]
+    Ls(Which),
+    /// Print all entries, and then each change; `reset` begins them again after a connection has ended
+    #[command(after_help = "Examples:\n  chinwag map watch shop flags --json")]
+    Watch {
+        #[command(flatten)]
+        which: Which,
+        /// Exit after this many lines
+        #[arg(long, value_name = "N")]
+        count: Option<u64>,
+    },
+}
+
+pub(super) async fn run(args: MapArgs) -> Result<(), Failure> {
+    let (Which { gid, map, connect }, method, given) = match args.verb {
+        MapVerb::Set { which, key, value } => (which, "set", [vec![key.into()], arguments(&[value])?].concat()),
+        MapVerb::Get { which, key } => (which, "get", vec![key.into()]),
+        MapVerb::Rem { which, key } => (which, "remove", vec![key.into()]),
+        MapVerb::Ls(which) => (which, "entries", Vec::new()),
+        MapVerb::Watch { which, count } => return watch(which, count).await,
+    };
+    let is_json = connect.json;
+    let answer = Client::new(connect)?.call(Call::new(gid, "maps", method, [vec![map.into()], given].concat())).await?;
+    if matches!(method, "set" | "remove") { Ok(()) } else { print_value(&answer.into_value(), is_json) }
+}
+
+async fn watch(Which { gid, map, connect }: Which, count: Option<u64>) -> Result<(), Failure> {
+    let is_json = connect.json;
+    let show = |event: &Value| {
+        let key = plain(text(event, "key"));
+        Some(match text(event, "event") {
+            _ if is_json => json(Some(event)),
+            "set" => format!("set {key} {}", json(event.get("value"))),
+            "removed" => format!("removed {key}"),
+            other => plain(other),
+        })
+    };
+    follow(&Client::new(connect)?, (&gid, "maps/watch"), &[("map", &map)], count, show).await
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  chinwag counter shop visits
+  chinwag counter shop visits --add 1")]
+pub(crate) struct CounterArgs {
+    /// Group
+    gid: Gid,
+    /// Name of the counter
+    counter: String,
+    /// Add this whole number first
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    add: Option<i32>,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+pub(super) async fn count(CounterArgs { gid, counter, add, connect }: CounterArgs) -> Result<(), Failure> {
+    let (is_json, given) = (connect.json, [counter.into()].into_iter().chain(add.map(Value::from)).collect());
+    let sum = Client::new(connect)?
+        .call(Call::new(gid, "counters", if add.is_some() { "add" } else { "get" }, given))
+        .await?;
+    print_value(&sum.into_value(), is_json)
+}
