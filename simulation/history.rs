@@ -1,7 +1,9 @@
 //! What has happened in a scenario so far, as far as the checks need it.
 
 use std::{
+    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
+    rc::Rc,
     time::Duration,
 };
 
@@ -11,6 +13,7 @@ use super::{
     Net,
     handlers::{Handler, Sending},
     scenario::Demand,
+    sharing::Ledger,
 };
 
 /// What has happened.
@@ -22,6 +25,8 @@ pub(super) struct History {
     pub sent: Vec<Sent>,
     /// The number of messages that were not started, because the node was not up or had just joined.
     pub untold: u64,
+    /// What the nodes have done with topics and values.
+    pub ledger: Rc<RefCell<Ledger>>,
     /// Whether nodes have membership.
     pub watched: bool,
     /// The time from which on each cluster of more than one node has an id.

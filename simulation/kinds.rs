@@ -17,6 +17,7 @@ use super::{
     handlers::{Handler, Sending},
     net::seed_of,
     scenario::{Action, Demand, SETTLED, Scenario, ScenarioEvent},
+    sharing::Share,
 };
 
 /// Events happen within this many milliseconds.
@@ -73,9 +74,11 @@ pub enum Kind {
     /// A cluster whose nodes have the same seeds and start in any order. Its seeds stop, restart and move, and many short-lived nodes
     /// come and go.
     Seeds,
+    /// Subscriptions, messages of topics, presence, and writes to a map and a counter.
+    Sharing,
 }
 
-/// Every kind but [`Kind::Applications`] and [`Kind::Seeds`].
+/// Every kind up to [`Kind::Secrets`].
 #[deprecated(note = "use `Kind::ALL`, which can grow")]
 pub const KINDS: [Kind; 15] = match Kind::ALL.first_chunk() {
     Some(kinds) => *kinds,
@@ -107,6 +110,7 @@ impl Kind {
         Kind::Secrets,
         Kind::Applications,
         Kind::Seeds,
+        Kind::Sharing,
     ];
 
     fn name(self) -> &'static str {
@@ -128,6 +132,7 @@ impl Kind {
             Kind::Secrets => "secrets",
             Kind::Applications => "applications",
             Kind::Seeds => "seeds",
+            Kind::Sharing => "sharing",
         }
     }
 
@@ -137,7 +142,7 @@ impl Kind {
             // a hundred times as much work as any other kind
             Kind::LargeJoins => 100,
             Kind::Silent | Kind::Restarts | Kind::Clocks | Kind::Puts | Kind::LatePuts | Kind::Early => 3,
-            Kind::Lies | Kind::Disks => 3,
+            Kind::Lies | Kind::Disks | Kind::Sharing => 3,
             Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds => 4,
             Kind::Takeovers | Kind::Merges => 2,
             Kind::Returns => 1,
@@ -153,6 +158,7 @@ impl Kind {
         match self {
             Kind::Applications => applications(scenario, &mut rng),
             Kind::Seeds => seeds(scenario, &mut rng),
+            Kind::Sharing => sharing(scenario, &mut rng),
             Kind::Silent => silent(scenario, &mut rng),
             Kind::Restarts => restarts(scenario, &mut rng),
             Kind::Clocks => clocks(scenario, &mut rng),
@@ -510,5 +516,37 @@ mod tests {
             assert!(drawn.count() > 0, "{kind}");
         }
         assert!("late".parse::<Kind>().unwrap_err().to_string().contains("silent"));
+    }
+}
+
+/// A few nodes use two topics and two keys, also those that join later. There is more subscribing and publishing than ending.
+fn sharing(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    use Share::{Add, Publish, Remove, Set, Subscribe, Track, Unsubscribe, Untrack};
+    let users: Vec<usize> = (0..rng.random_range(2..=6)).map(|_| rng.random_range(0..scenario.total())).collect();
+    // the nodes to which something happens are the interesting ones
+    let users =
+        [users, scenario.events.iter().filter_map(|event| event.what.nodes().first().copied()).take(6).collect()]
+            .concat();
+    let last = scenario.events.iter().map(|event| event.at).max().unwrap_or(0).max(WITHIN);
+    for _ in 0..rng.random_range(8..=48) {
+        let shares = [
+            Subscribe,
+            Subscribe,
+            Publish,
+            Publish,
+            Publish,
+            Unsubscribe,
+            Track,
+            Track,
+            Untrack,
+            Set,
+            Set,
+            Remove,
+            Add,
+        ];
+        let (what, name) =
+            (shares[rng.random_range(0..shares.len())], if rng.random_range(0..4) == 0 { "b" } else { "a" });
+        let what = Action::Share { node: any(&users, rng), what, name: name.to_owned() };
+        scenario.events.push(ScenarioEvent { at: rng.random_range(0..=last), what });
     }
 }

@@ -71,6 +71,7 @@ mod recording;
 pub mod run;
 pub mod scenario;
 mod schedule;
+mod sharing;
 pub mod skew;
 mod slot;
 pub mod spread;

@@ -13,7 +13,8 @@ use super::{
     Net, SimulationError, Tracing,
     application::Application,
     checks::{
-        ACCEPTED, CHECKS, CheckResults, NO_PANICS, ORDER_CHECKS, PADDING, Property, SEEDED, SEEDED_WITHIN, Violation,
+        ACCEPTED, CHECKS, CheckResults, NO_PANICS, ORDER_CHECKS, PADDING, Property, SEEDED, SEEDED_WITHIN, SHARED,
+        Violation,
     },
     gid,
     handlers::{self, BURST, Handler, Sending, Work},
@@ -21,6 +22,7 @@ use super::{
     lies::lie,
     panics,
     scenario::{Action, Link, SETTLED, Scenario, ScenarioEvent, TICK},
+    sharing,
 };
 
 /// The number of ticks after healing within which every check must hold, and the further ticks for each node of a line
@@ -38,6 +40,9 @@ const LATENCIES_PER_NODE: f64 = 8.0;
 
 /// The further time in writes to the slowest disk, on which a node saves what it has seen before it performs it. A guess.
 const WRITES: f64 = 20.0;
+
+/// The further time for topics and values, whose pauses do not depend on the period: several of the longest between comparisons.
+const SHARING: Duration = Duration::from_secs(120);
 
 /// The number of nodes above which the checks run only at every tenth tick, because they cost the square of the number.
 const LARGE: usize = 64;
@@ -106,6 +111,7 @@ impl Scenario {
             .iter()
             .chain(&ORDER_CHECKS)
             .chain([&ACCEPTED, &SEEDED])
+            .chain(&SHARED)
             .filter(|check| (check.applies)(self))
             .map(|check| -> &dyn Property { check });
         let own = application.checks.iter().map(|check| -> &dyn Property { check });
@@ -190,6 +196,7 @@ impl Scenario {
         let slow = self.slowest() * (LATENCIES + LATENCIES_PER_NODE * self.nodes as f64) + self.slowest_disk() * WRITES;
         Duration::from_millis(TICK * (TICKS + TICKS_PER_NODE * self.total() as u64) + watched + slow as u64)
             + self.handling_time()
+            + if self.has_shares() { SHARING } else { Duration::ZERO }
     }
 
     /// The time that the built-in handlers may take: for their bursts, or until a rumor for a missing method is reported.
@@ -266,6 +273,10 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         Action::Latency { latency } => net.set_latency(*latency),
         // the clock was checked
         Action::Clock(skew) => drop(net.set_clock(*skew)),
+        Action::Share { node, what, name } if net.is_up(*node) => {
+            sharing::perform(net, &history.ledger, *node, *what, name)
+        }
+        Action::Share { .. } => {}
         Action::Rotate {} => net.rotate_secret(),
         Action::Disconnect { node } => net.break_links(*node),
     }

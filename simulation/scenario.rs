@@ -30,7 +30,10 @@ use super::{
     Disk, GROUP, Latency, Simulation, SimulationError, Skew, Tracing, check_share, gid, latency, spread::MAX_PAYLOAD,
 };
 
-pub use super::handlers::{Handler, Sending};
+pub use super::{
+    handlers::{Handler, Sending},
+    sharing::Share,
+};
 
 /// Milliseconds between comparisons in a scenario.
 pub(super) const TICK: u64 = 200;
@@ -276,6 +279,15 @@ pub enum Action {
         /// The node.
         node: usize,
     },
+    /// A node that is up uses a topic, a key of a map, or a counter of the group.
+    Share {
+        /// The node.
+        node: usize,
+        /// What it does.
+        what: Share,
+        /// The topic or the key.
+        name: String,
+    },
 }
 
 fn is_false(value: &bool) -> bool {
@@ -293,6 +305,7 @@ impl Action {
             Action::Tell { node, .. }
             | Action::Act { node, .. }
             | Action::Work { node, .. }
+            | Action::Share { node, .. }
             | Action::Disconnect { node }
             | Action::Lie { node, .. }
             | Action::Crash { node }
@@ -419,6 +432,10 @@ impl Scenario {
     /// How many events send messages to the built-in handlers.
     pub(super) fn works(&self) -> u32 {
         self.events.iter().filter(|event| matches!(event.what, Action::Work { .. })).count() as u32
+    }
+
+    pub(super) fn has_shares(&self) -> bool {
+        self.events.iter().any(|event| matches!(event.what, Action::Share { .. }))
     }
 
     /// Whether a node joins others.

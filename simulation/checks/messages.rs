@@ -192,7 +192,9 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
                 .filter(|heard| heard.life == net.life(node))
                 .map(|heard| heard.message)
                 .collect();
-            let unperformed = history.sent.iter().filter(|sent| sent.how == Sending::Gossip).count();
+            // a write to a shared value is a rumor, too
+            let unperformed = history.sent.iter().filter(|sent| sent.how == Sending::Gossip).count()
+                + history.ledger.borrow().writes as usize;
             let missed =
                 history.told.iter().filter(|told| !heard.contains(told.message.as_str())).count() + unperformed;
             if reported > missed as u64 {

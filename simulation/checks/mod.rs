@@ -4,6 +4,7 @@ mod future;
 mod groups;
 mod load;
 mod messages;
+mod sharing;
 #[cfg(test)]
 mod tests;
 
@@ -163,6 +164,34 @@ pub(super) const ACCEPTED: Check = Check {
     is_final: false,
     find: messages::unreported_messages,
 };
+
+/// The checks of scenarios with topics and values.
+pub(super) const SHARED: [Check; 4] = [
+    Check {
+        name: "a subscriber gets messages once and in order, or a gap",
+        applies: Scenario::has_shares,
+        is_final: true,
+        find: sharing::disordered_messages,
+    },
+    Check {
+        name: "a subscriber has the last message, or a gap",
+        applies: Scenario::has_shares,
+        is_final: false,
+        find: sharing::missing_publications,
+    },
+    Check {
+        name: "presence has the entries of the living and no ghosts",
+        applies: Scenario::has_shares,
+        is_final: false,
+        find: sharing::wrong_presence,
+    },
+    Check {
+        name: "members have the same values, and none that was replaced",
+        applies: Scenario::has_shares,
+        is_final: false,
+        find: sharing::diverged_values,
+    },
+];
 
 /// The check of scenarios with seeds. It has to hold [`SEEDED_WITHIN`] after healing.
 pub(super) const SEEDED: Check = Check {

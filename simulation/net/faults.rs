@@ -50,6 +50,15 @@ impl Net {
         self.0.network.drop_connections(index);
     }
 
+    /// Runs a task that pauses and ends with a node.
+    pub(crate) fn spawn_on(
+        &self,
+        index: usize,
+        task: impl Future<Output = ()> + 'static,
+    ) -> Option<tokio::task::JoinHandle<()>> {
+        self.slot(index, |slot| slot.process.clone()).spawn(task)
+    }
+
     fn end(&self, index: usize, state: NodeState) {
         let process = self.slot(index, |slot| {
             slot.state = state;

@@ -175,6 +175,7 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             Action::Tell { node, .. }
             | Action::Act { node, .. }
             | Action::Work { node, .. }
+            | Action::Share { node, .. }
             | Action::Disconnect { node }
             | Action::Lie { node, .. }
             | Action::Crash { node }

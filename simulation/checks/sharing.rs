@@ -1,0 +1,145 @@
+//! Checks of topics, presence and shared values.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::future::CheckFuture;
+use crate::{
+    history::History,
+    net::Net,
+    sharing::{Ledger, Process, Subscriber},
+};
+
+/// For each node that runs, the nodes in its view of the group.
+type Views = BTreeMap<usize, BTreeSet<usize>>;
+
+async fn views(net: &Net) -> Views {
+    let mut views = Views::new();
+    for node in (0..net.len()).filter(|node| net.is_up(*node) && !net.node(*node).is_stopping()) {
+        let members = net.node(node).group(net.group()).members().await.unwrap_or_default();
+        views.insert(node, (0..net.len()).filter(|other| members.contains(&net.addr(*other).nid())).collect());
+    }
+    views.retain(|node, view| view.contains(node));
+    views
+}
+
+/// Whether a process runs, and it and a node count each other as members.
+fn are_together(net: &Net, views: &Views, (owner, life): Process, node: usize) -> bool {
+    let sees = |one, other| views.get(&one).is_some_and(|view| view.contains(&other));
+    net.life(owner) == life && sees(owner, node) && sees(node, owner)
+}
+
+/// Returns for each publisher the number of the message that a subscriber has to get next, or `None` after a gap.
+fn follow(net: &Net, ledger: &Ledger, subscriber: &Subscriber) -> Result<BTreeMap<Process, Option<u32>>, String> {
+    let publishers =
+        ledger.publishers.keys().filter(|(topic, _)| *topic == subscriber.topic).map(|(_, publisher)| *publisher);
+    let mut next: BTreeMap<_, _> =
+        publishers.map(|of| (of, Some(subscriber.begun.get(&of).copied().unwrap_or(0)))).collect();
+    let (mut last, who) =
+        (BTreeMap::new(), format!("a subscriber of {} on node {}", subscriber.topic, subscriber.process.0));
+    for item in &subscriber.got {
+        match item {
+            Err(gap) => {
+                let is_meant = |(node, _): &Process| gap.publisher.is_none_or(|nid| nid == net.addr(*node).nid());
+                next.iter_mut().filter(|(publisher, _)| is_meant(publisher)).for_each(|(_, next)| *next = None);
+            }
+            Ok((publisher, number)) => {
+                if last.insert(publisher, number) >= Some(number) {
+                    return Err(format!("{who} has got message {number} of {publisher:?} twice or too late"));
+                }
+                let (next, first) =
+                    (next.entry(*publisher).or_default(), subscriber.begun.get(publisher).copied().unwrap_or(0));
+                if let Some(missed) = next.filter(|next| next < number) {
+                    return Err(format!("{who} has missed message {missed} of {publisher:?} without a gap"));
+                }
+                *next = Some(first.max(number + 1));
+            }
+        }
+    }
+    Ok(next)
+}
+
+pub(super) fn disordered_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    let ledger = history.ledger.borrow();
+    Box::pin(std::future::ready(
+        ledger.subscribers.iter().find_map(|subscriber| follow(net, &ledger, subscriber).err()),
+    ))
+}
+
+/// A subscriber has the last message of a publisher that runs, or a gap. So it has of one that is gone, if it has had any.
+pub(super) fn missing_publications<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let views = views(net).await;
+        let ledger = history.ledger.borrow();
+        if !ledger.is_settled() {
+            return Some("a publisher or a writer still waits".to_owned());
+        }
+        let mut subscribers =
+            ledger.subscribers.iter().filter(|of| !of.has_ended && are_together(net, &views, of.process, of.process.0));
+        subscribers.find_map(|subscriber| {
+            let node = subscriber.process.0;
+            follow(net, &ledger, subscriber).ok()?.into_iter().find_map(|(publisher, next)| {
+                let has_had = || subscriber.got.iter().flatten().any(|(of, _)| *of == publisher);
+                let is_owed = are_together(net, &views, publisher, node) || history.watched && has_had();
+                let missed = next.filter(|next| {
+                    is_owed && *next < ledger.publishers[&(subscriber.topic.clone(), publisher)].published
+                })?;
+                Some(format!(
+                    "a subscriber of {} on node {node} has neither message {missed} of {publisher:?} nor a gap",
+                    subscriber.topic
+                ))
+            })
+        })
+    })
+}
+
+pub(super) fn wrong_presence<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let views = views(net).await;
+        let ledger = history.ledger.borrow();
+        for (node, topic) in views.keys().flat_map(|node| ledger.names.iter().map(move |topic| (*node, topic))) {
+            let present = net.node(node).group(net.group()).topic::<()>(topic).present::<Process>();
+            let tracked = ledger.tracked.iter().filter(|(of, ..)| of == topic).map(|(_, process, _)| *process);
+            let mut expected: Vec<Process> = tracked.filter(|owner| are_together(net, &views, *owner, node)).collect();
+            // without membership, nobody notices that a node has ended
+            let is_decided = |owner: &Process| {
+                let has_ended = !net.lives(owner.0) || net.life(owner.0) != owner.1;
+                are_together(net, &views, *owner, node) || history.watched && has_ended
+            };
+            let mut found: Vec<Process> = present.iter().map(|present| present.state).filter(is_decided).collect();
+            expected.sort_unstable();
+            found.sort_unstable();
+            if found != expected {
+                return Some(format!("node {node} sees entries of {found:?} in {topic}, and {expected:?} have them"));
+            }
+        }
+        None
+    })
+}
+
+pub(super) fn diverged_values<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let views = views(net).await;
+        let ledger = history.ledger.borrow();
+        let read = |node: &usize| {
+            let group = net.node(*node).group(net.group());
+            (*node, (group.map::<String, u32>("map").entries().unwrap_or_default(), group.counter("counter").get()))
+        };
+        let values: BTreeMap<_, _> = views.keys().filter(|_| ledger.writes > 0).map(read).collect();
+        values.iter().find_map(|(node, own @ (entries, count))| {
+            let is_together = |process: &Process| are_together(net, &views, *process, *node);
+            if let Some((other, theirs)) =
+                values.iter().find(|(other, theirs)| is_together(&(**other, net.life(**other))) && *theirs != own)
+            {
+                return Some(format!("node {node} has {own:?}, and node {other} has {theirs:?}"));
+            }
+            let is_back =
+                |(by, value): &&(Process, u32)| is_together(by) && entries.iter().any(|(_, held)| held == value);
+            if let Some((by, value)) = ledger.replaced.iter().find(is_back) {
+                return Some(format!("node {node} has the value {value}, which {by:?} has read and then replaced"));
+            }
+            let (least, most) =
+                (ledger.added.iter().filter(|by| is_together(by)).count() as i64, ledger.additions as i64);
+            (!(least..=most).contains(count)).then(|| format!("node {node} counts {count}, and not {least} to {most}"))
+        })
+    })
+}
