@@ -33,6 +33,8 @@
 //! An application runs in the same way: its actors, offers and services get the same handles as on real nodes
 //! ([`Simulation::on_start`]), and a [`Swarm`] adds its own actions and checks.
 //!
+//! A [`Testbed`] is the same network without nodes. A test starts them one by one, at addresses and with settings of its choice.
+//!
 //! A node with a disk ([`Simulation::disk`]) remembers its state after a restart, as a node with a folder for it does.
 //!
 //! The simulation has limits. It models no bandwidth, so that a large message is as fast as a small one. Disks are slow, but
@@ -72,6 +74,7 @@ mod slot;
 pub mod spread;
 mod start;
 pub mod swarm;
+mod testbed;
 pub mod theory;
 mod trace;
 
@@ -98,6 +101,7 @@ pub use net::Net;
 pub use recorder::{Counts, Delivery, Reach};
 pub use skew::Skew;
 pub use swarm::Swarm;
+pub use testbed::Testbed;
 pub use trace::Tracing;
 
 use address::address;

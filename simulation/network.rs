@@ -99,6 +99,10 @@ pub(super) struct Network {
     pub links: RefCell<BTreeMap<(usize, usize), Link>>,
     /// The side of the partition that each node is on. It is empty if there is no partition.
     pub sides: RefCell<Vec<u32>>,
+    /// The receivers and methods of the calls that are lost.
+    pub lost_calls: RefCell<Vec<(usize, String)>>,
+    /// The address of each node if the test chooses them. It is empty if they follow from the nodes' numbers.
+    pub addresses: RefCell<Vec<NodeAddr>>,
     /// Notified when a node ends or resumes.
     pub changed: Notify,
     pub watched: RefCell<Option<Watched>>,
@@ -148,6 +152,8 @@ impl Network {
             slots: RefCell::default(),
             links: RefCell::default(),
             sides: RefCell::default(),
+            lost_calls: RefCell::default(),
+            addresses: RefCell::default(),
             changed: Notify::new(),
             watched: RefCell::default(),
             keys: Keys::default(),
@@ -179,6 +185,18 @@ impl Network {
 
     pub(super) fn state(&self, index: usize) -> NodeState {
         self.slots.borrow().get(index).map_or(NodeState::Crashed, |slot| slot.state)
+    }
+
+    /// Ends the process of a node.
+    pub(super) fn end(&self, index: usize, state: NodeState) {
+        let process = self.slots.borrow_mut().get_mut(index).map(|slot| {
+            slot.state = state;
+            slot.process.clone()
+        });
+        if let Some(process) = process {
+            process.kill();
+        }
+        self.changed.notify_waiters();
     }
 
     /// Whether the node is in this life.
@@ -325,18 +343,26 @@ impl NodeTransport {
         let held = async move {
             match timeout_at(deadline, network.running(from)).await {
                 Ok(()) => network.send(from, life, to, outbound, deadline).await,
-                Err(_) => Err(late(to)),
+                Err(_) => Err(network.late(to)),
             }
         };
         held.boxed_local()
     }
 }
 
-fn late(to: usize) -> CallError {
-    CallError::new(ErrorKind::DeadlineExceeded, format!("{} did not answer in time", shown(to)))
-}
-
 impl Network {
+    pub(super) fn late(&self, to: usize) -> CallError {
+        CallError::new(ErrorKind::DeadlineExceeded, format!("{} did not answer in time", self.shown(to)))
+    }
+
+    fn shown(&self, index: usize) -> String {
+        match self.addresses.borrow().get(index) {
+            Some(chosen) => chosen.to_string(),
+            None if index == usize::MAX => "an address outside the network".to_owned(),
+            None => address(index).to_string(),
+        }
+    }
+
     /// Sends a call.
     fn send(
         self: Rc<Self>,
@@ -413,7 +439,7 @@ impl Network {
         match kind {
             EventKind::Expires => {
                 if self.calls.awaited(key) {
-                    self.calls.settle(key, Box::new(Err(late(to))));
+                    self.calls.settle(key, Box::new(Err(self.late(to))));
                 }
             }
             _ if !self.connected(from, to) => self.lose(key, direction, Outcome::Cut),
@@ -453,18 +479,23 @@ impl Network {
         if self.state(info.to) == NodeState::Vanished {
             return self.lose(key, Direction::Request, Outcome::Unheard);
         }
+        if let Outbound::Call(call) = &outbound
+            && self.lost_calls.borrow().iter().any(|(to, method)| *to == info.to && call.method == method.as_str())
+        {
+            return self.lose(key, Direction::Request, Outcome::Lost);
+        }
         let there = match self.slots.borrow().get(info.to) {
             Some(NodeSlot { node, state: NodeState::Up, life, .. }) => Some((node.clone(), *life)),
             _ => None,
         };
         let Some((node, life)) = there else {
             self.note(key, Direction::Request, Outcome::Refused);
-            let nobody = format!("nobody listens at {}", shown(info.to));
+            let nobody = format!("nobody listens at {}", self.shown(info.to));
             return self.reply(key, Err(CallError::refused(nobody)));
         };
         self.note(key, Direction::Request, Outcome::Arrived);
         if !self.keys.accepts(info.to, info.secret) {
-            let why = format!("{} does not have the key of the request", shown(info.to));
+            let why = format!("{} does not have the key of the request", self.shown(info.to));
             return self.reply(key, Err(CallError::new(ErrorKind::Unauthorized, why)));
         }
         if info.has_payload {
@@ -529,7 +560,7 @@ impl Network {
             return self.lose(key, Direction::Request, Outcome::Unheard);
         }
         self.note(key, Direction::Request, Outcome::Died);
-        let why = format!("{} broke off", shown(to));
+        let why = format!("{} broke off", self.shown(to));
         self.reply(key, Err(CallError::new(ErrorKind::Interrupted, why)));
     }
 }
@@ -573,8 +604,4 @@ impl Network {
         };
         node.connection_closed(address(by));
     }
-}
-
-fn shown(index: usize) -> String {
-    if index == usize::MAX { "an address outside the network".to_owned() } else { address(index).to_string() }
 }

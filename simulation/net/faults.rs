@@ -51,12 +51,8 @@ impl Net {
     }
 
     fn end(&self, index: usize, state: NodeState) {
-        let process = self.slot(index, |slot| {
-            slot.state = state;
-            slot.process.clone()
-        });
-        process.kill();
-        self.0.network.changed.notify_waiters();
+        self.slot(index, |_| ());
+        self.0.network.end(index, state);
     }
 
     /// Stops a node as its program does when it is told to: the node says farewell, saves its state if it has a disk, and then

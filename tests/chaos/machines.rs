@@ -102,7 +102,7 @@ async fn suspended_nodes_return_and_have_missed_nothing() {
         let nid = town.members[index].node().nid();
         until("it is removed", async || {
             sleep(Duration::from_millis(20)).await;
-            !crate::support::network::sees(&town.home, "town", nid).await
+            !crate::support::views::sees(&town.home, "town", nid).await
         })
         .await;
         town.send();

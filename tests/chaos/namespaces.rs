@@ -14,9 +14,9 @@ use tokio::time::sleep;
 
 use crate::support::{
     members::{Plan, Said, Town},
-    network::sees,
     process::{PROGRAM, is_unshared, unshared},
     until,
+    views::sees,
 };
 
 const SECRET: &str = "5f2c7be0a1d94c3e5f2c7be0a1d94c3e";

@@ -15,7 +15,7 @@ use chinwag::{
 use serde_json::json;
 
 use crate::support::{
-    network::{sees, status},
+    views::{sees, status},
     *,
 };
 

@@ -16,8 +16,8 @@ use chinwag::{
 };
 
 use crate::support::{
-    network::{sees, status},
     process::{Process, node_command},
+    views::{sees, status},
     *,
 };
 

@@ -7,7 +7,7 @@ use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation};
 
 use crate::{
     seeds::{until_together, view},
-    support::network::status,
+    support::views::status,
 };
 
 const BOUND: Duration = Duration::from_secs(30);

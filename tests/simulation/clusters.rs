@@ -1,7 +1,7 @@
 //! Clusters of nodes in virtual time: which nodes belong together, which groups a returning node enters, and the news
 //! about members that never answered.
 
-use std::{rc::Rc, time::Duration};
+use std::time::Duration;
 
 use chinwag::{
     Gid, NodeAddr, Remote,
@@ -12,7 +12,7 @@ use chinwag::{
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{network::*, until};
+use crate::{support::until, testbed::*};
 
 fn joining(seed: &NodeAddr) -> Settings {
     let mut settings = Settings::default();
@@ -21,7 +21,7 @@ fn joining(seed: &NodeAddr) -> Settings {
 }
 
 /// Starts nodes at these ports, which join through the first of them.
-async fn cluster(network: &Rc<Network>, ports: std::ops::RangeInclusive<u16>) -> Vec<NodeHandle> {
+async fn cluster(network: &Testbed, ports: std::ops::RangeInclusive<u16>) -> Vec<NodeHandle> {
     let first = at(*ports.start());
     let mut nodes = vec![network.start_life(&first, 1, Settings::default())];
     nodes.extend(ports.skip(1).map(|port| network.start_life(&at(port), 1, joining(&first))));
@@ -75,7 +75,7 @@ fn members_that_only_one_node_reports_are_dropped_and_have_no_vote() {
         until("they are taken for members", async || size(&nodes[2], "all").await == 304).await;
         let victim = nodes[3].nid();
         let began = Instant::now();
-        network.crash(&at(4)).await;
+        network.crash(&at(4));
         for node in &nodes[..3] {
             until("the dead one is gone", async || !sees(node, "all", victim).await).await;
         }
@@ -98,7 +98,7 @@ fn a_node_killed_at_any_time_after_a_put_is_removed_by_all() {
             }
             // the test varies how soon the node is killed
             sleep(Duration::from_millis(after)).await;
-            network.crash(&all[5]).await;
+            network.crash(&all[5]);
             for node in &nodes[..5] {
                 let gone = async || !sees(node, "g", all[5].nid()).await;
                 // a node that nobody has heard from stays; after 200 ms some node has certainly heard from it, so it must be
@@ -148,8 +148,8 @@ fn a_nonexistent_member_stays_as_unreachable_and_delays_no_call() {
 fn a_node_of_another_cluster_at_the_address_of_a_dead_member_is_a_stranger() {
     in_virtual_time(async |network| {
         let (east, west) = (cluster(&network, 1..=3).await, cluster(&network, 11..=13).await);
-        network.crash(&at(3)).await;
-        network.crash(&at(13)).await;
+        network.crash(&at(3));
+        network.crash(&at(13));
         let gone = async || status(&east[0], at(3).nid()).await == Some(Status::Failed);
         until("the east has removed its member", gone).await;
         // a node that joins the second cluster takes the address of a dead member of the first
@@ -177,7 +177,7 @@ fn a_newcomer_takes_no_cluster_id_from_gossip_before_its_membership_starts() {
         };
         let id = east[0].dispatch(ask("ping", serde_json::json!({}))).await.unwrap().into_value();
         let id = id.get("cluster").and_then(|id| id.as_str().map(str::to_owned)).unwrap();
-        network.crash(&at(3)).await;
+        network.crash(&at(3));
         let stray = network.start_life(&at(3), 2, joining(&at(11)));
         // the tasks of the node have not run yet
         let comparison =
@@ -196,7 +196,7 @@ fn a_relay_that_reaches_a_node_of_another_cluster_does_not_confirm_the_member() 
     in_virtual_time(async |network| {
         let (east, west) = (cluster(&network, 1..=4).await, cluster(&network, 11..=13).await);
         // the address is taken before any member notices the end, so that all relays get an answer there
-        network.crash(&at(3)).await;
+        network.crash(&at(3));
         let stray = network.start_life(&at(3), 2, joining(&at(11)));
         until("it is in the west", || sees(&west[0], "all", stray.nid())).await;
         for node in [&east[0], &east[1], &east[3]] {
@@ -218,10 +218,10 @@ fn a_comparison_without_a_put_or_join_merges_no_clusters() {
         for node in [&nodes[0], &nodes[2]] {
             events.push(node.events().await.unwrap());
         }
-        network.requests.borrow_mut().clear();
+        network.forget_requests();
         // when it answers the comparison, a node of a cluster with a lower id has its address
-        let forged = [(at(2), "ping", "view", "abc".into()), (at(2), "sync", "cluster", "1".into())];
-        network.forged.borrow_mut().extend(forged);
+        network.forge(&at(2), "ping", "view", "abc".into());
+        network.forge(&at(2), "sync", "cluster", "1".into());
         until("both compare views with it", async || network.receivers_of("sync").len() >= 10).await;
         for mut events in events {
             while let Some(Some(event)) = events.next().now_or_never() {
@@ -274,7 +274,7 @@ fn a_node_that_restarts_at_once_without_a_seed_returns_to_its_groups() {
         for node in &nodes {
             node.groups().put("g", (1..=4).map(at).collect::<Vec<_>>()).await.unwrap();
         }
-        network.crash(&at(3)).await;
+        network.crash(&at(3));
         let again = network.start_life(&at(3), 2, Settings::default());
         for gid in ["all", "g"] {
             until("it knows the others", async || size(&again, gid).await == 4).await;
@@ -296,7 +296,7 @@ fn the_news_that_removes_one_member_readmits_another_to_its_groups() {
     in_virtual_time(async |network| {
         let nodes = cluster(&network, 1..=4).await;
         nodes[0].groups().put("g", (1..=4).map(at).collect::<Vec<_>>()).await.unwrap();
-        network.crash(&at(4)).await;
+        network.crash(&at(4));
         let victim = nodes[3].nid();
         until("it is gone", async || status(&nodes[0], victim).await == Some(Status::Failed)).await;
         let entry = |port: u16, turn: u32, claim: &str| {
@@ -314,7 +314,7 @@ fn the_news_that_removes_one_member_readmits_another_to_its_groups() {
 }
 
 /// Two members of the group `web`, whose cluster has an id.
-async fn pair_in_web(network: &Rc<Network>) -> [NodeHandle; 2] {
+async fn pair_in_web(network: &Testbed) -> [NodeHandle; 2] {
     let nodes = [network.start(&at(1), None), network.start(&at(2), Some("10.0.0.1:1"))];
     until("both are in town", async || size(&nodes[1], "web").await == 2).await;
     until_of_one_cluster(&nodes).await;
@@ -350,7 +350,7 @@ fn a_newcomer_known_before_it_joins_is_in_its_group_on_all_nodes() {
         let nodes = pair_in_web(&network).await;
         let newcomer = network.start(&at(3), None);
         report_alive(&newcomer).await;
-        network.crash(&at(3)).await;
+        network.crash(&at(3));
         let newcomer = network.start(&at(3), Some("10.0.0.1:1"));
         until("the other has it in the group", || sees(&nodes[1], "web", newcomer.nid())).await;
     });
@@ -378,12 +378,12 @@ fn a_restarted_node_asks_the_member_that_readmits_it_even_if_it_joins_through_an
         for (node, port) in nodes.iter().zip(1..=4) {
             node.groups().put(own(port).as_str(), [at(port), at(5)]).await.unwrap();
         }
-        network.crash(&at(5)).await;
-        network.lost.borrow_mut().extend((1..=4).map(|port| (at(port), "sync")));
+        network.crash(&at(5));
+        (1..=4).for_each(|port| network.lose(&at(port), "sync"));
         let again = network.start_life(&at(5), 2, Settings::default());
         // the first attempt to join waits for its answer for two seconds
         sleep(Duration::from_millis(2_100)).await;
-        network.lost.borrow_mut().clear();
+        network.heal();
         for port in 1..=4 {
             until("it knows the group", async || size(&again, &own(port)).await == 2).await;
         }
@@ -396,7 +396,7 @@ fn a_node_whose_clock_was_set_back_is_readmitted_in_a_later_life() {
         let seed = network.start_life(&at(1), 1_000_000, Settings::default());
         let first = network.start_life(&at(2), 1_000_000, joining(&at(1)));
         until("it joins", || sees(&seed, "all", first.nid())).await;
-        network.crash(&at(2)).await;
+        network.crash(&at(2));
         let again = network.start_life(&at(2), 5, joining(&at(1)));
         until("it is back", async || {
             let list = seed.membership().list().await.unwrap();
@@ -427,10 +427,10 @@ fn a_node_that_does_not_answer_at_its_stated_address_cannot_join() {
         let seed = network.start_life(&at(1), 1, Settings::default());
         let hidden = network.start_life(&at(2), 1, joining(&at(1)));
         // no node answers at the address that it states
-        network.nodes.borrow_mut().remove(&at(2).nid());
+        network.unroute(&at(2));
         until("it has tried to join three times", async || network.receivers_of("sync").len() >= 3).await;
         assert_eq!((size(&seed, "all").await, size(&hidden, "all").await), (1, 1));
-        network.nodes.borrow_mut().insert(at(2).nid(), hidden.clone());
+        network.route(&at(2), &at(2));
         until("it joins once it is reached", || sees(&seed, "all", hidden.nid())).await;
     });
 }

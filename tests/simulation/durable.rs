@@ -3,7 +3,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    rc::Rc,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -19,7 +18,7 @@ use chinwag_protocol::durable::{Change, Entries, Memory, apply};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{network::*, until};
+use crate::{support::until, testbed::*};
 
 /// The disk of one node, and the messages that the node has performed, in all of its processes.
 #[derive(Clone, Default)]
@@ -84,7 +83,7 @@ impl Machine {
     }
 
     /// Starts a process of the node on this machine.
-    fn start(&self, network: &Rc<Network>, at: &NodeAddr, began: Instant, membership: Settings) -> NodeHandle {
+    fn start(&self, network: &Testbed, at: &NodeAddr, began: Instant, membership: Settings) -> NodeHandle {
         // the clocks began at this time
         let now = 1_000_000_000 + began.elapsed().as_millis() as u64;
         let mut state = self.0.lock().unwrap();
@@ -103,14 +102,14 @@ impl Machine {
 
 /// Nodes with a machine each. The first ones join the first in the group `web`.
 struct Cluster {
-    network: Rc<Network>,
+    network: Testbed,
     machines: Vec<Machine>,
     nodes: Vec<NodeHandle>,
     began: Instant,
 }
 
 impl Cluster {
-    async fn of(network: Rc<Network>, count: u16) -> Cluster {
+    async fn of(network: Testbed, count: u16) -> Cluster {
         let began = Instant::now();
         let mut cluster = Cluster { network, machines: Vec::new(), nodes: Vec::new(), began };
         for port in 1..=count {
@@ -139,8 +138,8 @@ impl Cluster {
         }
     }
 
-    async fn crash(&self, index: usize) {
-        self.network.crash(self.nodes[index].addr()).await;
+    fn crash(&self, index: usize) {
+        self.network.crash(self.nodes[index].addr());
     }
 
     /// Stops a node as a program does.
@@ -149,7 +148,7 @@ impl Cluster {
         node.refuse_calls();
         node.farewell().await;
         node.finish_saving().await;
-        self.crash(index).await;
+        self.crash(index);
     }
 
     /// Starts a node again that has ended, without a seed, a group or a tag.
@@ -212,7 +211,7 @@ fn messages_that_wait_for_their_turn_are_performed_after_a_restart() {
             assert_eq!(cluster.machines[1].performed().len(), 2, "two more are under way, and the others wait");
             if ending == "drain" {
                 cluster.nodes[1].call(Gid::local(), "status", "drain", ()).await.unwrap();
-                until("it has drained", async || !cluster.network.stopped.borrow().is_empty()).await;
+                until("it has drained", async || !cluster.network.stopped().is_empty()).await;
                 assert_eq!(cluster.machines[1].performed().len(), 4);
             }
             if ending == "crash" {
@@ -220,7 +219,7 @@ fn messages_that_wait_for_their_turn_are_performed_after_a_restart() {
                 let entries = cluster.machines[1].0.lock().unwrap().entries.clone();
                 let copy = State { entries, performed: cluster.machines[1].performed(), ..State::default() };
                 cluster.machines[1] = Machine(Arc::new(Mutex::new(copy)));
-                cluster.crash(1).await;
+                cluster.crash(1);
             } else {
                 cluster.stop(1).await;
             }
@@ -301,7 +300,7 @@ fn a_node_that_crashes_at_any_moment_performs_nothing_twice() {
                 cluster.send(0, sent).await;
                 sleep(Duration::from_micros(draw(3_000))).await;
             }
-            cluster.crash(1).await;
+            cluster.crash(1);
             sleep(Duration::from_millis(draw(3_000))).await;
             cluster.restart(1);
             skipped += cluster.nodes[1].status().load().await.unwrap()["data.skipped"].held;
@@ -339,7 +338,7 @@ fn a_cluster_that_is_restarted_at_once_has_its_groups_again_without_a_seed() {
                 if stops {
                     cluster.stop(index).await
                 } else {
-                    cluster.crash(index).await
+                    cluster.crash(index)
                 }
                 sleep(Duration::from_millis(pause)).await;
             }
@@ -362,10 +361,10 @@ fn a_member_that_is_gone_for_good_does_not_remain_after_a_restart() {
     in_virtual_time(async |network| {
         let mut cluster = Cluster::of(network, 3).await;
         sleep(Duration::from_secs(1)).await;
-        cluster.crash(0).await;
-        cluster.crash(2).await;
+        cluster.crash(0);
+        cluster.crash(2);
         cluster.restart(0);
-        cluster.crash(1).await;
+        cluster.crash(1);
         cluster.restart(1);
         for index in [0, 1] {
             for gid in ["all", "web"] {
@@ -386,13 +385,13 @@ fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends()
             if stops {
                 cluster.stop(4).await;
             } else {
-                cluster.crash(4).await;
+                cluster.crash(4);
             }
             sleep(Duration::from_secs(10)).await;
             cluster.restart(4);
             sleep(Duration::from_millis(pause)).await;
             let before = cluster.nodes.remove(0);
-            cluster.network.crash(before.addr()).await;
+            cluster.network.crash(before.addr());
             cluster.until_together().await;
         });
     }
@@ -429,7 +428,7 @@ fn a_node_runs_on_with_a_full_disk_and_says_so() {
         cluster.machines[1].0.lock().unwrap().is_full = false;
         until("it saves its state again", async || !failing(&cluster).await).await;
         // nothing of what it performed meanwhile is forgotten
-        cluster.crash(1).await;
+        cluster.crash(1);
         cluster.restart(1);
         cluster.send(0, 11).await;
         cluster.until_performed(1, [11]).await;
@@ -458,7 +457,7 @@ fn a_service_that_is_put_permanently_is_there_after_a_restart_unless_it_was_remo
         cluster.nodes[0].call(Gid::local(), "routes", "put", (service.clone(), "replaced")).await.unwrap();
         sleep(Duration::from_secs(1)).await;
         for _ in 0..2 {
-            cluster.crash(0).await;
+            cluster.crash(0);
             cluster.restart(0);
             let node = &cluster.nodes[0];
             assert_ne!(

@@ -1,6 +1,6 @@
 //! Tags: how soon all members know them, and that members agree on them after failures.
 
-use std::{rc::Rc, time::Duration};
+use std::time::Duration;
 
 use chinwag::{
     Call, Gid, NodeAddr, Settings, Value,
@@ -14,7 +14,10 @@ use chinwag_protocol::{
 };
 use chinwag_simulation::{Latency, Net, Simulation};
 
-use crate::support::{network::*, number, until};
+use crate::{
+    support::{number, until},
+    testbed::*,
+};
 
 const NODES: usize = 100;
 
@@ -90,7 +93,7 @@ fn a_hundred_nodes_know_all_tags_of_each_within_ten_seconds_at_30_percent_loss()
     assert!(time <= Duration::from_secs(10), "{time:?}");
 }
 
-fn start(network: &Rc<Network>, port: u16, life: u64) -> NodeHandle {
+fn start(network: &Testbed, port: u16, life: u64) -> NodeHandle {
     let mut membership = membership::Settings::default();
     membership.seeds = (port > 1).then(|| "10.0.0.1:1".parse().unwrap()).into_iter().collect();
     network.start_life(&at(port), life, membership)
@@ -135,7 +138,7 @@ fn the_tags_of_a_member_go_with_it_and_a_restarted_node_has_none() {
         let (first, second, third) = (start(&network, 1, 1), start(&network, 2, 1), start(&network, 3, 1));
         third.tags().set("zone", "c").await.unwrap();
         until_all_know(&[&first, &second], &at(3), Some("zone=\"c\"")).await;
-        network.crash(&at(3)).await;
+        network.crash(&at(3));
         until_all_know(&[&first, &second], &at(3), None).await;
         // an earlier life, because its clock was set back
         for life in [2, 1] {
@@ -143,7 +146,7 @@ fn the_tags_of_a_member_go_with_it_and_a_restarted_node_has_none() {
             until_all_know(&[&first, &second], &at(3), Some("")).await;
             third.tags().set("life", life as u32).await.unwrap();
             until_all_know(&[&first, &second, &third], &at(3), Some(&format!("life={life}"))).await;
-            network.crash(&at(3)).await;
+            network.crash(&at(3));
         }
     });
 }
@@ -217,9 +220,9 @@ fn tags_cost_no_request_at_rest() {
             until_all_know(&nodes.each_ref(), &at(port), Some(&format!("zone={port}"))).await;
         }
         tokio::time::sleep(Duration::from_secs(60)).await;
-        network.requests.borrow_mut().clear();
+        network.forget_requests();
         tokio::time::sleep(Duration::from_secs(60)).await;
-        let (all, pings) = (network.requests.borrow().len(), network.receivers_of("ping").len());
+        let (all, pings) = (network.requests(), network.receivers_of("ping").len());
         assert!((5 * 58..=5 * 62).contains(&pings) && all - pings <= 2, "{pings} probes of {all} requests");
     });
 }

@@ -15,10 +15,12 @@ use chinwag::{
 };
 use tokio::time::Instant;
 
-use crate::support::{
-    network::*,
-    process::{Process, node_command},
-    until,
+use crate::{
+    support::{
+        process::{Process, node_command},
+        until,
+    },
+    testbed::*,
 };
 
 #[test]
@@ -26,7 +28,7 @@ fn a_newcomer_tries_each_address_of_a_host_name_until_one_answers() {
     in_virtual_time(async |network| {
         let (dead, living) = ([at(1), at(2)], at(3));
         let known = network.start(&living, None);
-        network.names.borrow_mut().insert("seeds.example".into(), [&dead[..], &[living.clone(), at(4)]].concat());
+        network.set_name("seeds.example", [&dead[..], &[living.clone(), at(4)]].concat());
         let newcomer = network.start(&at(9), Some("seeds.example:8080"));
         for (node, other) in [(&newcomer, &living), (&known, &at(9))] {
             until("they know each other", || sees(node, "web", other.nid())).await;
@@ -41,7 +43,7 @@ fn a_newcomer_tries_each_address_of_a_host_name_until_one_answers() {
 fn a_newcomer_skips_its_own_address_of_a_host_name() {
     in_virtual_time(async |network| {
         network.start(&at(2), None);
-        network.names.borrow_mut().insert("seeds.example".into(), vec![at(9), at(2)]);
+        network.set_name("seeds.example", [at(9), at(2)]);
         let newcomer = network.start(&at(9), Some("seeds.example:8080"));
         until("it is in", || sees(&newcomer, "all", at(2).nid())).await;
         let mut asked = network.receivers_of("sync");
@@ -54,13 +56,13 @@ fn a_newcomer_skips_its_own_address_of_a_host_name() {
 fn a_node_whose_seeds_are_itself_is_ready_and_joins_those_that_the_name_leads_to_later() {
     in_virtual_time(async |network| {
         let (named, other) = (NodeAddr::new("first.example", 8080), at(2));
-        network.names.borrow_mut().insert("seeds.example".into(), vec![at(1)]);
+        network.set_name("seeds.example", [at(1)]);
         let first = network.start(&named, Some("seeds.example:8080"));
         // its address leads to it, too
-        network.nodes.borrow_mut().insert(at(1).nid(), first.clone());
+        network.route(&at(1), &named);
         until("it is ready", async || first.health().await.is_ready()).await;
         let second = network.start(&other, None);
-        network.names.borrow_mut().insert("seeds.example".into(), vec![at(1), other.clone()]);
+        network.set_name("seeds.example", [at(1), other.clone()]);
         for (node, peer) in [(&first, &other), (&second, &named)] {
             until("they know each other", || sees(node, "all", peer.nid())).await;
         }
@@ -92,7 +94,7 @@ fn a_hundred_newcomers_at_once_cost_few_requests() {
 #[test]
 fn newcomers_that_wait_for_a_slow_seed_do_not_refuse_each_other() {
     in_virtual_time(async |network| {
-        network.slow.borrow_mut().push(("sync", Duration::from_millis(1_500)));
+        network.delay("sync", Duration::from_millis(1_500));
         let mut nodes = vec![network.start(&at(1), None)];
         nodes.extend((2..=20).map(|port| network.start(&at(port), Some("10.0.0.1:1"))));
         for node in &nodes {
@@ -101,7 +103,7 @@ fn newcomers_that_wait_for_a_slow_seed_do_not_refuse_each_other() {
         }
         // from then on, none can refuse another
         until_of_one_cluster(&nodes).await;
-        assert_eq!(*network.strangers.borrow(), 0);
+        assert_eq!(network.errors(&ErrorKind::Other("Stranger".into())), 0);
     });
 }
 
@@ -116,9 +118,9 @@ fn a_gossiped_stop_does_not_stop_a_node_that_enters_later() {
         }
         sender.groups().put("club", members.clone()).await.unwrap();
         let _ = sender.group("club").gossip().send((), &Remote::new("status", "stop")).await.unwrap();
-        until("all members are stopped", async || network.stopped.borrow().len() == 3).await;
+        until("all members are stopped", async || network.stopped().len() == 3).await;
         for member in &members {
-            network.crash(member).await;
+            network.crash(member);
         }
         let newcomer = network.start(&at(5), None);
         newcomer.groups().put("club", [at(1), at(5)]).await.unwrap();
@@ -128,10 +130,10 @@ fn a_gossiped_stop_does_not_stop_a_node_that_enters_later() {
         until("it has the message", load).await;
         let _ = sender.group("club").gossip().send(("later", [at(5)]), &Remote::new("groups", "put")).await.unwrap();
         until("it performs a later message", async || newcomer.groups().get("later").await.is_ok()).await;
-        assert!(!network.stopped.borrow().contains(&at(5)));
+        assert!(!network.stopped().contains(&at(5)));
         // a stop that is sent from now on does stop it
         let _ = sender.group("club").gossip().send((), &Remote::new("status", "stop")).await.unwrap();
-        until("it is stopped", async || network.stopped.borrow().contains(&at(5))).await;
+        until("it is stopped", async || network.stopped().contains(&at(5))).await;
     });
 }
 
@@ -156,7 +158,7 @@ fn nodes_whose_sids_collide_are_told_apart() {
             })
             .await;
         }
-        network.crash(&first).await;
+        network.crash(&first);
         for node in nodes.iter().filter(|node| node.nid() != first.nid()) {
             for gid in ["all", "web"] {
                 until("one of the two is gone", async || !sees(node, gid, first.nid()).await).await;

@@ -1,6 +1,6 @@
 //! Each test reaches a limit of a node, in virtual time, and checks what the node answers then.
 
-use std::{rc::Rc, time::Duration};
+use std::time::Duration;
 
 use chinwag::{
     Call, ErrorKind, Gid, GroupConfig, NodeHandle, Remote, Value,
@@ -15,12 +15,15 @@ use chinwag_protocol::peer;
 use serde_json::json;
 use tokio::{task::spawn_local, time::sleep};
 
-use crate::support::{counter, kind, network::*, object, until};
+use crate::{
+    support::{counter, kind, object, until},
+    testbed::*,
+};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Starts nodes with the service `counter` and without membership, at the addresses from 1 on. The first one has them in the group `g`.
-async fn start(network: &Rc<Network>, count: u16) -> NodeHandle {
+async fn start(network: &Testbed, count: u16) -> NodeHandle {
     let start =
         |port| network.start_prepared(&at(port), 1, Settings::off(), |given| given.services.push(counter().into()));
     let first = (1..=count).map(start).collect::<Vec<_>>().remove(0);
@@ -72,7 +75,7 @@ fn arguments_that_share_a_large_value_are_not_copied_without_bound() {
 fn a_call_on_a_group_with_large_arguments_calls_few_members_at_once() {
     in_virtual_time(async |network| {
         let node = start(&network, 20).await;
-        network.slow.borrow_mut().push(("get", Duration::from_secs(1)));
+        network.delay("get", Duration::from_secs(1));
         let call = Call::new(Gid::new("g").unwrap(), "groups", "get", vec!["all".into(), heavy(7)]);
         let calls: Vec<_> = (0..6).map(|_| spawn_local(call_as(1, node.clone(), call.clone()))).collect();
         sleep(Duration::from_millis(500)).await;
@@ -89,7 +92,7 @@ fn a_call_on_a_group_with_large_arguments_calls_few_members_at_once() {
 fn a_call_on_a_group_collects_a_bounded_amount_of_answers() {
     in_virtual_time(async |network| {
         let node = start(&network, 6).await;
-        network.forged.borrow_mut().extend((2..=5).map(|port| (at(port), "get", "more", heavy(100))));
+        (2..=5).for_each(|port| network.forge(&at(port), "get", "more", heavy(100)));
         let reply = node.group("g").comm().send(("all",), &Remote::new("groups", "get")).await.unwrap();
         let kinds: Vec<_> = reply.errors.values().map(|error| error.kind.clone()).collect();
         assert_eq!((reply.values.len(), kinds), (4, vec![ErrorKind::Interrupted; 2]));
@@ -162,7 +165,10 @@ fn the_rumors_of_all_groups_take_bounded_memory() {
     for is_silent in [false, true] {
         in_virtual_time(async |network| {
             let node = start(&network, 3).await;
-            network.lost.borrow_mut().extend([(at(3), "recv"), (at(3), "offer")].into_iter().filter(|_| is_silent));
+            if is_silent {
+                network.lose(&at(3), "recv");
+                network.lose(&at(3), "offer");
+            }
             let mut refused = 0;
             for gid in (0..20).map(|number| format!("g{number}")) {
                 let config = GroupConfig::new(Gid::new(&*gid).unwrap()).with("requestTimeout", 600_000);
@@ -176,12 +182,11 @@ fn the_rumors_of_all_groups_take_bounded_memory() {
             }
             assert!(held(&node, "gossip.totalBytes").await > 240 << 20);
             assert_eq!(refused > 0, is_silent);
-            // each request under way holds the network
-            assert_eq!(Rc::strong_count(&network) > 4_300, is_silent);
+            assert_eq!(network.requests_under_way() > 4_300, is_silent);
             for number in 0..20 {
                 node.groups().del(format!("g{number}").as_str()).await.unwrap();
             }
-            assert!(Rc::strong_count(&network) < 4_200, "at most 4,096 requests outlive their groups");
+            assert!(network.requests_under_way() < 4_200, "at most 4,096 requests outlive their groups");
             node.dispatch(push("g", 2, 1, "count", holes())).await.unwrap();
         });
     }
@@ -202,7 +207,7 @@ fn a_node_keeps_the_addresses_of_few_senders_outside_a_group() {
 fn one_client_gets_half_of_the_probes_that_a_node_makes_for_others() {
     in_virtual_time(async |network| {
         let (node, _silent) = (network.start(&at(1), None), network.start(&at(2), None));
-        network.lost.borrow_mut().push((at(2), "ping"));
+        network.lose(&at(2), "ping");
         let relay = |client| {
             let body = peer::Body::Relay(peer::Relay { to: at(2), budget: MINUTE / 2 });
             let request = peer::Request { from: None, stated: peer::Stated::default(), body };

@@ -31,3 +31,4 @@ mod singleton;
 mod sink;
 #[path = "../support/mod.rs"]
 mod support;
+mod testbed;

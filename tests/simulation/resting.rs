@@ -1,15 +1,15 @@
 //! A group in which nothing happens: the requests that its nodes still make, and that no node misses a message.
 
-use std::{rc::Rc, time::Duration};
+use std::time::Duration;
 
 use chinwag::{NodeAddr, Remote, actors::handle::NodeHandle, membership::Settings};
 
-use crate::support::{network::*, until};
+use crate::{support::until, testbed::*};
 
 const COUNT: u16 = 10;
 
 /// Starts nodes in the group `web`, which all know each other.
-async fn group_at_rest(network: &Rc<Network>) -> Vec<NodeHandle> {
+async fn group_at_rest(network: &Testbed) -> Vec<NodeHandle> {
     let open = |port: u16| network.start(&at(port), (port > 1).then_some("10.0.0.1:1"));
     let nodes: Vec<NodeHandle> = (1..=COUNT).map(open).collect();
     for node in &nodes {
@@ -30,13 +30,13 @@ fn nodes_at_rest_send_one_probe_a_second_and_compare_nothing_else() {
     in_virtual_time(async |network| {
         let _nodes = group_at_rest(&network).await;
         rest(60).await;
-        network.requests.borrow_mut().clear();
+        network.forget_requests();
         // the minute that is measured
         rest(60).await;
         let nodes = usize::from(COUNT);
         let pings = network.receivers_of("ping").len();
         assert!((nodes * 58..=nodes * 62).contains(&pings), "{pings}");
-        let others = network.requests.borrow().len() - pings;
+        let others = network.requests() - pings;
         assert!(others <= 2, "{others} requests beside the probes: {:?}", network.receivers_of("compare").len());
     });
 }
@@ -49,8 +49,10 @@ fn a_node_that_missed_a_message_receives_it_after_the_next_probe_that_it_answers
             // until comparisons are rare again
             rest(30).await;
             let here = at(last as u16 + 1);
-            *network.lost.borrow_mut() =
-                ["recv", "offer", "pull", "compare"].map(|method| (here.clone(), method)).into();
+            network.heal();
+            for method in ["recv", "offer", "pull", "compare"] {
+                network.lose(&here, method);
+            }
             let key = format!("key{last}");
             let nothing: [NodeAddr; 0] = [];
             let sent = tokio::time::Instant::now();

@@ -1,12 +1,15 @@
 //! Nodes that have the same seeds end as one cluster, in virtual time.
 
-use std::{rc::Rc, time::Duration};
+use std::time::Duration;
 
 use chinwag::{Gid, NodeAddr, actors::handle::NodeHandle, membership::Settings};
 use chinwag_simulation::{Latency, Net, Simulation, Swarm, kinds::Kind};
 use tokio::time::sleep;
 
-use crate::support::{network::*, until, until_within};
+use crate::{
+    support::{until, until_within},
+    testbed::*,
+};
 
 const BOUND: Duration = Duration::from_secs(30);
 
@@ -135,12 +138,12 @@ fn a_newcomer_never_lists_a_node_that_was_gone_before_it_came() {
 }
 
 /// Starts a node that states a name, at an address.
-fn start_named(network: &Rc<Network>, port: u16) -> NodeHandle {
+fn start_named(network: &Testbed, port: u16) -> NodeHandle {
     let mut settings = Settings::default();
     settings.seeds.push("seeds.example:8080".parse().unwrap());
     let named = NodeAddr::new(format!("node{port}.example"), port);
     let node = network.start_life(&named, port.into(), settings);
-    network.nodes.borrow_mut().insert(at(port).nid(), node.clone());
+    network.route(&at(port), &named);
     node
 }
 
@@ -150,17 +153,17 @@ fn islands_behind_one_name_merge_and_then_ask_the_name_rarely() {
         let mut nodes = Vec::new();
         // the name moves to other nodes
         for pair in [[1, 2], [3, 4]] {
-            network.names.borrow_mut().insert("seeds.example".into(), pair.map(at).into());
+            network.set_name("seeds.example", pair.map(at));
             let [one, other] = pair.map(|port| start_named(&network, port));
             until("they are a pair", || sees(&one, "all", other.nid())).await;
             nodes.extend([one, other]);
         }
-        network.names.borrow_mut().insert("seeds.example".into(), (1..=4).map(at).collect());
+        network.set_name("seeds.example", (1..=4).map(at));
         for (node, other) in nodes.iter().flat_map(|node| nodes.iter().map(move |other| (node, other))) {
             until_within(BOUND, "they are one cluster", || sees(node, "all", other.nid())).await;
         }
         sleep(BOUND).await;
-        network.requests.borrow_mut().clear();
+        network.forget_requests();
         // the minute that is measured
         sleep(Duration::from_secs(60)).await;
         assert_eq!(network.receivers_of("sync"), []);

@@ -6,12 +6,12 @@ pub mod hostile;
 pub mod logged;
 #[cfg(unix)]
 pub mod members;
-pub mod network;
 pub mod process;
 pub mod program;
 pub mod shipped;
 #[cfg(unix)]
 pub mod terminal;
+pub mod views;
 
 use std::{
     future::Future,
