@@ -13,6 +13,7 @@
 //! most waits behind another.
 
 use std::{
+    any::Any,
     cell::{Cell, RefCell},
     collections::BTreeMap,
     io,
@@ -86,7 +87,7 @@ impl Links {
         });
         self.links.borrow_mut().insert(number, Rc::downgrade(&link));
         self.count.fetch_add(1, Ordering::Relaxed);
-        Some(Accepted { io, link, slow: self.slow.clone(), ahead: Vec::new(), heads: 0, unread: None })
+        Some(Accepted { io, link, slow: self.slow.clone(), ahead: Vec::new(), heads: 0, unread: None, _held: None })
     }
 
     /// Closes connections without a call: first those of the clients with the most, and of these the ones that have waited for
@@ -211,6 +212,16 @@ pub(crate) struct Accepted<T> {
     heads: usize,
     /// Set while the client does not read what it is sent.
     unread: Option<Box<Unread>>,
+    /// Dropped after `io`, because fields are dropped in order.
+    _held: Option<Rc<dyn Any>>,
+}
+
+impl<T> Accepted<T> {
+    /// Keeps a value until the socket is closed.
+    pub(super) fn holding(mut self, held: Rc<dyn Any>) -> Accepted<T> {
+        self._held = Some(held);
+        self
+    }
 }
 
 /// An answer that the client does not read.

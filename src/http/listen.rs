@@ -4,6 +4,7 @@
 use std::{
     io,
     net::{IpAddr, SocketAddr, TcpListener},
+    rc::Rc,
     sync::Arc,
 };
 
@@ -113,19 +114,22 @@ where
                 let (identity, dialled) = ends(accepted.stream());
                 data.insert(Connection::new(&report, Some(accepted.link().clone()), identity, dialled));
             });
-        let http = http.finish(server::service(serve()));
+        let served = serve().map(Rc::new);
+        let http = http.finish(server::service(served.clone()));
+        // A node counts as stopped once this is dropped, and actix-http drops a connection's service before its socket.
+        let held = Rc::new(served);
         fn_service(move |socket: TcpStream| {
             let peer: Option<SocketAddr> = socket.peer_addr().ok();
             // an answer must not wait until the one before it is acknowledged; a socket that has failed says so when it is read
             let _ = socket.set_nodelay(true);
-            let (opening, links) = (open(socket), links.clone());
+            let (opening, links, held) = (open(socket), links.clone(), held.clone());
             async move {
                 let stream = opening.await.map_err(DispatchError::Io)?;
                 let accepted = links.accept(stream, peer).ok_or_else(|| {
                     log::warn!(target: "chinwag::http", "refused a connection: {most} others have calls under way");
                     DispatchError::Io(io::Error::other("too many connections"))
                 })?;
-                Ok((accepted, Protocol::Http1, peer))
+                Ok((accepted.holding(held), Protocol::Http1, peer))
             }
         })
         .and_then(http)

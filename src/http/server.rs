@@ -85,9 +85,8 @@ type Sent = actix_http::Response<BoxBody>;
 
 /// Returns the service that answers the requests to a node's own server. Without a node, each is answered with status 500.
 pub(crate) fn service(
-    served: Option<Served>,
+    served: Option<Rc<Served>>,
 ) -> impl ServiceFactory<Request, Config = (), Response = Sent, Error = Infallible, InitError = ()> + 'static {
-    let served = served.map(Rc::new);
     fn_service(move |request| -> LocalBoxFuture<'static, Result<Sent, Infallible>> {
         match served.clone() {
             // in a box, because each connection has room for a future of the service even while it has no request
