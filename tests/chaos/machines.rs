@@ -23,6 +23,7 @@ use tokio::time::sleep;
 use crate::support::{
     folder::Folder,
     members::{Member, Plan, Town},
+    needs::has_programs,
     process::{is_unshared, unshared},
     until,
 };
@@ -157,8 +158,7 @@ fn limit_files(process: u32, files: &str) -> String {
 
 #[tokio::test]
 async fn nodes_without_free_files_recover_and_have_missed_nothing() {
-    if Command::new("prlimit").arg("--version").output().is_err() {
-        eprintln!("SKIPPED: prlimit is not installed");
+    if !has_programs(&["prlimit"]) {
         return;
     }
     let mut dice = Dice::new();
@@ -252,14 +252,14 @@ fn a_full_disk_stops_no_node_and_what_happens_meanwhile_is_saved_later() {
 
 #[tokio::test]
 async fn clocks_that_jump_part_no_nodes() {
+    if !has_programs(&["cc"]) {
+        return;
+    }
     let folder = Folder::new("clocks");
     let (source, library) = (env!("CARGO_MANIFEST_DIR"), folder.0.join("clock.so"));
     let source = format!("{source}/../tests/support/clock.c");
     let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(source).status();
-    if !built.is_ok_and(|status| status.success()) {
-        eprintln!("SKIPPED: there is no C compiler for a library that changes the clock");
-        return;
-    }
+    assert!(built.unwrap().success());
     let file = |index: usize| folder.0.join(index.to_string());
     let set = |index: usize, seconds: i64| {
         // a process that has mapped the file must not find it empty

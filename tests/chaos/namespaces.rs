@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Each node has a network namespace. All of them end with the test, which needs `unshare` and `ip`, and `tc` with netem for losses
-//! and delays, or `nft` for losses alone. What is missing is skipped with a printed line.
+//! and delays, or `nft` for losses alone.
 
 use std::{collections::BTreeSet, fs, process::Command, time::Duration};
 
@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use crate::support::{
     members::{Plan, Said, Town},
+    needs::{announce, has, has_programs},
     process::{PROGRAM, is_unshared, unshared},
     until,
     views::sees,
@@ -26,8 +27,7 @@ const MEMBERS: usize = 7;
 
 #[test]
 fn a_group_outlasts_losses_delays_and_a_partition() {
-    if Command::new("ip").arg("-V").output().is_err() {
-        eprintln!("SKIPPED: ip is not installed");
+    if !has_programs(&["ip", "nsenter"]) {
         return;
     }
     unshared(&["--mount", "--net"], "namespaces::on_a_network_of_its_own");
@@ -72,10 +72,9 @@ fn disturb() {
                  add rule inet chaos input numgen random mod 10 < 1 drop'";
     if everywhere("tc qdisc add dev eth0 root netem delay 20ms 10ms loss 10%") {
         println!("packets are lost and delayed");
-    } else if everywhere(lossy) {
-        println!("SKIPPED: delays, because the kernel has no netem; packets are lost");
-    } else {
-        println!("SKIPPED: losses and delays, because there is neither netem nor nft with numgen");
+    } else if has("`tc` with netem or `nft` with numgen, to lose packets", everywhere(lossy)) {
+        // no package adds netem to a kernel, so this is no failure
+        announce("NOTE: packets between namespaces are lost but not delayed, because there is no netem");
     }
 }
 

@@ -119,11 +119,9 @@ fn values_arrive_unchanged_with_the_first_message_and_in_results_and_errors() {
 
 #[test]
 fn a_link_passes_nginx() {
-    let Ok(version) = Command::new("nginx").arg("-v").output() else {
-        assert!(std::env::var_os("CHINWAG_NGINX").is_none(), "nginx is required");
-        return eprintln!("skipped: there is no nginx");
-    };
-    assert!(version.status.success());
+    if !needs::has_programs(&["nginx"]) {
+        return;
+    }
     let (folder, [outer, inner]) = (folder::Folder::new("nginx"), [(); 2].map(|()| free().port()));
     let paths =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path .;")).concat();

@@ -40,10 +40,14 @@ fn names(text: &str) -> BTreeSet<String> {
 }
 
 /// Runs Prometheus' own tool, if it is installed.
+#[track_caller]
 fn promtool(arguments: &[&str], input: &str) {
+    if !needs::has_programs(&["promtool"]) {
+        return;
+    }
     let mut command = Command::new("promtool");
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let Ok(mut tool) = command.spawn() else { return eprintln!("SKIPPED: there is no `promtool`") };
+    let mut tool = command.spawn().unwrap();
     tool.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
     let done = tool.wait_with_output().unwrap();
     let said = [done.stdout, done.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();

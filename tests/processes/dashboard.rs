@@ -135,27 +135,15 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/browser")
 }
 
-/// The browser, if there is one. `.ci/run` sets `CHINWAG_BROWSER=required` where it finds one, so that nothing is skipped unnoticed.
+/// The browser, if there is one and Node.js can drive it.
+#[track_caller]
 fn browser() -> Option<String> {
-    let runs = |program: &str| {
-        let version = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
-        version.is_ok_and(|status| status.success())
-    };
-    let found = std::env::var("CHROMIUM").ok().or_else(|| {
-        let paths = std::env::var_os("PATH")?;
-        let files = std::env::split_paths(&paths)
-            .flat_map(|path| ["chromium", "chromium-browser", "google-chrome"].map(|name| path.join(name)));
-        files.into_iter().find(|file| file.is_file()).map(|file| file.to_string_lossy().into_owned())
-    });
-    let lacking = match () {
-        () if !runs("node") => "there is no `node`",
-        () if !folder().join("node_modules/playwright-core").is_dir() => "`npm ci` was not run in tests/browser",
-        () if found.is_none() => "there is no Chromium",
-        () => return found,
-    };
-    assert!(std::env::var("CHINWAG_BROWSER").is_err(), "the tests in a browser are required, and {lacking}");
-    eprintln!("SKIPPED: {lacking}");
-    None
+    let on_the_path = || ["chromium", "chromium-browser", "google-chrome"].into_iter().find_map(needs::find);
+    let found = std::env::var("CHROMIUM").ok().or_else(|| Some(on_the_path()?.to_string_lossy().into_owned()));
+    let is_ready = needs::has_programs(&["node"])
+        && needs::has("`npm ci --prefix tests/browser`", folder().join("node_modules/playwright-core").is_dir())
+        && needs::has("Chromium, on the path or in CHROMIUM", found.is_some());
+    found.filter(|_| is_ready)
 }
 
 /// Runs one of the tests in `dashboard.js`. It blocks this thread, so the nodes must have threads of their own.

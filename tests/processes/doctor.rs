@@ -10,6 +10,7 @@ use std::{
 use crate::{
     support::{
         free,
+        needs::has_programs,
         process::{Process, is_unshared, limited, node_command, run, text, unshared},
         wait_for,
     },
@@ -140,15 +141,15 @@ fn limits_that_are_too_low_or_reached_are_found() {
 
 #[test]
 fn a_clock_that_is_off_is_found() {
+    if !has_programs(&["cc"]) {
+        return;
+    }
     let folder = std::env::temp_dir().join(format!("chinwag-clock-{}", std::process::id()));
     fs::create_dir_all(&folder).unwrap();
     let (library, off) = (folder.join("clock.so"), folder.join("off"));
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/support/clock.c");
     let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(source).status();
-    if !built.is_ok_and(|status| status.success()) {
-        eprintln!("SKIPPED: there is no C compiler for a library that changes the clock");
-        return;
-    }
+    assert!(built.unwrap().success());
     fs::write(&off, 3_600_i64.to_ne_bytes()).unwrap();
     let [first, second] = pair(&[], |seed| {
         let mut command = node_command(&["--port", "0", "--join", seed]);
@@ -163,8 +164,7 @@ fn a_clock_that_is_off_is_found() {
 
 #[test]
 fn an_address_that_others_do_not_reach_is_found() {
-    if Command::new("ip").arg("-V").output().is_err() {
-        eprintln!("SKIPPED: ip is not installed");
+    if !has_programs(&["ip"]) {
         return;
     }
     unshared(&["--net", "--pid", "--fork", "--kill-child"], "doctor::address");

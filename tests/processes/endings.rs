@@ -193,22 +193,13 @@ async fn an_embedded_node_leaves_its_groups_when_its_host_ends() {
 
 #[tokio::test]
 async fn process_1_reaps_orphans_and_forwards_signals() {
-    let unshare = || {
-        let mut command = Command::new("unshare");
-        command.args(["--pid", "--fork", "--mount-proc", "--kill-child"]);
-        command
-    };
-    let permitted = unshare().arg("true").output().is_ok_and(|output| output.status.success());
-    if !permitted {
-        println!("skipped: this system permits no process namespaces");
-        return;
-    }
+    let Some(mut unshare) = process::unshare(&["--pid", "--fork", "--mount-proc", "--kill-child"]) else { return };
     // the shell is process 1 and has orphans; then it becomes the node
     let asking = node().await;
     let mut events = asking.events().await.unwrap();
     let join = asking.addr();
     let script = format!("(sleep 0.05 &); (sleep 0.1 &); exec {PROGRAM} --json --port 0 --join {join}");
-    let mut process = Process::up(unshare().args(["sh", "-c", &script]));
+    let mut process = Process::up(unshare.args(["sh", "-c", &script]));
     // process 1 of the namespace is the only child of unshare
     let (first, _) = children(process.child.id()).pop().unwrap();
     until("the orphans are reaped", async || !children(first).iter().any(|(_, name)| name.contains("sleep"))).await;

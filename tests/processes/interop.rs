@@ -6,7 +6,7 @@ use std::{
     collections::BTreeMap,
     net::TcpListener,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
     time::Duration,
 };
 
@@ -30,18 +30,11 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/interop")
 }
 
-/// Whether the reference is installed. CI sets `CHINWAG_INTEROP=required`, so that it skips nothing.
+/// Whether the reference is installed.
+#[track_caller]
 fn available() -> bool {
-    let node =
-        Command::new("node").arg("--version").stdout(Stdio::null()).status().is_ok_and(|status| status.success());
-    let installed = folder().join("node_modules/@brown-ds/distribution").is_dir();
-    if node && installed {
-        return true;
-    }
-    let lacking = if node { "`npm ci` was not run in tests/interop" } else { "there is no `node`" };
-    assert!(std::env::var("CHINWAG_INTEROP").is_err(), "the interop suite is required, and {lacking}");
-    eprintln!("SKIPPED: {lacking}");
-    false
+    let is_installed = folder().join("node_modules/@brown-ds/distribution").is_dir();
+    needs::has_programs(&["node"]) && needs::has("`npm ci --prefix tests/interop`", is_installed)
 }
 
 /// Starts a node of the reference, which cannot take port 0.
@@ -459,7 +452,7 @@ async fn chinwag_stops_a_node_of_the_reference() {
 
 #[test]
 fn a_controller_of_the_reference_spawns_and_calls_nodes_of_chinwag() {
-    if !available() {
+    if !available() || !needs::has_programs(&["git"]) {
         return;
     }
     // the spawn of the reference starts `distribution.js` of the repository that it runs in

@@ -11,6 +11,7 @@ use crate::{
     support::{
         PATIENCE,
         folder::Folder,
+        needs::has_programs,
         process::{PROGRAM, Process, StreamReader, node_command, run, text},
         until, wait_for,
     },
@@ -74,6 +75,9 @@ async fn a_service_reads_its_settings_again_and_says_what_needs_a_restart() {
 
 #[test]
 fn a_node_without_a_terminal_reads_its_file_again() {
+    if !has_programs(&["setsid"]) {
+        return;
+    }
     let folder = Folder::new("daemon");
     let settings = folder.0.join("node.toml");
     fs::write(&settings, "port = 0\n[tag]\nzone = 'a'\n").unwrap();

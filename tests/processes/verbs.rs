@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 
 use crate::support::{
     free,
+    needs::has_programs,
     process::{PROGRAM, Process, StreamReader, is_unshared, run, text, unshared},
     wait_for,
 };
@@ -72,9 +73,9 @@ fn two_nodes() -> [Process; 2] {
     [first, second]
 }
 
+#[track_caller]
 fn alone(test: &str) {
-    if Command::new("ip").arg("-V").output().is_err() {
-        eprintln!("SKIPPED: ip is not installed");
+    if !has_programs(&["ip"]) {
         return;
     }
     unshared(&["--net", "--pid", "--fork", "--kill-child"], &format!("verbs::{test}"));

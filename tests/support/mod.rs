@@ -6,6 +6,7 @@ pub mod hostile;
 pub mod logged;
 #[cfg(unix)]
 pub mod members;
+pub mod needs;
 pub mod process;
 pub mod program;
 pub mod shipped;

@@ -12,7 +12,7 @@ use std::{
 use chinwag::NodeAddr;
 
 pub use super::program::{OwnedChild, PROGRAM, listening_address, node_command};
-use super::wait_for;
+use super::{needs, wait_for};
 
 /// Runs the program to its end, without input.
 pub fn run(arguments: &[&str]) -> Output {
@@ -85,9 +85,10 @@ pub fn is_unshared() -> bool {
     std::env::var(UNSHARED).is_ok()
 }
 
-/// Runs an ignored test of this program as root of namespaces of its own, such as `--net`, which end with it. Prints that the test
-/// is skipped if the system allows no such namespaces.
-pub fn unshared(namespaces: &[&str], test: &str) {
+/// Returns a command that runs its arguments as root of namespaces of its own, such as `--net`. If the system allows no such
+/// namespaces, it returns `None` and the test is [skipped](needs::has).
+#[track_caller]
+pub fn unshare(namespaces: &[&str]) -> Option<Command> {
     let unshare = |user: &[&str]| {
         let mut command = Command::new("unshare");
         command.args(user).args(namespaces).arg("--");
@@ -95,13 +96,24 @@ pub fn unshared(namespaces: &[&str], test: &str) {
     };
     // root may lack the right to make a namespace of users, and others the right to make any other without it
     let ways: [&[&str]; 2] = [&["--user", "--map-root-user"], &[]];
-    let works = |user: &&&[&str]| unshare(user).arg("true").output().is_ok_and(|output| output.status.success());
-    let Some(user) = ways.iter().find(works) else {
-        eprintln!("SKIPPED: this system allows no namespaces: unshare {}", namespaces.join(" "));
-        return;
-    };
-    let mut command = unshare(user);
-    command.arg(std::env::current_exe().expect("this program")).args(["--exact", test, "--ignored", "--nocapture"]);
+    let works = |user: &&[&str]| unshare(user).arg("true").output().is_ok_and(|output| output.status.success());
+    let way = ways.into_iter().find(works);
+    needs::has(&format!("namespaces (`unshare {}`)", namespaces.join(" ")), way.is_some());
+    way.map(unshare)
+}
+
+/// Runs an ignored test of this program by [`unshare`]. The namespaces end with it.
+///
+/// # Panics
+/// If the test fails, or if no ignored test has this name.
+#[track_caller]
+pub fn unshared(namespaces: &[&str], test: &str) {
+    let (program, selection) = (std::env::current_exe().expect("this program"), ["--exact", test, "--ignored"]);
+    // the harness succeeds if a name selects nothing
+    let listed = Command::new(&program).args(selection).arg("--list").output().expect("this program runs");
+    assert!(text(&listed.stdout).contains(&format!("{test}: test")), "there is no ignored test {test}");
+    let Some(mut command) = unshare(namespaces) else { return };
+    command.arg(program).args(selection).arg("--nocapture");
     assert!(command.env(UNSHARED, "1").status().expect("unshare runs").success(), "{test} has failed");
 }
 

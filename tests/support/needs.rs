@@ -1,0 +1,41 @@
+//! What a test needs beside Rust: programs, packages and namespaces.
+//!
+//! A test that lacks something says so and passes, so that `cargo test` needs only Rust. With `CHINWAG_NO_SKIPS` set, as in
+//! `.ci/run`, it fails.
+
+use std::{
+    env,
+    io::{self, Write as _},
+    panic::Location,
+    path::PathBuf,
+};
+
+/// Returns `is_there`. If it is false, the caller skips what needs the thing, and this reports the skip.
+///
+/// # Panics
+/// If the thing is missing and `CHINWAG_NO_SKIPS` is set.
+#[track_caller]
+pub fn has(what: &str, is_there: bool) -> bool {
+    if !is_there {
+        assert!(env::var_os("CHINWAG_NO_SKIPS").is_none(), "this test needs {what}, and CHINWAG_NO_SKIPS is set");
+        announce(&format!("SKIPPED: {} needs {what}", Location::caller()));
+    }
+    is_there
+}
+
+/// Does what [`has`] does, for programs on the path.
+#[track_caller]
+pub fn has_programs(programs: &[&str]) -> bool {
+    let missing: Vec<&str> = programs.iter().copied().filter(|program| find(program).is_none()).collect();
+    has(&format!("`{}` on the path", missing.join("` and `")), missing.is_empty())
+}
+
+/// Looks for a program on the path.
+pub fn find(program: &str) -> Option<PathBuf> {
+    env::split_paths(&env::var_os("PATH")?).map(|folder| folder.join(program)).find(|file| file.is_file())
+}
+
+/// Prints a line even if the test passes. The test harness captures `eprintln!`, but not the stream itself.
+pub fn announce(line: &str) {
+    let _ = io::stderr().write_all(format!("\n{line}\n").as_bytes());
+}
