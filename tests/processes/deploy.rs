@@ -1,4 +1,4 @@
-//! The files in `deploy/` and the book are valid, as far as the programs that can tell are installed. Each that is missing is named.
+//! The files in `deploy/` and the book are valid.
 
 use std::{
     fs,
@@ -9,6 +9,7 @@ use std::{
 
 use crate::support::{
     folder::Folder,
+    needs::has_programs,
     process::{Process, is_unshared, text, unshared},
     wait_for,
 };
@@ -16,40 +17,61 @@ use crate::support::{
 /// The variable with the path of an archive, from the root of the repository.
 const PACKAGE: &str = "CHINWAG_PACKAGE";
 
-/// Runs a program that checks a file, unless it is not installed.
-fn check(program: &str, arguments: &[&str]) {
-    let mut command = Command::new(program);
-    let output = command.args(arguments).stdin(Stdio::null()).output();
-    match output {
-        Err(_) => eprintln!("SKIPPED: {program} is not installed"),
-        Ok(output) => {
-            let said = [output.stdout, output.stderr].map(|said| text(&said)).concat();
-            assert!(output.status.success(), "{program} {}:\n{said}", arguments.join(" "));
-        }
+/// The path of a file of the repository.
+fn file(name: &str) -> String {
+    format!("{}/../{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Runs a program that checks a file, and returns what it has printed. Returns `None` if the program is not installed.
+#[track_caller]
+fn check(program: &str, arguments: &[&str]) -> Option<String> {
+    if !has_programs(&[program]) {
+        return None;
     }
+    let output = Command::new(program).args(arguments).stdin(Stdio::null()).output().unwrap();
+    let said = [output.stdout, output.stderr].map(|said| text(&said)).concat();
+    assert!(output.status.success(), "{program} {}:\n{said}", arguments.join(" "));
+    Some(said)
 }
 
 #[test]
-fn the_files_for_running_nodes_elsewhere_and_the_book_are_valid() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let file = |name: &str| root.join(name).to_str().unwrap().to_owned();
+fn the_manifest_for_kubernetes_is_valid() {
     check("kubernetes-validate", &["--strict", &file("deploy/kubernetes.yaml")]);
+}
+
+#[test]
+fn the_containerfile_passes_its_linter() {
     check("hadolint", &[&file("deploy/Containerfile")]);
+}
+
+#[test]
+fn the_script_that_builds_a_release_has_valid_syntax() {
     check("bash", &["-n", &file("deploy/build")]);
-    let folder = std::env::temp_dir().join(format!("chinwag-deploy-{}", std::process::id()));
-    fs::create_dir_all(&folder).unwrap();
-    let temporary = |name: &str| folder.join(name).to_str().unwrap().to_owned();
-    let unit = fs::read_to_string(file("deploy/chinwag.service")).unwrap();
-    fs::write(temporary("chinwag.service"), unit).unwrap();
-    check("systemd-analyze", &["verify", "--man=no", &temporary("chinwag.service")]);
-    check("mdbook", &["build", &file("docs"), "--dest-dir", &temporary("book")]);
-    fs::remove_dir_all(folder).unwrap();
+}
+
+#[test]
+fn the_unit_for_systemd_is_valid() {
+    // systemd-analyze also loads the files beside a unit
+    let folder = Folder::new("verify");
+    let unit = folder.0.join("chinwag.service");
+    fs::copy(file("deploy/chinwag.service"), &unit).unwrap();
+    let Some(said) = check("systemd-analyze", &["verify", "--man=no", unit.to_str().unwrap()]) else { return };
+    // it only warns of a key or a value that it ignores
+    assert!(!said.contains("chinwag.service"), "{said}");
+}
+
+#[test]
+fn the_book_builds() {
+    let folder = Folder::new("book");
+    if check("mdbook", &["build", &file("docs"), "--dest-dir", folder.0.to_str().unwrap()]).is_some() {
+        assert!(folder.0.join("index.html").is_file());
+    }
 }
 
 #[test]
 fn the_unit_keeps_a_changed_secret_over_restarts_until_its_credential_is_replaced() {
     let folder = Folder::new("unit");
-    let unit = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/chinwag.service")).unwrap();
+    let unit = fs::read_to_string(file("deploy/chinwag.service")).unwrap();
     let script =
         unit.lines().find_map(|line| line.strip_prefix("ExecStart=/bin/sh -ec '")?.split('\'').next()).unwrap();
     let (credential, copy) = (folder.0.join("credential"), folder.0.join("secret"));
@@ -70,7 +92,7 @@ fn the_unit_keeps_a_changed_secret_over_restarts_until_its_credential_is_replace
 /// The archive that `deploy/build` has made.
 fn package() -> PathBuf {
     let named = std::env::var(PACKAGE).expect("CHINWAG_PACKAGE names an archive");
-    fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(named)).expect("the archive exists")
+    fs::canonicalize(Path::new(&file("")).join(named)).expect("the archive exists")
 }
 
 #[test]

@@ -19,6 +19,7 @@ use std::{
 };
 
 use crate::support::{
+    needs::has_programs,
     process::{OwnedChild, PROGRAM, StreamReader, is_unshared, unshared},
     wait_for,
 };
@@ -104,18 +105,34 @@ fn the_rust_of_the_book_is_that_of_the_examples() {
     }
 }
 
-#[test]
-fn the_commands_of_the_book_print_what_it_shows() {
-    for tool in ["ip", "curl", "jq", "openssl"] {
-        if Command::new(tool).arg("--version").output().is_err() {
-            eprintln!("SKIPPED: {tool} is not installed");
-            return;
-        }
-    }
-    for page in ["tutorial", "operating", "cookbook"] {
+/// Runs the test of a page, unless a program is missing that this page needs.
+#[track_caller]
+fn check(page: &str) {
+    let text = read(&format!("docs/{page}.md"));
+    let consoles = blocks(&text).into_iter().filter(|block| block.kind == "console");
+    let typed: Vec<String> = consoles.flat_map(|block| commands(block.text)).map(|(command, _)| command).collect();
+    assert!(!typed.is_empty(), "docs/{page}.md has no command in a block of the kind `console`");
+    let is_used = |program: &&str| typed.iter().any(|command| command.contains(program));
+    let needed: Vec<&str> = ["curl", "jq", "openssl"].into_iter().filter(is_used).chain(["bash", "ip"]).collect();
+    if has_programs(&needed) {
         // every port is free in a network of its own, and all processes end with their namespace
         unshared(&["--net", "--pid", "--fork", "--kill-child"], &format!("documents::{page}"));
     }
+}
+
+#[test]
+fn the_commands_of_the_tutorial_print_what_it_shows() {
+    check("tutorial");
+}
+
+#[test]
+fn the_commands_of_the_page_on_operating_print_what_it_shows() {
+    check("operating");
+}
+
+#[test]
+fn the_commands_of_the_cookbook_print_what_it_shows() {
+    check("cookbook");
 }
 
 #[test]
