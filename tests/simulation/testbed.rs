@@ -5,9 +5,9 @@ pub(crate) use chinwag_simulation::Testbed;
 
 pub(crate) use crate::support::views::{sees, status, until_of_one_cluster};
 
-/// Runs a test in virtual time, on an empty network.
+/// Runs a test in virtual time, on an empty network. `CHINWAG_SEED` chooses another run.
 pub(crate) fn in_virtual_time(test: impl AsyncFnOnce(Testbed)) {
-    Testbed::run(1, test).unwrap();
+    Testbed::run(crate::support::number("CHINWAG_SEED", 1), test).unwrap();
 }
 
 /// The address of the node with this port.
