@@ -5,8 +5,9 @@ const { spawn } = require("node:child_process");
 const { chromium } = require("playwright-core");
 
 const PATIENCE = 60_000;
-// What a page may compute before the next picture, in milliseconds.
-const FRAME = 16;
+// How many operations on the document and the canvas one frame may take for each member of a large group. 27 were counted. The rest
+// is for a step of the replay, which shares that frame on a slow machine.
+const OPERATIONS = 40;
 
 const [browserPath, test, ...given] = process.argv.slice(2);
 
@@ -148,34 +149,26 @@ const tests = {
     await page.waitForSelector("#secret");
   },
 
-  // the same with one node that seems to be many
-  async crowd(page, url, count) {
-    await multiply(page, url, Number(count));
-    await tests.smooth(page, url, count);
-    await page.unrouteAll({ behavior: "ignoreErrors" });
-  },
-
-  // with many nodes, the page computes little between two pictures, while a message is replayed
-  async smooth(page, url, count) {
-    await page.goto(url);
-    await until(page, drawn, Number(count));
-    // every frame is drawn, so that each has a beginning in the trace
-    await page.evaluate(() => {
-      const again = () => requestAnimationFrame(again);
-      again();
-    });
-    const browser = page.context().browser();
-    await browser.startTracing(page, { categories: ["devtools.timeline", "v8.execute"] });
-    await page.click("#send");
-    await until(page, heard, Number(count));
-    await until(page, () => document.querySelector("#agreement").textContent.startsWith("All"));
-    const { traceEvents } = JSON.parse(await browser.stopTracing());
-    const frames = scriptByFrame(traceEvents);
-    const sorted = [...frames].sort((a, b) => a - b);
-    const most = sorted.at(-1);
-    console.log(`${frames.length} frames, script per frame: median ${sorted[frames.length >> 1].toFixed(1)} ms, most ${most.toFixed(1)} ms`);
-    await picture(page, "hundred");
-    assert(frames.length > 30 && most <= FRAME, `${most} ms of script in a frame`);
+  // while the page loads and replays a message, its busiest frame does a bounded amount of work for each member
+  async crowd(page, url, few, many) {
+    await page.addInitScript(countOperations);
+    const busiest = async (count) => {
+      await multiply(page, url, count);
+      await page.goto(url);
+      await until(page, drawn, count);
+      await page.click("#send");
+      await until(page, heard, count);
+      await until(page, () => document.querySelector("#agreement").textContent.startsWith("All"));
+      await picture(page, `crowd-${count}`);
+      const most = await page.evaluate(() => window.mostOperations);
+      await page.goto("about:blank");
+      await page.unrouteAll({ behavior: "ignoreErrors" });
+      console.log(`${count} members: at most ${most} operations in a frame`);
+      assert(most >= count, `only ${most} operations were counted for ${count} members`);
+      return most / count;
+    };
+    const [large, small] = [await busiest(Number(many)), await busiest(Number(few))];
+    assert(large <= Math.min(small, OPERATIONS), `${large} operations for each of ${many} members, and ${small} for each of ${few}`);
   },
 
   // the page of a scenario counts time as the scenario does
@@ -239,22 +232,29 @@ async function multiply(page, url, count) {
   await page.route("**/dashboard/on/**", (route) => answered(route).catch(() => {}));
 }
 
-// The processor time of scripts in milliseconds, between each picture and the next.
-function scriptByFrame(events) {
-  const scripts = new Set(["FunctionCall", "EvaluateScript", "RunMicrotasks", "FireAnimationFrame", "TimerFire", "EventDispatch", "v8.run"]);
-  const thread = events.find(({ name }) => name === "FireAnimationFrame");
-  const own = events.filter(({ ph, pid, tid }) => ph === "X" && pid === thread.pid && tid === thread.tid);
-  own.sort((a, b) => a.ts - b.ts || b.dur - a.dur);
-  const frames = [0];
-  let over = 0;
-  for (const { name, ts, dur = 0, tdur = dur } of own) {
-    // a script that another one runs is a part of that one
-    if (!scripts.has(name) || ts < over) continue;
-    if (name === "FireAnimationFrame") frames.push(0);
-    frames[frames.length - 1] += tdur / 1000;
-    over = ts + dur;
+// Runs in the page. Keeps the largest number of operations on the document and the canvas between two frames in `mostOperations`.
+function countOperations() {
+  let operations = 0;
+  const counted = (original) =>
+    function (...given) {
+      operations++;
+      return original.apply(this, given);
+    };
+  for (const { prototype } of [Node, Element, Document, DOMTokenList, CanvasRenderingContext2D]) {
+    for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
+      if (name === "constructor" || !property.configurable) continue;
+      if (typeof property.value === "function") property.value = counted(property.value);
+      if (property.set) property.set = counted(property.set);
+      Object.defineProperty(prototype, name, property);
+    }
   }
-  return frames.slice(1);
+  window.mostOperations = 0;
+  const frame = () => {
+    window.mostOperations = Math.max(window.mostOperations, operations);
+    operations = 0;
+    requestAnimationFrame(frame);
+  };
+  frame();
 }
 
 async function run() {

@@ -7,12 +7,12 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{SystemTime, UNIX_EPOCH},
 };
 
 use actix::{Actor, Context, Handler, Message};
 use chinwag::{
-    DashboardMode, Node, Offer, membership,
+    DashboardMode, Node, Offer,
     protocol::auth::{BodyHasher, Challenge, Key, KeyRole, Stamp, Subject},
 };
 use serde::{Deserialize, Serialize};
@@ -228,34 +228,10 @@ async fn a_browser_asks_for_the_secret_once_and_keeps_it_nowhere() {
 }
 
 #[test]
-fn with_100_members_scripts_take_at_most_16_ms_per_frame() {
+fn the_work_of_a_page_in_one_frame_grows_at_most_linearly_with_the_members() {
     let Some(browser) = browser() else { return };
     let node = Process::start(&["--port", "0", "--control"]);
-    look(&browser, "crowd", &[&format!("http://{}/", node.node), "100"]);
-}
-
-#[tokio::test]
-#[ignore = "a hundred nodes would disturb the tests beside them"]
-async fn with_100_nodes_scripts_take_at_most_16_ms_per_frame() {
-    let Some(browser) = browser() else { return };
-    // they probe less often than usual, because a hundred nodes without optimization would leave the browser little processor time
-    let patient = || {
-        let membership = membership::Settings::paced(Duration::from_secs(3));
-        Node::builder().port(0).membership(membership).dashboard(DashboardMode::Control)
-    };
-    let began = Instant::now();
-    let mut all = vec![patient().start().await.unwrap()];
-    let seed = all[0].addr().to_string();
-    for _ in 1..100 {
-        all.push(patient().join(seed.clone()).start().await.unwrap());
-    }
-    println!("100 nodes run after {:?}", began.elapsed());
-    for node in &all {
-        until("every node knows all others", async || node.members().await.unwrap().len() == 100).await;
-    }
-    println!("they know each other after {:?}", began.elapsed());
-    look(&browser, "smooth", &[&format!("http://{}/", all[0].addr()), "100"]);
-    stop(all).await;
+    look(&browser, "crowd", &[&format!("http://{}/", node.node), "25", "100"]);
 }
 
 #[test]
