@@ -471,7 +471,6 @@ async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
 #[cfg(unix)]
 #[test]
 fn a_thousand_connections_that_stall_delay_no_other_caller() {
-    let most = Duration::from_millis(number("CHINWAG_WAIT_MS", 30_000));
     chinwag::raise_file_limit();
     let process = Process::start(&["--port", "0"]);
     let address: SocketAddr = process.node.authority().parse().unwrap();
@@ -511,7 +510,7 @@ fn a_thousand_connections_that_stall_delay_no_other_caller() {
     }
     waits.sort_unstable();
     println!("another caller waited for {:?} in the median, and {:?} at the longest", waits[100], waits[199]);
-    assert!(waits[199] <= most, "{:?}", waits[199]);
+    assert!(waits[199] <= longest_wait(), "{:?}", waits[199]);
 }
 
 #[tokio::test]

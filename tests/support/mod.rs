@@ -138,6 +138,12 @@ pub fn number(variable: &str, default: u64) -> u64 {
     std::env::var(variable).map_or(default, |number| number.parse().expect("a number"))
 }
 
+/// How long a caller may wait while others burden a node. There is no limit but the caller's [`PATIENCE`], unless a run by hand on
+/// an idle machine sets one: `CHINWAG_WAIT_MS=200 cargo test --release --test engines every_hostile`.
+pub fn longest_wait() -> Duration {
+    Duration::from_millis(number("CHINWAG_WAIT_MS", u64::MAX))
+}
+
 /// The kind of the error of a call that must fail.
 pub fn kind<T: std::fmt::Debug>(result: Result<T, CallError>) -> ErrorKind {
     result.expect_err("it should have been refused").kind

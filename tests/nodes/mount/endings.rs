@@ -1,11 +1,6 @@
 //! Nodes end with their applications, and say farewell.
 
-use std::{
-    net::TcpListener,
-    sync::mpsc,
-    thread::JoinHandle,
-    time::{Duration, Instant},
-};
+use std::{net::TcpListener, sync::mpsc, thread::JoinHandle};
 
 use actix_web::{App, HttpServer, dev::ServerHandle, rt::System, web::ServiceConfig};
 use chinwag::{Node, NodeAddr};
@@ -15,7 +10,7 @@ use tokio::{
 };
 
 use super::{ask, bind, get, gone, serve, until_sees};
-use crate::support::{node, put, until};
+use crate::support::{PATIENCE, node, put, until};
 
 /// An application in a thread of its own, with a `System` that can be stopped.
 struct Application {
@@ -46,7 +41,7 @@ fn application(seed: &NodeAddr, on_worker: bool) -> Application {
         say.send((System::current(), node)).unwrap();
         runner.run().unwrap();
     });
-    let (system, node) = said.recv_timeout(crate::support::PATIENCE).unwrap();
+    let (system, node) = said.recv_timeout(PATIENCE).unwrap();
     Application { system, thread, node }
 }
 
@@ -111,13 +106,14 @@ async fn a_node_on_a_worker_leaves_its_groups_when_the_worker_ends() {
     seed.stop().await;
 }
 
-/// Serves an application that waits half a minute for its last responses when it is stopped, as applications do by default.
+/// Serves an application that waits for its last responses when it is stopped, for longer than any test does.
 fn serve_patiently(
     listener: TcpListener,
     configure: impl Fn(&mut ServiceConfig) + Clone + Send + 'static,
 ) -> ServerHandle {
     let app = move || App::new().configure(configure.clone());
-    let server = HttpServer::new(app).workers(1).disable_signals().listen(listener).unwrap().run();
+    let server =
+        HttpServer::new(app).workers(1).shutdown_timeout(3_600).disable_signals().listen(listener).unwrap().run();
     let handle = server.handle();
     tokio::spawn(server);
     handle
@@ -143,13 +139,15 @@ async fn a_node_leaves_while_its_server_waits_for_those_who_read_its_events() {
         assert_eq!(reader.read_u8().await.unwrap(), b'H');
 
         let mut events = seed.events().await.unwrap();
-        let since = Instant::now();
         let stopped = tokio::spawn(server.stop(true));
         assert_eq!(gone(&mut events, node.addr()).await, "left", "on a worker: {on_worker}");
-        node.stopped().await;
-        reader.read_to_end(&mut Vec::new()).await.unwrap();
-        stopped.await.unwrap();
-        assert!(since.elapsed() < Duration::from_secs(20), "on a worker: {on_worker}, after {:?}", since.elapsed());
+        let ending = async {
+            node.stopped().await;
+            reader.read_to_end(&mut Vec::new()).await.unwrap();
+            stopped.await.unwrap();
+        };
+        let has_ended = tokio::time::timeout(PATIENCE, ending).await.is_ok();
+        assert!(has_ended, "the server still waits for the reader; on a worker: {on_worker}");
         seed.stop().await;
     }
 }

@@ -186,18 +186,30 @@ async fn calls_nested_too_deeply_are_refused() {
 async fn a_full_node_answers_busy() {
     let mut settings = chinwag::actors::settings::Settings::default();
     settings.calls_in_flight = 2;
-    let builder = Node::builder().port(0).settings(settings).service(counter());
-    let node = builder.start().await.unwrap();
-    let hasty = node.with_deadline(Duration::from_millis(500));
-    let never = || hasty.call(Gid::local(), "counter", "never", ());
-    let (one, two, three) = tokio::join!(never(), never(), async {
+    let gate = Arc::new(tokio::sync::Semaphore::new(0));
+    let waits = gate.clone();
+    let service = chinwag::Service::new("gate", |_| ()).async_method("pass", move |(), _, ()| {
+        let waits = waits.clone();
+        async move { Ok::<_, chinwag::CallError>(waits.acquire().await.is_ok()) }
+    });
+    let node = Node::builder().port(0).settings(settings).service(counter()).service(service).start().await.unwrap();
+    let patient = node.with_deadline(PATIENCE);
+    let pass = || patient.call(Gid::local(), "gate", "pass", ());
+    let (one, two, three) = tokio::join!(pass(), pass(), async {
         // the load of a full node can be read
         until("both are under way", async || node.status().load().await.unwrap()["calls"].held == 2).await;
-        kind(node.call(Gid::local(), "counter", "count", ()).await)
+        let refused = node.call(Gid::local(), "counter", "count", ()).await;
+        gate.add_permits(2);
+        kind(refused)
     });
     assert_eq!(three, ErrorKind::Busy);
+    assert!(one.is_ok() && two.is_ok(), "{one:?}, {two:?}");
+    // calls that reach their deadline make room, too
+    let hasty = node.with_deadline(Duration::from_millis(100));
+    let never = || hasty.call(Gid::local(), "counter", "never", ());
+    let (one, two) = tokio::join!(never(), never());
     assert_eq!((kind(one), kind(two)), (ErrorKind::DeadlineExceeded, ErrorKind::DeadlineExceeded));
-    assert!(node.status().counts().await.is_ok());
+    until("there is room", async || node.status().counts().await.is_ok()).await;
     node.stop().await;
 }
 
