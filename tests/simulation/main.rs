@@ -6,6 +6,7 @@ mod absences;
 mod accepted;
 mod application;
 mod bursts;
+mod by_key;
 mod choosing;
 mod clusters;
 mod corpora;
