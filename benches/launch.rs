@@ -19,12 +19,20 @@
 
 mod support;
 
-use std::{process::ExitCode, time::Duration};
-
-use support::{
-    Cell, Options, Report, bare::Role, count, figure, median, none, proc, quantile, reference,
-    spawned_group::SpawnedGroup, words,
+use std::{
+    process::ExitCode,
+    time::{Duration, Instant},
 };
+
+use chinwag::{Call, Gid, Node, NodeAddr};
+use futures_util::future::{join_all, try_join_all};
+use support::{
+    Cell, Options, Report, bare::Role, cluster::GROUP, count, figure, median, none, proc, program::PROGRAM, quantile,
+    reference, words,
+};
+
+/// The timeout for the start and the end of nodes.
+const LONGEST_START: Duration = Duration::from_secs(60);
 
 fn main() -> ExitCode {
     support::main("The time and memory that 100 nodes take to start.", |options| {
@@ -55,15 +63,7 @@ async fn measure(options: Options) -> Report {
         }
         drop(bare);
 
-        let group = SpawnedGroup::start(options.nodes).await.expect("the nodes start");
-        ours.up.push(group.called_back.as_secs_f64());
-        ours.standing.push(group.standing.as_secs_f64());
-        if round + 1 == rounds {
-            settle().await;
-            ours.memory = group.processes().into_iter().filter_map(proc::memory).collect();
-            assert_eq!(ours.memory.len(), options.nodes, "every node still runs");
-        }
-        group.stop().await;
+        launch(options.nodes, round + 1 == rounds, &mut ours).await;
     }
     report.line(format!("{} processes started at once, {rounds} rounds", options.nodes));
     let columns = ["what", "up s", "standing s", "worst s", "RSS MB", "worst MB", "PSS MB", "threads"];
@@ -82,6 +82,34 @@ async fn measure(options: Options) -> Report {
     }
     report.table("launches", &columns, &rows);
     report
+}
+
+/// Spawns nodes, puts their group on each, and stops them. If this panics, the nodes end with this process.
+async fn launch(count: usize, reads_memory: bool, launches: &mut Launches) {
+    let asking = Node::builder().port(0).program(PROGRAM).start().await.expect("a free port");
+    let (patient, began) = (asking.with_deadline(LONGEST_START), Instant::now());
+    let spawning = (0..count).map(|_| patient.spawn(NodeAddr::new("127.0.0.1", 0)));
+    let nodes = try_join_all(spawning).await.expect("the nodes start");
+    launches.up.push(began.elapsed().as_secs_f64());
+    patient.groups().put(GROUP, nodes.clone()).await.expect("the group is put");
+    let told = patient.group(GROUP).groups().put(GROUP, nodes.clone()).await.expect("the group is called");
+    launches.standing.push(began.elapsed().as_secs_f64());
+    assert_eq!(told.values.len(), count, "{:?}", told.errors);
+
+    let processes = || proc::children(std::process::id(), "chinwag");
+    if reads_memory {
+        settle().await;
+        launches.memory = processes().into_iter().filter_map(proc::memory).collect();
+        assert_eq!(launches.memory.len(), count, "every node still runs");
+    }
+    let stop = Call::new(Gid::local(), "status", "stop", Vec::new());
+    join_all(nodes.iter().map(|node| asking.call_on(node, stop.clone()))).await;
+    let began = Instant::now();
+    while !processes().is_empty() {
+        assert!(began.elapsed() < LONGEST_START, "{} nodes do not stop", processes().len());
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    asking.stop().await;
 }
 
 async fn settle() {

@@ -11,7 +11,7 @@
 //! This counts rumors as the handout does. The time of a message is from just before the send until the call of the
 //! last node has arrived here; then the next one is sent. A message that is not complete within ten seconds counts as
 //! incomplete. A node that counts a message more than once has performed it twice. The processor time of all processes
-//! together is the cost of a message, however busy the machine is. The nodes and their group are as in `launch`, with
+//! together is the cost of a message, however busy the machine is. The nodes join through one of them, with
 //! default options. If the JavaScript reference is installed, it does the same with as many nodes and fewer messages,
 //! because each incomplete message takes its whole timeout.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
@@ -23,16 +23,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use chinwag::{Remote, Value};
+use chinwag::{Node, NodeAddr, Remote, Service, Value};
 use serde_json::json;
 use support::{
-    Cell, Options, Report, count, figure, none, proc, quantile, reference,
-    spawned_group::{GROUP, SpawnedGroup},
-    words,
+    Cell, Options, Report,
+    cluster::{Cluster, GROUP, Kind},
+    count, figure, none, proc, quantile, reference, words,
 };
 
 /// The timeout for a message to reach all nodes.
 const LONGEST_SPREAD: Duration = Duration::from_secs(10);
+
+/// How long the nodes get to learn of this one, which would otherwise count as the cost of the first messages. It is a guess.
+const SETTLING: Duration = Duration::from_secs(2);
 
 /// How long the benchmark waits at the end for messages that are performed again.
 const AFTERMATH: Duration = Duration::from_secs(1);
@@ -46,21 +49,30 @@ fn main() -> ExitCode {
 async fn measure(options: Options) -> Report {
     let messages = if options.quick { 20 } else { 200 };
     let mut report = Report::new("processes");
-    let mut group = SpawnedGroup::start(options.nodes).await.expect("the nodes start");
+    let cluster = Cluster::start(Kind::Chinwag, options.nodes, false).await.expect("the nodes start");
+    assert_eq!(cluster.complete, options.nodes, "all nodes see each other");
+    let (say, mut calls) = tokio::sync::mpsc::unbounded_channel();
+    let counter = Service::new("counter", |_| ()).method("count", move |(), (message,): (u64,)| {
+        let _ = say.send((message, Instant::now()));
+    });
+    // this node knows the group and is not a member
+    let asking = Node::builder().port(0).service(counter).start().await.expect("a free port");
+    let nodes: Vec<NodeAddr> = cluster.ports().into_iter().map(|port| NodeAddr::new("127.0.0.1", port)).collect();
+    asking.groups().put(GROUP, nodes).await.expect("the group is put");
+    tokio::time::sleep(SETTLING).await;
     let everyone = options.nodes as u64;
-    let counter = Remote::new("counter", "count").on(group.asking.addr().clone()).to_value();
+    let counter = Remote::new("counter", "count").on(asking.addr().clone()).to_value();
 
-    let processes: Vec<u32> = group.processes().into_iter().chain([std::process::id()]).collect();
+    let processes: Vec<u32> = cluster.processes().into_iter().chain([std::process::id()]).collect();
     let spent = || processes.iter().map(|&id| proc::cpu(id)).sum::<Duration>();
     let before = spent();
     let (mut complete, mut counted) = (Vec::new(), vec![0_u64; messages]);
     for message in 0..messages {
         let began = Instant::now();
         let arguments = (vec![Value::from(message as u64)], counter.clone());
-        let _ =
-            group.asking.group(GROUP).gossip().send(arguments, &Remote::new("comm", "send")).await.expect("it is sent");
+        let _ = asking.group(GROUP).gossip().send(arguments, &Remote::new("comm", "send")).await.expect("it is sent");
         let last = async {
-            while let Some((heard, at)) = group.counted.recv().await {
+            while let Some((heard, at)) = calls.recv().await {
                 counted[heard as usize] += 1;
                 if counted[message] >= everyone {
                     return Some(at);
@@ -73,13 +85,14 @@ async fn measure(options: Options) -> Report {
         }
     }
     let more = async {
-        while let Some((heard, _)) = group.counted.recv().await {
+        while let Some((heard, _)) = calls.recv().await {
             counted[heard as usize] += 1;
         }
     };
     let _ = tokio::time::timeout(AFTERMATH, more).await;
     let cost = (spent() - before).as_secs_f64() * 1e3 / messages as f64;
-    group.stop().await;
+    cluster.stop().await;
+    asking.stop().await;
 
     let covered: u64 = counted.iter().map(|&nodes| nodes.min(everyone)).sum();
     let twice: u64 = counted.iter().map(|&nodes| nodes.saturating_sub(everyone)).sum();

@@ -27,6 +27,9 @@ use tokio::{
 
 use super::program::node_command;
 
+/// The group that all nodes are in.
+pub const GROUP: &str = "bench";
+
 /// The timeout for the start of a process, and for the answer to a request for a view.
 const START: Duration = Duration::from_secs(30);
 
@@ -204,7 +207,7 @@ impl Cluster {
         let seed = through.map(|port| format!("127.0.0.1:{port}"));
         let mut command = match &self.kind {
             Kind::Chinwag => {
-                let mut command = Command::from(node_command(&["--group", "bench", "--port", &port.to_string()]));
+                let mut command = Command::from(node_command(&["--group", GROUP, "--port", &port.to_string()]));
                 command.args(seed.iter().flat_map(|seed| ["--join", seed.as_str()]));
                 command
             }

@@ -14,7 +14,6 @@ pub mod proc;
 #[path = "../../tests/support/program.rs"]
 pub mod program;
 pub mod reference;
-pub mod spawned_group;
 pub mod work;
 
 use std::{fmt::Display, ops::RangeInclusive, process::ExitCode, str::FromStr};
