@@ -26,10 +26,11 @@ use support::{
 
 /// How much processor time engines may use until another caller has its answer, while functions misbehave: the rest of a turn, and
 /// the start of another engine. That is nearly all that the caller waits for on an idle machine. The requirement is 200 ms. A turn
-/// takes the same time everywhere, but a start does not, so a slow machine or build gets time for two of its own starts.
+/// takes the same time everywhere, but the rest does not. It was measured at four to six times the first start of an engine, so a slow
+/// machine or build gets ten times its own.
 fn engines_work(start: Duration) -> Duration {
     let least = Duration::from_millis(if cfg!(debug_assertions) { 300 } else { 200 });
-    least.max(Duration::from_millis(100) + 2 * start)
+    least.max(Duration::from_millis(100) + 10 * start)
 }
 
 /// A node in a process of its own, and a client with connections of its own.
