@@ -33,6 +33,8 @@
 //! An application runs in the same way: its actors, offers and services get the same handles as on real nodes
 //! ([`Simulation::on_start`]), and a [`Swarm`] adds its own actions and checks.
 //!
+//! A [`Testbed`] is the same network without nodes. A test starts them one by one, at addresses and with settings of its choice.
+//!
 //! A node with a disk ([`Simulation::disk`]) remembers its state after a restart, as a node with a folder for it does.
 //!
 //! Each node has a task set of its own. The simulator kills a node by dropping the set, and pauses it by not polling the set. All messages
@@ -77,6 +79,7 @@ mod slot;
 pub mod spread;
 mod start;
 pub mod swarm;
+mod testbed;
 pub mod theory;
 mod trace;
 
@@ -103,6 +106,7 @@ pub use net::Net;
 pub use recorder::{Counts, Delivery, Reach};
 pub use skew::Skew;
 pub use swarm::Swarm;
+pub use testbed::Testbed;
 pub use trace::Tracing;
 
 use address::address;

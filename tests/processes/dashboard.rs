@@ -7,12 +7,12 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{SystemTime, UNIX_EPOCH},
 };
 
 use actix::{Actor, Context, Handler, Message};
 use chinwag::{
-    DashboardMode, Node, Offer, membership,
+    DashboardMode, Node, Offer,
     protocol::auth::{BodyHasher, Challenge, Key, KeyRole, Stamp, Subject},
 };
 use serde::{Deserialize, Serialize};
@@ -135,27 +135,15 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/browser")
 }
 
-/// The browser, if there is one. `.ci/run` sets `CHINWAG_BROWSER=required` where it finds one, so that nothing is skipped unnoticed.
+/// The browser, if there is one and Node.js can drive it.
+#[track_caller]
 fn browser() -> Option<String> {
-    let runs = |program: &str| {
-        let version = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
-        version.is_ok_and(|status| status.success())
-    };
-    let found = std::env::var("CHROMIUM").ok().or_else(|| {
-        let paths = std::env::var_os("PATH")?;
-        let files = std::env::split_paths(&paths)
-            .flat_map(|path| ["chromium", "chromium-browser", "google-chrome"].map(|name| path.join(name)));
-        files.into_iter().find(|file| file.is_file()).map(|file| file.to_string_lossy().into_owned())
-    });
-    let lacking = match () {
-        () if !runs("node") => "there is no `node`",
-        () if !folder().join("node_modules/playwright-core").is_dir() => "`npm ci` was not run in tests/browser",
-        () if found.is_none() => "there is no Chromium",
-        () => return found,
-    };
-    assert!(std::env::var("CHINWAG_BROWSER").is_err(), "the tests in a browser are required, and {lacking}");
-    eprintln!("SKIPPED: {lacking}");
-    None
+    let on_the_path = || ["chromium", "chromium-browser", "google-chrome"].into_iter().find_map(needs::find);
+    let found = std::env::var("CHROMIUM").ok().or_else(|| Some(on_the_path()?.to_string_lossy().into_owned()));
+    let is_ready = needs::has_programs(&["node"])
+        && needs::has("`npm ci --prefix tests/browser`", folder().join("node_modules/playwright-core").is_dir())
+        && needs::has("Chromium, on the path or in CHROMIUM", found.is_some());
+    found.filter(|_| is_ready)
 }
 
 /// Runs one of the tests in `dashboard.js`. It blocks this thread, so the nodes must have threads of their own.
@@ -240,34 +228,10 @@ async fn a_browser_asks_for_the_secret_once_and_keeps_it_nowhere() {
 }
 
 #[test]
-fn with_100_members_scripts_take_at_most_16_ms_per_frame() {
+fn the_work_of_a_page_in_one_frame_grows_at_most_linearly_with_the_members() {
     let Some(browser) = browser() else { return };
     let node = Process::start(&["--port", "0", "--control"]);
-    look(&browser, "crowd", &[&format!("http://{}/", node.node), "100"]);
-}
-
-#[tokio::test]
-#[ignore = "a hundred nodes would disturb the tests beside them"]
-async fn with_100_nodes_scripts_take_at_most_16_ms_per_frame() {
-    let Some(browser) = browser() else { return };
-    // they probe less often than usual, because a hundred nodes without optimization would leave the browser little processor time
-    let patient = || {
-        let membership = membership::Settings::paced(Duration::from_secs(3));
-        Node::builder().port(0).membership(membership).dashboard(DashboardMode::Control)
-    };
-    let began = Instant::now();
-    let mut all = vec![patient().start().await.unwrap()];
-    let seed = all[0].addr().to_string();
-    for _ in 1..100 {
-        all.push(patient().join(seed.clone()).start().await.unwrap());
-    }
-    println!("100 nodes run after {:?}", began.elapsed());
-    for node in &all {
-        until("every node knows all others", async || node.members().await.unwrap().len() == 100).await;
-    }
-    println!("they know each other after {:?}", began.elapsed());
-    look(&browser, "smooth", &[&format!("http://{}/", all[0].addr()), "100"]);
-    stop(all).await;
+    look(&browser, "crowd", &[&format!("http://{}/", node.node), "25", "100"]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod absences;
 mod accepted;
 mod application;
 mod bursts;
+mod by_key;
 mod choosing;
 mod clusters;
 mod corpora;
@@ -31,3 +32,4 @@ mod singleton;
 mod sink;
 #[path = "../support/mod.rs"]
 mod support;
+mod testbed;

@@ -6,12 +6,13 @@ pub mod hostile;
 pub mod logged;
 #[cfg(unix)]
 pub mod members;
-pub mod network;
+pub mod needs;
 pub mod process;
 pub mod program;
 pub mod shipped;
 #[cfg(unix)]
 pub mod terminal;
+pub mod views;
 
 use std::{
     future::Future,
@@ -135,6 +136,12 @@ pub fn wait_for<T>(mut look: impl FnMut() -> Result<T, String>) -> T {
 /// The number in an environment variable, so that a long run by hand is the same test.
 pub fn number(variable: &str, default: u64) -> u64 {
     std::env::var(variable).map_or(default, |number| number.parse().expect("a number"))
+}
+
+/// How long a caller may wait while others burden a node. There is no limit but the caller's [`PATIENCE`], unless a run by hand on
+/// an idle machine sets one: `CHINWAG_WAIT_MS=200 cargo test --release --test engines every_hostile`.
+pub fn longest_wait() -> Duration {
+    Duration::from_millis(number("CHINWAG_WAIT_MS", u64::MAX))
 }
 
 /// The kind of the error of a call that must fail.
