@@ -10,7 +10,7 @@
 //! a killed node       nodes that have joined through one seed: from SIGKILL until the last has removed it; the same for serf
 //! ```
 //!
-//! A second table has the everyday work of `support/work/`, beside Erlang and NATS.
+//! A second table has the everyday work of `support/work/`, beside Erlang and NATS, and a third one topics and shared values.
 //!
 //! Times are medians. The benchmark fails if a run fails, or writes to standard error. serf is left out unless it is on the
 //! path, or `CHINWAG_SERF` names it.
@@ -28,12 +28,12 @@ use std::{
 use formed::Up;
 use serde_json::Value as Json;
 use support::{
-    Cell, Options, Report,
-    bare::Role,
+    Options, Report,
     cluster::{Change, Cluster, Kind},
-    figure, median, none, proc,
+    median, proc,
     program::PROGRAM,
-    words, work,
+    role::Role,
+    row, work,
 };
 
 /// The pause before processes count as idle, and the time for which they are watched.
@@ -100,15 +100,8 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
     ]);
     report.table("rows", &["what", "chinwag", "beside", "its figure", "ratio"], &rows);
     work::compare(&mut report, &work::ROWS, quick).await;
+    work::sharing::compare(&mut report, quick).await;
     report
-}
-
-fn row(what: String, ours: f64, decimals: usize, beside: Option<(&str, f64)>) -> Vec<Cell> {
-    let beside = beside.map_or_else(
-        || [none(), none(), none()],
-        |(name, theirs)| [words(name), figure(theirs, decimals), figure(ours / theirs, 2)],
-    );
-    [words(what), figure(ours, decimals)].into_iter().chain(beside).collect()
 }
 
 /// The times of `chinwag up --once`, in milliseconds.

@@ -27,8 +27,8 @@ use std::{
 use chinwag::{Call, Gid, Node, NodeAddr};
 use futures_util::future::{join_all, try_join_all};
 use support::{
-    Cell, Options, Report, bare::Role, cluster::GROUP, count, figure, median, none, proc, program::PROGRAM, quantile,
-    reference, words,
+    Cell, Options, Report, cluster::GROUP, count, figure, median, none, proc, program::PROGRAM, quantile, reference,
+    role::Role, words,
 };
 
 /// The timeout for the start and the end of nodes.

@@ -17,7 +17,7 @@ use support::{
 struct Only(Option<String>);
 
 impl OwnOptions for Only {
-    const USAGE: &'static str = "[--only PART-OF-A-ROW]";
+    const USAGE: &'static str = "[--only PART-OF-A-ROW|topics]";
 
     fn take(&mut self, option: &str, arguments: &mut Arguments<'_>) -> Result<bool, String> {
         if option == "--only" {
@@ -35,6 +35,10 @@ fn main() -> ExitCode {
                 .into_iter()
                 .filter(|row| only.as_ref().is_none_or(|only| row.to_string().contains(only)))
                 .collect();
+            if only.as_deref() == Some("topics") {
+                work::sharing::compare(&mut report, quick).await;
+                return report;
+            }
             work::compare(&mut report, &rows, quick).await;
             if only.is_none() {
                 protected(&mut report, quick).await;

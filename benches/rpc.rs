@@ -44,10 +44,12 @@ use serde_json::json;
 use support::{
     Cell, Options, Report,
     actors::{self, Say},
-    bare::{Role, SECRET, echo},
+    bare::echo,
     count, figure,
     load::{Run, drive},
-    median, none, reference, share, words,
+    median, none, reference,
+    role::{Role, SECRET},
+    share, words,
 };
 use tokio::sync::mpsc;
 

@@ -27,11 +27,11 @@ use std::{cell::RefCell, pin::Pin, process::ExitCode, rc::Rc, sync::Arc, time::D
 
 use chinwag::{Answer, Call, Gid, HttpTransport, Limits, NodeAddr, Value, actors::transport::Transport};
 use support::{
-    Arguments, Cell, Common, OwnOptions, Report,
-    bare::Role,
-    count, figure,
+    Arguments, Cell, Common, OwnOptions, Report, count, figure,
     load::{Outcome, drive, offer},
-    none, number, proc, quantile, share, words,
+    none, number, proc, quantile,
+    role::Role,
+    share, words,
 };
 use tokio::sync::Semaphore;
 

@@ -47,7 +47,8 @@
 //!
 //! Settings and errors can gain fields and variants in a minor version. Of the crates that have no version 1 yet, only actix is part
 //! of the public interface: applications offer their own actors, by `actix::Addr` or `actix::Recipient`, and write their messages with
-//! `actix::Message` and `actix::Handler`. A new actix is therefore a new major version of this crate.
+//! `actix::Message` and `actix::Handler`. Subscriptions and changes implement the `Stream` of `futures` 0.3. A new version of either is
+//! therefore a new major version of this crate.
 
 mod about;
 mod bind;

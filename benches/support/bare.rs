@@ -13,9 +13,9 @@
 //! Both print their address, and end when their stdin ends, and so with their parent.
 
 use std::{
-    io::{BufRead, BufReader, Read, Write},
-    net::{SocketAddr, TcpListener},
-    process::{ChildStdout, Command, ExitCode, Stdio},
+    io::Read,
+    net::TcpListener,
+    process::ExitCode,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -23,9 +23,7 @@ use std::{
 use actix_web::{App, HttpResponse, HttpServer, web};
 use chinwag::{Node, Service};
 
-use super::program::OwnedChild;
-
-const ROLE: &str = "--role";
+use super::role::{ROLE, SECRET, announce};
 
 /// Runs the role that the arguments name, if they name one.
 pub fn role(arguments: &[String]) -> Option<ExitCode> {
@@ -44,16 +42,12 @@ pub fn role(arguments: &[String]) -> Option<ExitCode> {
         "signed" => node(Node::builder().secret(SECRET)),
         "member" => super::work::chinwag::member(rest),
         "subscriber" => super::work::nats::subscriber(rest),
+        "decoder" => super::work::nats::decoder(rest),
         "mounted" => application(false),
         "worker" => application(true),
         other => panic!("no role {other}"),
     }
     Some(ExitCode::SUCCESS)
-}
-
-pub fn announce(address: SocketAddr) {
-    let mut stdout = std::io::stdout();
-    let _ = writeln!(stdout, "{address}").and_then(|()| stdout.flush());
 }
 
 fn bare(bytes: usize) {
@@ -77,9 +71,6 @@ fn bare(bytes: usize) {
         server.await.expect("it serves");
     });
 }
-
-/// The secret of the nodes that sign their requests.
-pub const SECRET: &str = "c0ffee00c0ffee00c0ffee00";
 
 fn node(builder: chinwag::Builder) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -125,50 +116,4 @@ fn work() -> Service<()> {
         }
         true
     })
-}
-
-/// This program in a role, in a process of its own that ends when this is dropped.
-#[derive(Debug)]
-pub struct Role {
-    child: OwnedChild,
-    said: BufReader<ChildStdout>,
-}
-
-impl Role {
-    /// Starts the process without waiting.
-    pub fn start(role: &str, bytes: usize) -> Role {
-        Role::start_with(role, &[&bytes.to_string()])
-    }
-
-    /// Does the same for a role with arguments of its own.
-    pub fn start_with(role: &str, arguments: &[&str]) -> Role {
-        let program = std::env::current_exe().expect("this program");
-        let mut command = Command::new(program);
-        command.args([ROLE, role]).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.spawn().expect("it starts");
-        let said = BufReader::new(child.stdout.take().expect("its stdout"));
-        Role { child: child.into(), said }
-    }
-
-    /// Starts bare servers, one after another without waiting. Returns them, and the time until the last one listened.
-    pub fn start_bare(count: usize) -> (Vec<Role>, Duration) {
-        let began = Instant::now();
-        let mut bare: Vec<Role> = (0..count).map(|_| Role::start("bare", 64)).collect();
-        for process in &mut bare {
-            process.address();
-        }
-        (bare, began.elapsed())
-    }
-
-    /// Waits until the process listens, and returns its address.
-    pub fn address(&mut self) -> SocketAddr {
-        let mut line = String::new();
-        self.said.read_line(&mut line).expect("its address");
-        line.trim().parse().expect("an address")
-    }
-
-    /// The ID of the process.
-    pub fn id(&self) -> u32 {
-        self.child.id()
-    }
 }

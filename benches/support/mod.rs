@@ -14,6 +14,7 @@ pub mod proc;
 #[path = "../../tests/support/program.rs"]
 pub mod program;
 pub mod reference;
+pub mod role;
 pub mod work;
 
 use std::{fmt::Display, ops::RangeInclusive, process::ExitCode, str::FromStr};
@@ -252,4 +253,13 @@ pub fn quantile(figures: &[f64], share: f64) -> f64 {
     figures.sort_by(f64::total_cmp);
     let last = figures.len().saturating_sub(1);
     figures.get(((last as f64) * share).round() as usize).copied().unwrap_or(f64::NAN)
+}
+
+/// A row with a figure, and another one beside it with their ratio.
+pub fn row(what: String, ours: f64, decimals: usize, beside: Option<(&str, f64)>) -> Vec<Cell> {
+    let beside = beside.map_or_else(
+        || [none(), none(), none()],
+        |(name, theirs)| [words(name), figure(theirs, decimals), figure(ours / theirs, 2)],
+    );
+    [words(what), figure(ours, decimals)].into_iter().chain(beside).collect()
 }

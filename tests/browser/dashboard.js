@@ -86,6 +86,7 @@ const tests = {
     await until(page, () => document.querySelector("#rate").textContent !== "0" && document.querySelector("#tail").textContent.endsWith("s"));
     await shows("#holds", "http.connections", "gossip.performing");
     await shows("#services", "math", "double", "timer, every 60 min", "inventory", `offered by ${viewer}`);
+    await shows("#sharing", "town");
     await shows("#agreement", `Disagreement: ${viewer} sees ${seen} as failed, most others as alive`);
     await picture(page, "panels");
     await page.click("#services button");

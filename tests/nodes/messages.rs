@@ -147,3 +147,37 @@ fn a_link_passes_nginx() {
         send_in_order(here.recipient(there.addr(), "sink", "note"), sink).await;
     });
 }
+
+#[test]
+fn topics_values_and_addresses_work_in_a_plain_tokio_program() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let double = chinwag::AnyOffer::from_fn("sink", ["note"], async |_| Ok(7.into()));
+        let one = Node::builder().port(0).group("chat").offer(double).start().await.unwrap();
+        let two = Node::builder().port(0).group("chat").join(one.addr().authority()).start().await.unwrap();
+        two.joined().await.unwrap();
+        let mut messages = two.group("chat").topic::<u32>("room").messages().await.unwrap();
+        let (room, map) = (one.group("chat").topic::<u32>("room"), one.group("chat").map::<u32, u32>("map"));
+        let mut changes = two.group("chat").map::<u32, u32>("map").watch();
+        // this thread has no timers either
+        let publishing = std::thread::spawn(move || {
+            tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+                for number in 0..20_000 {
+                    room.publish(number).await.unwrap();
+                }
+                map.set(1_u32, 2).await.unwrap();
+            });
+        });
+        for number in 0..20_000 {
+            assert_eq!(messages.next().await, Some(Ok(number)));
+        }
+        assert_eq!(changes.next().await, Some(chinwag::MapChange::Set(1, 2)));
+        publishing.join().unwrap();
+        let sink = two.group("chat").actor::<Note>("sink", "note");
+        sink.offered().await.unwrap();
+        assert_eq!(tokio::spawn(sink.any().send(Note(0, Vec::new()))).await.unwrap().unwrap(), 7);
+        two.stop().await;
+        assert_eq!((messages.next().await, changes.next().await), (None, None));
+        one.stop().await;
+    });
+}

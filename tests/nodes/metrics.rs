@@ -109,11 +109,18 @@ async fn clients_that_may_read_a_node_may_read_its_figures() {
     let asks = |header: &str| scrape(to, header).0;
     assert!(asks("").starts_with("HTTP/1.1 401"));
     assert!(asks(&format!("Authorization: Bearer {READERS}\r\n")).starts_with("HTTP/1.1 200"));
-    // the secret of the cluster must not travel in the open, so that nobody gets used to it
-    assert!(asks(&format!("Authorization: Bearer {CLUSTER}\r\n")).starts_with("HTTP/1.1 401"));
     assert!(asks("Authorization: Bearer 5f2c7be0a1d94c3e5f2c7be0a1d94c3f\r\n").starts_with("HTTP/1.1 401"));
-    let call = format!("PUT /local/status/get HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {READERS}\r\n\r\n");
-    assert!(raw(to, call.as_bytes()).starts_with("HTTP/1.1 401"), "it is good for nothing else");
+    // on loopback, a token gives the rights of its secret, but never those of a node
+    let call = |line: &str, secret: &str| {
+        let head = format!("{line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: bearer {secret}\r\n");
+        raw(to, format!("{head}Content-Length: 5\r\n\r\n[\"a\"]").as_bytes())
+    };
+    assert!(call("POST /all/counters/add", CLUSTER).ends_with("[null,1]"));
+    for (line, secret) in
+        [("POST /all/counters/add", READERS), ("GET /all/maps/watch?map=a", READERS), ("POST /comm/feed", CLUSTER)]
+    {
+        assert!(call(line, secret).contains("Forbidden"), "{line}");
+    }
     node.stop().await;
     fs::remove_file(readers).unwrap();
 }

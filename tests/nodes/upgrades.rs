@@ -100,6 +100,11 @@ fn answer(
         if !stated.is_superset(&required) {
             return Err(format!("{method} has the keys {stated:?}, and version 1 expects {required:?}"));
         }
+        // a newcomer takes the id of the cluster from the request by which its seed dials back
+        let request = wire::decode_arguments(&body, &Limits::default()).unwrap();
+        if let Some(id) = request.values[0].get("cluster").and_then(Value::as_str) {
+            id.clone_into(&mut cluster.lock().unwrap());
+        }
         let known = exchanges.iter().rfind(|exchange| exchange.to == "old" && exchange.method == method).unwrap();
         let answer = known.answer.replace(CLUSTER, &cluster.lock().unwrap());
         let length = answer.len();

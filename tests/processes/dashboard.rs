@@ -137,7 +137,7 @@ fn folder() -> PathBuf {
 
 /// The browser, if there is one and Node.js can drive it.
 #[track_caller]
-fn browser() -> Option<String> {
+pub(crate) fn browser() -> Option<String> {
     let on_the_path = || ["chromium", "chromium-browser", "google-chrome"].into_iter().find_map(needs::find);
     let found = std::env::var("CHROMIUM").ok().or_else(|| Some(on_the_path()?.to_string_lossy().into_owned()));
     let is_ready = needs::has_programs(&["node"])
@@ -148,8 +148,13 @@ fn browser() -> Option<String> {
 
 /// Runs one of the tests in `dashboard.js`. It blocks this thread, so the nodes must have threads of their own.
 fn look(browser: &str, test: &str, arguments: &[&str]) {
+    browse(&[&["dashboard.js", browser, test], arguments].concat());
+}
+
+/// Runs a script in `tests/browser`, which must succeed.
+pub(crate) fn browse(arguments: &[&str]) {
     let mut command = Command::new("node");
-    command.current_dir(folder()).args(["dashboard.js", browser, test]).args(arguments).stdin(Stdio::null());
+    command.current_dir(folder()).args(arguments).stdin(Stdio::null());
     let done = command.output().unwrap();
     let said = [done.stdout, done.stderr].map(|text| process::text(&text)).concat();
     assert!(done.status.success(), "{said}");
@@ -198,6 +203,7 @@ async fn a_page_shows_calls_queues_services_timers_offers_tags_and_disagreements
     for command in [
         &["groups", "put", "town", members[0], members[1], members[2]][..],
         &["gossip", "send", "town", "status", "get", "sid"],
+        &["counter", "town", "visits", "--add", "1"],
     ] {
         let done = process::run(&[command, &["--connect", &at]].concat());
         assert!(done.status.success(), "{command:?}: {}", process::text(&done.stderr));

@@ -3,6 +3,7 @@
 
 mod auth;
 mod chaos;
+mod chat;
 mod console;
 mod course;
 mod dashboard;
@@ -19,6 +20,7 @@ mod prompt;
 mod reload;
 mod restarts;
 mod screens;
+mod sharing;
 mod shop;
 mod stored;
 #[path = "../support/mod.rs"]

@@ -59,7 +59,7 @@ fn prints(command: &str, columns: u16, expected: &str) {
 }
 
 /// Runs a command that must succeed, and returns what it prints.
-fn succeeds(command: &str) -> String {
+pub(crate) fn succeeds(command: &str) -> String {
     let printed = typed(command, 120);
     assert_eq!(printed.code, Some(0), "{command}: {}{}", printed.out, printed.err);
     printed.out

@@ -91,7 +91,8 @@ impl Machine {
         let life = memory.begin(&mut state.entries, at, now);
         let (at_a_time, is_late) = (state.at_a_time, std::mem::take(&mut state.is_late));
         drop(state);
-        let durable = Durable { memory, epoch: now as i64 * 1_000, storage: Arc::new(self.clone()) };
+        let durable =
+            Durable { memory, values: Default::default(), epoch: now as i64 * 1_000, storage: Arc::new(self.clone()) };
         network.start_prepared(at, life, membership, |environment| {
             environment.settings.messages_in_flight = at_a_time.unwrap_or(environment.settings.messages_in_flight);
             environment.durable = Some(durable);

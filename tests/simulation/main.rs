@@ -24,6 +24,7 @@ mod order;
 mod partitions;
 mod resting;
 mod seeds;
+mod sharing;
 mod simulate;
 mod simulator;
 mod singleton;

@@ -165,6 +165,19 @@ fn a_slow_member_misses_no_rumor_because_the_origin_waits() {
 }
 
 #[test]
+fn a_call_of_gossip_send_waits_for_a_stalled_member_and_does_not_fail() {
+    with_sinks(retaining(16), 3, async |net, sinks| {
+        net.pause(2);
+        let (group, began) = (net.node(0).with_deadline(Duration::from_millis(200)).group(net.group()), net.now());
+        for number in 0..20 {
+            let _ =
+                group.gossip().send((Note(number, Vec::new()),), &chinwag::Remote::new("sink", "note")).await.unwrap();
+        }
+        assert!(net.now() - began > Duration::from_secs(1) && net.until(MINUTE, |_| sinks[1].has_all(20)).await);
+    });
+}
+
+#[test]
 fn a_member_that_drains_performs_the_rumors_that_wait_for_an_earlier_one() {
     with_sinks(Simulation::new(7), 2, async |net, sinks| {
         // rumors for another actor do not wait in the same outbox

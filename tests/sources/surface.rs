@@ -17,6 +17,9 @@ const LIBRARIES: [&str; 4] = ["protocol", "actors", "src", "simulation"];
 /// Crates before version 1 whose types may be public: applications offer the actors and messages of `actix` to other nodes.
 const PUBLIC: [&str; 1] = ["actix"];
 
+/// The trait of such a crate that public types may implement: every library that takes a stream takes this one.
+const STREAM: &str = "Stream";
+
 /// Structs that are configurations under other names.
 const CONFIGURATIONS: [&str; 4] = ["Environment", "Heap", "Launched", "CallContext"];
 
@@ -155,6 +158,7 @@ impl Named<'_> {
             && let syn::Type::Path(implements) = &*item.self_ty
             && implements.path.segments.last().is_some_and(|name| self.public.contains(&name.ident.to_string()))
             && !is_hidden(&item.attrs)
+            && !of.is_ident(STREAM)
         {
             self.visit_path(of);
         }

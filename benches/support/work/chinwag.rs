@@ -1,21 +1,29 @@
 //! The work on chinwag nodes.
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     path::{Path, PathBuf},
+    rc::Rc,
     time::{Duration, Instant, SystemTime},
 };
 
 use actix::{Actor, Context, Handler, Message, MessageResult};
-use chinwag::{Builder, GroupActor, Node, Offer, RemoteMessage, TlsFiles};
-use futures_util::future::join_all;
+use chinwag::{Builder, CallError, GroupActor, MapChange, Node, Offer, RemoteMessage, Scope, Service, TlsFiles};
+use futures_util::{
+    StreamExt as _,
+    future::{join_all, try_join_all},
+    stream::select_all,
+};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde::{Deserialize, Serialize};
 
-use super::{Load, Protection, Row};
+use super::{
+    Load, Protection, Row,
+    subscriber::{Had, Said},
+};
 use crate::support::{
-    bare::{Role, SECRET, announce},
     median, proc,
+    role::{Role, SECRET, announce},
 };
 
 #[derive(Clone, Default, Message, Serialize, Deserialize)]
@@ -83,13 +91,48 @@ impl Handler<Ask> for Sink {
     }
 }
 
+/// A service that subscribes and watches when it is told to, and says what it has had since.
+fn listener() -> Service<Rc<RefCell<Had>>> {
+    let subscribe = |had: &mut Rc<RefCell<Had>>, scope: Scope, (topics, awaited): (Vec<String>, u64)| {
+        *had = Rc::default();
+        let (had, group) = (had.clone(), scope.node().group("work"));
+        async move {
+            let mut messages =
+                select_all(try_join_all(topics.into_iter().map(|name| group.topic::<Said>(name).messages())).await?);
+            actix::spawn(async move {
+                while had.borrow().count < awaited {
+                    let said = messages.next().await.unwrap().unwrap();
+                    had.borrow_mut().take(&said, awaited);
+                }
+            });
+            Ok::<_, CallError>(())
+        }
+    };
+    let watch = |had: &mut Rc<RefCell<Had>>, scope: Scope, ()| {
+        *had = Rc::default();
+        let (had, map) = (had.clone(), scope.node().group("work").map::<String, Said>("watched"));
+        let mut changes = map.watch();
+        actix::spawn(async move {
+            while let Some(MapChange::Set(_, said)) = changes.next().await {
+                had.borrow_mut().take(&said, 0);
+            }
+        });
+        async move { map.synced().await }
+    };
+    Service::new("listener", |_| Rc::default())
+        .async_method("subscribe", subscribe)
+        .async_method("watch", watch)
+        .method("had", |had, ()| had.borrow().clone())
+}
+
 /// A node with the actor. `protection` is `none`, `secret`, or the folder of the files for TLS.
-fn node(protection: &str) -> Builder {
+pub(super) fn node(protection: &str) -> Builder {
     let offer = Offer::supervised("sink", |_| Sink::default())
         .handles::<Work>("work")
         .handles::<Note>("note")
         .handles::<Ask>("ask");
-    let (builder, folder) = (Node::builder().port(0).group("work").offer(offer), Path::new(protection));
+    let (builder, folder) =
+        (Node::builder().port(0).group("work").offer(offer).service(listener()), Path::new(protection));
     match protection {
         "none" => builder,
         "secret" => builder.secret(SECRET),
@@ -142,14 +185,13 @@ pub async fn measure(row: Row, protection: Protection, time: Duration) -> (f64, 
         Row::One(_) => (cluster.one_message(time).await, None),
         Row::Call(_) => (cluster.call().await, None),
     };
-    drop(cluster.members);
-    cluster.driver.stop().await;
+    cluster.stop().await;
     measured
 }
 
 /// A node in this process, and the processes of the others.
 pub struct Cluster {
-    driver: Node,
+    pub(super) driver: Node,
     members: Vec<Role>,
     sent: Cell<u64>,
 }
@@ -172,6 +214,11 @@ impl Cluster {
         // the members learn of each other, too
         tokio::time::sleep(Duration::from_millis(20) * nodes as u32).await;
         cluster
+    }
+
+    pub async fn stop(self) {
+        drop(self.members);
+        self.driver.stop().await;
     }
 
     fn actor<M: RemoteMessage>(&self, method: &str) -> GroupActor<M> {
@@ -252,7 +299,7 @@ impl Cluster {
         }
     }
 
-    async fn one_message(&self, time: Duration) -> f64 {
+    pub(super) async fn one_message(&self, time: Duration) -> f64 {
         self.stream(2 * time).await;
         let (notes, mut times) = (self.actor::<Note>("note"), Vec::new());
         notes.providers().await.unwrap();

@@ -15,6 +15,8 @@
 pub mod chinwag;
 mod erlang;
 pub mod nats;
+pub mod sharing;
+mod subscriber;
 
 use std::{fmt, time::Duration};
 
