@@ -1,13 +1,6 @@
 //! What applications use. The crate `chinwag` has all of it at its root.
 
-pub use chinwag_protocol::{
-    self as protocol,
-    call::{Aggregate, Answer, Call, CallError, ErrorKind, GroupReply, Performed, Remote},
-    group::GroupConfig,
-    identity::{Gid, Nid, NodeAddr, Sid},
-    value::Value,
-    wire::Limits,
-};
+pub use chinwag_protocol::prelude::*;
 
 pub use crate::{
     self as actors,
@@ -15,7 +8,7 @@ pub use crate::{
     local::membership::{self, Event, Events},
     offer::{
         AllMembers, AnyOffer, GroupActor, Idempotent, Incoming, Named, Offer, OfferChanges, OneMember, Provider,
-        RemoteMessage, RemoteRecipient, Scoped, Singleton, Term,
+        Reducible, RemoteMessage, RemoteRecipient, Scoped, Singleton, Term,
     },
     script::Script,
     service::{Scope, Service},

@@ -1,7 +1,8 @@
 //! How a service is written in Rust: named methods over a state that an actor holds.
 //!
 //! ```
-//! use chinwag_actors::service::Service;
+//! # use chinwag_actors::prelude as chinwag;
+//! use chinwag::Service;
 //!
 //! let counter = Service::new("counter", |_| 0_u64)
 //!     .method("count", |n: &mut u64, ()| { *n += 1; *n })
@@ -52,8 +53,8 @@ use crate::{
 /// inherit the deadline of that call.
 ///
 /// ```
-/// use chinwag_actors::service::{Scope, Service};
-/// use chinwag_protocol::call::CallError;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{CallError, Scope, Service};
 /// let census = Service::new("census", |_| ()).async_method("size", |_: &mut (), scope: Scope, ()| async move {
 ///     let members = scope.node().group("all").members().await?;
 ///     Ok::<_, CallError>(members.len() as u64)
@@ -83,7 +84,8 @@ impl Scope {
     /// The node that the service runs on.
     ///
     /// ```
-    /// use chinwag_actors::service::{Scope, Service};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Scope, Service};
     /// // the state starts with the node's identifier
     /// let named = Service::new("named", |scope: &Scope| scope.node().sid().to_string());
     /// # let _ = named.method("get", |sid: &mut String, ()| sid.clone());
@@ -95,7 +97,8 @@ impl Scope {
     /// The name of the group that the instance belongs to, or `local` for a service of the node itself.
     ///
     /// ```
-    /// use chinwag_actors::service::{Scope, Service};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Scope, Service};
     /// let named = Service::new("named", |scope: &Scope| scope.gid().clone());
     /// # let _ = named.method("get", |gid: &mut chinwag_protocol::identity::Gid, ()| gid.to_string());
     /// ```
@@ -107,8 +110,8 @@ impl Scope {
     /// program makes itself.
     ///
     /// ```
-    /// use chinwag_actors::service::{Scope, Service};
-    /// use chinwag_protocol::call::CallError;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{CallError, Scope, Service};
     /// let mirror = Service::new("mirror", |_| ()).async_method("address", |_: &mut (), scope: Scope, ()| async move {
     ///     Ok::<_, CallError>(scope.peer().map(|peer| peer.to_string()))
     /// });
@@ -127,8 +130,8 @@ impl Scope {
     /// has one; a call of this program has none.
     ///
     /// ```
-    /// use chinwag_actors::service::{Scope, Service};
-    /// use chinwag_protocol::call::CallError;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{CallError, Scope, Service};
     /// let audit = Service::new("audit", |_| ()).async_method("note", |_: &mut (), scope: Scope, (what,): (String,)| async move {
     ///     println!("{}: {what}", scope.request_id().unwrap_or("this program"));
     ///     Ok::<_, CallError>(())
@@ -143,8 +146,8 @@ impl Scope {
     /// the scope pass it on.
     ///
     /// ```
-    /// use chinwag_actors::service::{Scope, Service};
-    /// use chinwag_protocol::call::CallError;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{CallError, Scope, Service};
     /// let traced = Service::new("traced", |_| ()).async_method("trace", |_: &mut (), scope: Scope, ()| async move {
     ///     Ok::<_, CallError>(scope.trace().map(|parent| parent.trace_id()))
     /// });
@@ -157,8 +160,8 @@ impl Scope {
     /// The header `tracestate` of the answered call, which is passed on with its [trace](Scope::trace).
     ///
     /// ```
-    /// use chinwag_actors::service::{Scope, Service};
-    /// use chinwag_protocol::call::CallError;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{CallError, Scope, Service};
     /// let traced = Service::new("traced", |_| ()).async_method("state", |_: &mut (), scope: Scope, ()| async move {
     ///     Ok::<_, CallError>(scope.trace_state().map(str::to_owned))
     /// });
@@ -181,8 +184,8 @@ impl Scope {
     /// The group that the instance belongs to.
     ///
     /// ```
-    /// use chinwag_actors::service::{Scope, Service};
-    /// use chinwag_protocol::call::CallError;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{CallError, Scope, Service};
     /// // as a distributed service, it counts the members of the group that it is called on
     /// let census = Service::new("census", |_| ()).async_method("size", |_: &mut (), scope: Scope, ()| async move {
     ///     Ok::<_, CallError>(scope.group().members().await?.len() as u64)
@@ -199,7 +202,8 @@ type Method<S> = Arc<dyn Fn(&mut S, Scope, Vec<Value>, &str) -> Response + Send 
 /// The definition of a service: how its state starts, and its methods.
 ///
 /// ```
-/// use chinwag_actors::service::Service;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::Service;
 /// let counter = Service::new("counter", |_| 0_u64).method("count", |n: &mut u64, ()| { *n += 1; *n });
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
@@ -231,7 +235,8 @@ impl<S: 'static> Service<S> {
     /// Returns a service without methods. `make` constructs its state: when the service is installed, and again if it panics.
     ///
     /// ```
-    /// use chinwag_actors::service::Service;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Service;
     /// let counter = Service::new("counter", |_| 0_u64);
     /// assert_eq!(counter.name(), "counter");
     /// ```
@@ -252,7 +257,8 @@ impl<S: 'static> Service<S> {
     /// Adds a method that cannot fail.
     ///
     /// ```
-    /// use chinwag_actors::service::Service;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Service;
     /// let counter = Service::new("counter", |_| 0_u64)
     ///     .method("add", |n: &mut u64, (by,): (u64,)| { *n += by; *n });
     /// # let _ = counter;
@@ -273,7 +279,8 @@ impl<S: 'static> Service<S> {
     /// kind. Either way, the caller learns that the method was [performed](CallError::performed).
     ///
     /// ```
-    /// use chinwag_actors::service::Service;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Service;
     /// let account = Service::new("account", |_| 10_u64).try_method("pay", |balance: &mut u64, (price,): (u64,)| {
     ///     *balance = balance.checked_sub(price).ok_or("the balance is too low")?;
     ///     Ok::<_, &str>(*balance)
@@ -298,8 +305,8 @@ impl<S: 'static> Service<S> {
     /// Adds a method that waits for other services or timers. The method takes what it needs of the state before it waits.
     ///
     /// ```
-    /// use chinwag_actors::service::{Scope, Service};
-    /// use chinwag_protocol::call::CallError;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{CallError, Scope, Service};
     /// let proxy = Service::new("proxy", |_| ()).async_method("served", |_: &mut (), scope: Scope, ()| async move {
     ///     let served = scope.node().group("all").status().counts().await?;
     ///     Ok::<_, CallError>(served.value)
@@ -354,7 +361,8 @@ fn reply_of<R: Serialize, E: Into<CallError>>(result: Result<R, E>) -> Reply {
 /// The definition of a service without the type of its state, as a node keeps it.
 ///
 /// ```
-/// use chinwag_actors::service::{AnyService, Service};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{Service, actors::service::AnyService};
 /// let services: Vec<AnyService> = vec![
 ///     Service::new("counter", |_| 0_u64).into(),
 ///     Service::new("notes", |_| Vec::<String>::new()).into(),
@@ -391,7 +399,8 @@ impl AnyService {
     /// The names of the methods.
     ///
     /// ```
-    /// use chinwag_actors::service::{AnyService, Service};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Service, actors::service::AnyService};
     /// let counter = Service::new("counter", |_| 0_u64).method("count", |n: &mut u64, ()| { *n += 1; *n });
     /// assert_eq!(AnyService::from(counter).methods(), ["count"]);
     /// ```
@@ -446,7 +455,8 @@ impl NodeHandle {
     /// [`ErrorKind::Reserved`](chinwag_protocol::call::ErrorKind::Reserved) if a built-in service has the name.
     ///
     /// ```
-    /// use chinwag_actors::service::Service;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Service;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));

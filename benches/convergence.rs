@@ -1,17 +1,24 @@
-//! Measures one rumor to all nodes of one process: `cargo bench --bench convergence -- [--json] [--quick] [--most N]`.
+//! Measures gossip and calls on groups in the simulator: `cargo bench --bench convergence -- [--json] [--quick] [--most N]`.
 //!
-//! It runs 100 nodes with every fan-out function and overlay, then the default with 1,000 and 10,000 nodes, and with
-//! 100,000 if `--most 100000` is given. A time is that of one run, with the start and the end of its nodes. The memory
-//! is the peak of the process during the runs, if the system reports it.
+//! It compares the protocols at 100 nodes, runs 100 nodes with every fan-out function and overlay, and reproduces a workload of the Gossip
+//! Glomers challenges. Then come rumors and sums with 1,000 and 10,000 nodes, and with 100,000 if `--most 100000` is given. A wall time
+//! is that of one run, with the start and the end of its nodes. The memory is the peak of the process, if the system reports it.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod support;
 
-use std::{process::ExitCode, time::Instant};
+use std::{
+    process::ExitCode,
+    time::{Duration, Instant},
+};
 
-use chinwag::protocol::fanout::Fanout;
-use chinwag_simulation::{Overlay, spread::Spread};
+use chinwag::{Answer, GroupConfig, Remote, Service, protocol::fanout::Fanout};
+use chinwag_simulation::{
+    GROUP, Latency, Overlay, Simulation, SimulationError,
+    protocols::{Flood, Push, PushPull},
+    spread::{Percentiles, Run, Spread},
+};
 use support::{Cell, Options, Report, count, figure, none, words};
 
 /// The number of runs with 100 nodes. A tenfold number of nodes takes a tenth of the runs.
@@ -35,11 +42,111 @@ fn measure(options: Options) -> Report {
     }
     rows.extend(fanouts.iter().map(|fanout| row(128, Overlay::Hypercube, *fanout, runs)));
     let larger = [1_000, 10_000, 100_000].into_iter().filter(|nodes| *nodes <= most);
-    rows.extend(larger.map(|nodes| row(nodes, Overlay::Clique, Fanout::Log, runs)));
+    rows.extend(larger.clone().map(|nodes| row(nodes, Overlay::Clique, Fanout::Log, runs)));
     let mut report = Report::new("convergence");
+    report.line(
+        "a rumor of 4 kB to 100 nodes; the time is the median of the complete runs; requests and payload bytes by node",
+    );
+    report.table(
+        "protocols",
+        &["loss", "protocol", "reached %", "complete", "latencies", "requests", "payload kB"],
+        &protocols(2 * runs),
+    );
+    report.line("25 nodes, 100 ms a message, 100 operations a second for 20 s, half of them local reads; answers count as messages");
+    let broadcasts = ["log", "3", "all"].map(broadcasts);
+    report.table("broadcasts", &["fan-out", "messages per operation", "median ms", "most ms"], &broadcasts);
+    report.line("one rumor and one sum, 25 ms a message; with faults, 1% of the members are dead, half of them silent, and 1% is lost");
+    let sums: Vec<_> = larger.flat_map(|nodes| [sum(nodes, false), sum(nodes, true)]).collect();
+    report.table("sums", &["nodes", "faults", "virtual ms", "exact", "wall s", "MB"], &sums);
     report.line("a rumor of 4 kB to all nodes of one process, over 1 ms a message and without loss; payloads and requests by node");
     report.table("runs", &COLUMNS, &rows);
     report
+}
+
+fn protocols(runs: u64) -> Vec<Vec<Cell>> {
+    type Runner = fn(&Spread, u64) -> Result<Run, SimulationError>;
+    let protocols: [(&str, Runner); 4] = [
+        ("chinwag", |spread, run| spread.run(run, false)),
+        ("push", |spread, run| spread.run_protocol(&Push, run)),
+        ("push-pull", |spread, run| spread.run_protocol(&PushPull, run)),
+        ("flood", |spread, run| spread.run_protocol(&Flood, run)),
+    ];
+    let row = |loss: f64, (name, runner): (&str, Runner)| {
+        let mut spread = Spread::new(100);
+        spread.loss = loss;
+        let done: Vec<Run> = (0..runs).map(|run| runner(&spread, run).expect("a network that can be")).collect();
+        let report = spread.report(&done, Duration::ZERO);
+        vec![
+            words(format!("{:.0}%", loss * 100.0)),
+            words(name),
+            figure(report.coverage * 100.0, 2),
+            words(format!("{} of {runs}", report.runs - report.incomplete_runs)),
+            report.convergence_latencies.map_or_else(none, |times| figure(times.p50, 0)),
+            figure(report.requests_per_node, 1),
+            figure(report.payloads_per_node * spread.payload_bytes as f64 / 1_000.0, 1),
+        ]
+    };
+    [0.0, 0.1, 0.3].into_iter().flat_map(|loss| protocols.map(|protocol| row(loss, protocol))).collect()
+}
+
+/// Our reproduction of the efficient broadcast of the Gossip Glomers challenges. A read is local, and costs no message.
+fn broadcasts(fanout: &str) -> Vec<Cell> {
+    const WRITES: usize = 1_000;
+    let group = GroupConfig::new(GROUP.parse().expect("a name")).with("subset", fanout);
+    let simulation = Simulation::new(1).nodes(25).without_scripts().latency(Latency::Constant(100)).group(group);
+    let measured = simulation.run(async |net| {
+        let (before, mut sent) = (net.counts(), Vec::new());
+        for number in 0..WRITES {
+            sent.push((number.to_string(), net.now()));
+            net.tell(number * 7 % net.len(), &number.to_string());
+            net.advance(Duration::from_millis(20)).await;
+        }
+        let mut times = Vec::new();
+        for (message, at) in sent {
+            assert!(net.until_all_heard(&message, Duration::from_secs(60)).await, "{message} is lost");
+            times.extend(net.reach(&message).curve.last().map(|(last, _)| (*last - at).as_secs_f64() * 1_000.0));
+        }
+        times.sort_by(f64::total_cmp);
+        let (messages, times) = (2 * net.counts().since(before).requests, Percentiles::of(&times).expect("times"));
+        vec![
+            words(fanout),
+            figure(messages as f64 / (2 * WRITES) as f64, 1),
+            figure(times.p50, 0),
+            figure(times.max, 0),
+        ]
+    });
+    measured.expect("a network that can be")
+}
+
+fn sum(nodes: usize, has_faults: bool) -> Vec<Cell> {
+    forget_peak();
+    let (began, one) = (Instant::now(), Service::new("job", |_| ()).method("one", |(), ()| 1));
+    let simulation = Simulation::new(1).nodes(nodes).without_scripts().latency(Latency::Constant(25)).service(one);
+    let measured = simulation.run(async |net| {
+        net.tell(0, "it rains");
+        assert!(net.until_all_heard("it rains", Duration::from_secs(60)).await);
+        let dead: Vec<usize> = (1..nodes).step_by(100).filter(|_| has_faults).collect();
+        dead.iter().for_each(|node| if node % 200 == 1 { net.crash(*node) } else { net.vanish(*node) });
+        net.set_loss(if has_faults { 0.01 } else { 0.0 }).expect("a share");
+        let (sent, town) = (net.now(), net.node(0).with_deadline(Duration::from_secs(3)).group(GROUP));
+        let arguments = ([(); 0], Remote::new("job", "one").to_value(), serde_json::json!({"reduce": "sum"}));
+        let answer = town.call_untyped("comm", "send", arguments).await.expect("an answer");
+        let (time, members) = (net.now() - sent, town.members().await.expect("members"));
+        let Answer::Group { errors, value } = answer else { panic!("not the answer of a group") };
+        let is_missed =
+            |node: &usize| members.sid_of(&net.addr(*node).key()).is_some_and(|sid| errors.contains_key(sid));
+        (
+            time,
+            value.as_f64() == Some((nodes - dead.len()) as f64)
+                && errors.len() == dead.len()
+                && dead.iter().all(is_missed),
+        )
+    });
+    let ((time, is_exact), yes) =
+        (measured.expect("a network that can be"), |holds| words(if holds { "yes" } else { "no" }));
+    let memory = peak().map_or_else(none, |megabytes| figure(megabytes, 0));
+    let wall = figure(began.elapsed().as_secs_f64(), 2);
+    vec![count(nodes as u64), yes(has_faults), count(time.as_millis() as u64), yes(is_exact), wall, memory]
 }
 
 fn row(nodes: usize, overlay: Overlay, fanout: Fanout, most_runs: u64) -> Vec<Cell> {

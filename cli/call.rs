@@ -5,7 +5,11 @@
 
 use chinwag::{
     Answer, Call, CallError, ErrorKind, Gid, Remote, Value,
-    protocol::{value::Object, wire},
+    protocol::{
+        tree::{MOST_DIRECT, Reduce},
+        value::Object,
+        wire,
+    },
 };
 use clap::Args;
 use futures_util::{Stream, StreamExt as _};
@@ -28,6 +32,7 @@ const SUMMED: [&str; 3] = ["counts", "heapTotal", "heapUsed"];
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag call local status get load
+  chinwag call all status get heapUsed --reduce max
   chinwag call town comm send '[21]' '{service: \"math\", method: \"double\"}'
   chinwag call shop inventory reserve '{item: \"nut\", count: 2}' --with zone=b")]
 pub(super) struct CallArgs {
@@ -43,25 +48,34 @@ pub(super) struct CallArgs {
     /// Call only members with this tag; may be repeated
     #[arg(long = "with", value_name = "TAG=VALUE", value_parser = values::tags)]
     with: Vec<values::List<(String, Value)>>,
+    /// Print one value for all members: sum, min, max, or count for how many gave each answer
+    #[arg(long, value_name = "HOW", value_parser = values::word::<Reduce>)]
+    reduce: Option<Reduce>,
     #[command(flatten)]
     connect: ConnectArgs,
 }
 
 /// Prints the answer as JSON on stdout, and failures on stderr.
 pub(super) async fn run(args: CallArgs) -> Result<(), Failure> {
-    let CallArgs { gid, service, method, args, with, connect } = args;
+    let CallArgs { gid, service, method, args, with, reduce, connect } = args;
     let (arguments, with) = (arguments(&args)?, with.concat());
     typed::check_group_options(&service, &method, &arguments).map_err(Failure::Misuse)?;
     let json = connect.json;
     let client = Client::new(connect)?;
     let mut call = Call::new(gid, service, method, arguments);
+    if let Some(reduce) = reduce {
+        return print_reduced(&client, call, with, reduce, json).await;
+    }
     if let Some((remote, message)) = for_each_member(&call, !with.is_empty()) {
         let targets = if with.is_empty() {
             cluster::targets(&client, &call.gid).await?
         } else {
             cluster::targets_with(&client, &call.gid, &cluster::members(&client).await?, &with).await?
         };
-        if let Some(done) = print_each(cluster::ask_each(&client, targets, &remote, &message), json).await? {
+        // the node reaches a large group faster by its tree
+        if (targets.len() <= MOST_DIRECT || !with.is_empty())
+            && let Some(done) = print_each(cluster::ask_each(&client, targets, &remote, &message), json).await?
+        {
             return done;
         }
     }
@@ -80,6 +94,43 @@ pub(super) async fn run(args: CallArgs) -> Result<(), Failure> {
             }
         }
     }
+}
+
+/// Makes the call on every member, and prints one value.
+async fn print_reduced(
+    client: &Client,
+    call: Call,
+    with: Vec<(String, Value)>,
+    reduce: Reduce,
+    json: bool,
+) -> Result<(), Failure> {
+    if call.gid.is_local() {
+        return Err(Failure::Misuse("--reduce is for the members of a group; name one, such as all".to_owned()));
+    }
+    let own = || (Remote::new(call.service.clone(), call.method.clone()), call.arguments.clone());
+    let (remote, message) = for_each_member(&call, true).unwrap_or_else(own);
+    let options = Object::from_iter([
+        ("reduce", Value::from(reduce.to_string())),
+        ("with", with.into_iter().collect::<Object>().into()),
+    ]);
+    let arguments = vec![message.into(), remote.to_value(), options.into()];
+    let (errors, value) = match client.call(Call::new(call.gid, "comm", "send", arguments)).await? {
+        Answer::Group { errors, value } => (errors, value),
+        Answer::Value(value) => (Default::default(), value),
+    };
+    match value.as_array().filter(|_| !json) {
+        None => print_value(&value, json)?,
+        Some(counts) => {
+            for counted in counts.iter().flatten() {
+                let count = counted.get("count").and_then(Value::as_f64).unwrap_or_default();
+                print(&format!("{count:>7} {}", pretty(counted.get("value").unwrap_or(&Value::Null))?))?;
+            }
+        }
+    }
+    for (sid, why) in &errors {
+        fail(&format!("{sid}: {}", named(why)));
+    }
+    if errors.is_empty() { Ok(()) } else { Err(Failure::Printed) }
 }
 
 /// Reads the arguments of a call.

@@ -7,7 +7,7 @@
 //!
 //! This is an option of the node and no call, so only its owner can set it up. A message never becomes part of a command line.
 
-use std::{collections::BTreeMap, process::Stdio, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, env, ffi::OsString, process::Stdio, sync::Arc, time::Duration};
 
 use awc::http::Uri;
 use chinwag::{AnyOffer, CallError, ErrorKind, Incoming, Limits, Value, protocol::wire};
@@ -128,6 +128,12 @@ impl Handler {
         let output = match self {
             Handler::Command(program, arguments) => {
                 let mut command = Command::new(program);
+                // the node's settings name its secret, and its service manager listens to the node alone
+                let is_own =
+                    |name: &OsString| name.as_encoded_bytes().starts_with(b"CHINWAG_") || name == "NOTIFY_SOCKET";
+                for name in env::vars_os().map(|(name, _)| name).filter(is_own) {
+                    command.env_remove(name);
+                }
                 run(command.args(arguments).env("CHINWAG_METHOD", &incoming.method), message)
                     .await
                     .map_err(|why| format!("{program} {why}"))

@@ -8,7 +8,8 @@ use rand::{Rng as _, SeedableRng as _, TryRng};
 /// A random generator, which a driver lends to a machine with each call. The same seed gives the same numbers on every platform.
 ///
 /// ```
-/// use chinwag_protocol::{Chance, overlay::Overlay};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::{Chance, overlay::Overlay};
 ///
 /// let graph = || Overlay::RandomRegular(4).neighbours(100, &mut Chance::new(7));
 /// assert_eq!(graph(), graph());

@@ -17,7 +17,8 @@
 //! to [`rumor`](crate::rumor), which knows only numbers.
 //!
 //! ```
-//! use chinwag_protocol::fanout::Fanout;
+//! # use chinwag_protocol::prelude as chinwag;
+//! use chinwag::protocol::fanout::Fanout;
 //!
 //! let fanout: Fanout = "log+2".parse()?;
 //! assert_eq!(fanout.count(100), 7);

@@ -44,7 +44,8 @@ pub const MAX_NAME_BYTES: usize = 256;
 /// The address of a node, and further keys of its configuration.
 ///
 /// ```
-/// use chinwag_protocol::identity::NodeAddr;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::NodeAddr;
 /// let node = NodeAddr::new("127.0.0.1", 8080);
 /// assert_eq!(node.sid().as_str(), "8bc87");
 /// ```
@@ -74,7 +75,8 @@ impl NodeAddr {
     /// no prefix. [`check`](NodeAddr::check) says whether the prefix is valid.
     ///
     /// ```
-    /// use chinwag_protocol::identity::NodeAddr;
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::NodeAddr;
     /// let node = NodeAddr::new("10.0.0.7", 8080).with_prefix("/cluster");
     /// assert_eq!(node.to_string(), "10.0.0.7:8080/cluster");
     /// assert_eq!(node.to_string().parse(), Ok(node.clone()));
@@ -148,7 +150,8 @@ impl NodeAddr {
     /// an address. Groups and protocols identify nodes by it; people see the `nid`.
     ///
     /// ```
-    /// use chinwag_protocol::identity::NodeAddr;
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::NodeAddr;
     /// let (one, other) = (NodeAddr::new("127.0.0.1", 8080), NodeAddr::new("localhost", 8080));
     /// assert_ne!(one.nid(), other.nid());
     /// assert_eq!(one.key(), other.key());
@@ -228,7 +231,8 @@ impl NodeAddr {
     /// or as a URL. The scheme of a URL only decides the default port.
     ///
     /// ```
-    /// use chinwag_protocol::identity::NodeAddr;
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::NodeAddr;
     /// assert_eq!(NodeAddr::parse_lenient("http://127.0.0.1:8080/")?, NodeAddr::new("127.0.0.1", 8080));
     /// # Ok::<(), chinwag_protocol::identity::AddrError>(())
     /// ```
@@ -358,7 +362,8 @@ pub enum AddrError {
 /// A node's identifier: the 32 bytes of a SHA-256, shown as 64 hexadecimal digits.
 ///
 /// ```
-/// use chinwag_protocol::identity::{Nid, NodeAddr};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Nid, NodeAddr};
 ///
 /// let nid = NodeAddr::new("127.0.0.1", 8080).nid();
 /// assert_eq!(nid.to_string().parse::<Nid>()?, nid);
@@ -447,7 +452,8 @@ impl<'de> Deserialize<'de> for Nid {
 /// Returns the identifier of a value: the SHA-256 of its `JSON.stringify` text in lower-case hexadecimal.
 ///
 /// ```
-/// use chinwag_protocol::{identity, value::Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::identity};
 /// assert!(identity::id(&Value::from("hello")).starts_with("5aa762ae"));
 /// ```
 pub fn id(value: &Value) -> String {
@@ -529,7 +535,8 @@ name! {
     /// The name of a group. `local` is the node itself, and `all` is every node that it knows.
     ///
     /// ```
-    /// use chinwag_protocol::identity::Gid;
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::Gid;
     ///
     /// assert!(Gid::new("all")?.is_all());
     /// assert!(Gid::new("a/b").is_err());

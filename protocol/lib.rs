@@ -69,10 +69,8 @@
 //! # Example: a call
 //!
 //! ```
-//! use chinwag_protocol::call::{Answer, Call, reply_from_pair, reply_to_pair};
-//! use chinwag_protocol::identity::Gid;
-//! use chinwag_protocol::value::Value;
-//! use chinwag_protocol::wire::{self, Form, Limits};
+//! # use chinwag_protocol::prelude as chinwag;
+//! use chinwag::{Answer, Call, Gid, Limits, Value, protocol::{call::{reply_from_pair, reply_to_pair}, wire::{Form, self}}};
 //!
 //! // The caller puts the names into the path and the arguments into the body.
 //! let call = Call::new(Gid::local(), "status", "get", vec![Value::from("port")]);
@@ -115,6 +113,7 @@ mod pause;
 pub mod peer;
 mod peer_id;
 pub mod pool;
+pub mod prelude;
 pub mod routing;
 pub mod rumor;
 pub mod shedding;
@@ -123,6 +122,7 @@ pub mod singleton;
 mod stringify;
 pub mod swim;
 pub mod topics;
+pub mod tree;
 pub mod turns;
 pub mod value;
 pub mod values;

@@ -14,8 +14,8 @@
 //! | `clique` | all others | n >= 1 | 1 |
 //!
 //! ```
-//! use chinwag_protocol::overlay::Overlay;
-//! use chinwag_protocol::Chance;
+//! # use chinwag_protocol::prelude as chinwag;
+//! use chinwag::protocol::{Chance, overlay::Overlay};
 //!
 //! let overlay: Overlay = "torus".parse()?;
 //! let neighbours = overlay.neighbours(12, &mut Chance::new(1))?;
@@ -64,8 +64,8 @@ pub enum Overlay {
 /// The neighbours of each node.
 ///
 /// ```
-/// use chinwag_protocol::overlay::Overlay;
-/// use chinwag_protocol::Chance;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::{Chance, overlay::Overlay};
 ///
 /// let ring = Overlay::Ring.neighbours(6, &mut Chance::new(1))?;
 /// assert_eq!(ring.of(0).collect::<Vec<_>>(), [1, 5]);

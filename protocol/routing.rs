@@ -40,7 +40,8 @@ use crate::{
 /// `draw` is a random number, all of whose bits are used.
 ///
 /// ```
-/// use chinwag_protocol::routing::of_two;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::routing::of_two;
 /// let loads = [7, 0, 7];
 /// // whichever two are drawn, the idle member wins if it is one of them
 /// assert_eq!(of_two(2, |index| loads[index], 0x1234_5678_9abc_def0), Some(1));
@@ -65,7 +66,8 @@ pub fn of_two(members: usize, load: impl Fn(usize) -> u64, draw: u64) -> Option<
 /// matter. See the [module](self) for the hash.
 ///
 /// ```
-/// use chinwag_protocol::{identity::NodeAddr, routing::{hash_key, of_key}};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{NodeAddr, protocol::routing::{hash_key, of_key}};
 /// let members = [8080, 8081, 8082].map(|port| NodeAddr::new("127.0.0.1", port).key());
 /// let ann = hash_key("ann")?;
 /// let owner = members[of_key(ann, &members).unwrap()];
@@ -96,7 +98,8 @@ pub const DRAINING: &str = "draining";
 /// are no others.
 ///
 /// ```
-/// use chinwag_protocol::routing::open;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::routing::open;
 /// let drains = |member: &&str| member.starts_with('-');
 /// assert_eq!(open(&["ann", "bob", "-eve"], drains), ["ann", "bob"]);
 /// assert_eq!(open(&["-eve"], drains), ["-eve"]);
@@ -116,7 +119,8 @@ fn first_digits(member: &Nid) -> u64 {
 /// Hashes a key. See the [module](self) for the hash.
 ///
 /// ```
-/// use chinwag_protocol::routing::hash_key;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::routing::hash_key;
 /// assert_eq!(hash_key("ann")?, 0x5e0e_41b4_fd1a_64ee);
 /// # Ok::<(), chinwag_protocol::value::ConversionError>(())
 /// ```
@@ -157,7 +161,8 @@ impl io::Write for Fnv {
 /// consecutive multiples of [`STEP`] serve as random draws.
 ///
 /// ```
-/// use chinwag_protocol::routing::{STEP, mix};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::routing::{STEP, mix};
 /// assert_ne!(mix(STEP), mix(STEP.wrapping_mul(2)));
 /// ```
 pub const fn mix(number: u64) -> u64 {
@@ -175,7 +180,8 @@ pub type Filters = [(Text, Value)];
 /// Returns whether a member has all tags that the filters name, with [matching](is_match) values.
 ///
 /// ```
-/// use chinwag_protocol::{routing::is_tagged, value::Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::routing::is_tagged};
 /// let (zone, b) = ("zone".into(), Value::from("b"));
 /// let tag = |name: &str| (name == "zone").then_some(&b);
 /// assert!(is_tagged(&[(zone, "b".into())], tag));
@@ -189,7 +195,8 @@ pub fn is_tagged<'a>(filters: &Filters, tag: impl Fn(&str) -> Option<&'a Value>)
 /// because people cannot tell the two apart in a list of members.
 ///
 /// ```
-/// use chinwag_protocol::routing::is_match;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::routing::is_match;
 /// assert!(is_match(&"2".into(), &2.into()));
 /// assert!(!is_match(&"1.10".into(), &1.1.into()));
 /// ```

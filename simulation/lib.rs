@@ -68,6 +68,7 @@ mod pending_calls;
 mod percentiles;
 mod pipe;
 mod process;
+pub mod protocols;
 mod recorder;
 mod recording;
 pub mod run;

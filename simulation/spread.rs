@@ -128,7 +128,7 @@ impl Spread {
         self.simulation(0).check().map(drop)
     }
 
-    fn simulation(&self, seed: u64) -> Simulation {
+    pub(crate) fn simulation(&self, seed: u64) -> Simulation {
         let latency = self.latency.mean();
         let group = GroupConfig::new(gid(GROUP))
             .with("subset", self.fanout.to_string())

@@ -131,6 +131,11 @@ pub mod protocol {
     #[allow(deprecated, reason = "programs still use it")]
     #[doc(hidden)]
     pub use crate::deprecated::rumor;
+
+    /// Calls on large groups.
+    pub mod tree {
+        pub use chinwag_protocol::tree::{MOST_DIRECT, Reduce};
+    }
 }
 
 pub use builder::Builder;
@@ -166,4 +171,6 @@ struct Readme;
 /// The guide's first program. A test compares its other code with the example `shop`.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide.md")]
+#[doc = include_str!("../docs/topics.md")]
+#[doc = include_str!("../docs/values.md")]
 struct Guide;

@@ -67,8 +67,9 @@ async fn resident_memory_shrinks_after_a_peak() {
         let sid = put("/status/get", r#"["sid"]"#);
         assert!(raw(process.node.authority().parse().unwrap(), &sid).contains(process.node.sid().as_str()));
         let before = process.resident();
-        let (most, open) = burst(&process, &put("/status/get", body));
-        assert!(most > before * 3 / 2, "there was no peak: {before} kB before, {most} kB at the most");
+        // on a busy machine, the calls of one burst may hardly overlap
+        let mut bursts = (0..10).map(|_| burst(&process, &put("/status/get", body)));
+        let (most, open) = bursts.find(|(most, _)| *most > before * 3 / 2).expect("a peak of half as much again");
         let shrunk = format!("{what}: resident memory, {before} kB before and {most} kB at its peak, shrinks");
         until(&shrunk, async || process.resident() * 10 <= before * 13).await;
         drop(open);

@@ -26,7 +26,8 @@ use crate::limits::limiter::Permit;
 /// `{event: 'addressTaken', life}`, or `{event: 'merged', from, into}`, or `{event: 'lagged', missed}`.
 ///
 /// ```
-/// use chinwag_actors::local::membership::Event;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::Event;
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));

@@ -1,8 +1,10 @@
 //! A group's `comm`: calls all members at once.
 //!
-//! `send(args, {service, method[, gid]}[, {with}])` answers with two maps by SID: the errors and the values. `with` names the tags
+//! `send(args, {service, method[, gid]}[, {with, reduce}])` answers with two maps by SID: the errors and the values. `with` names the tags
 //! that a member must have, with their values; without it, all members are called. They are called
 //! concurrently, up to a bound, and each call ends by the deadline, so a dead member costs one error and delays no other member.
+//! With `reduce` (`sum`, `min`, `max` or `count`), one value stands in place of the second map.
+//!
 //! Arguments with which no member can be called result in an error for every member, as on a reference node. A node that is in the
 //! group under several SIDs is called once, and its answer is recorded under each of them.
 
@@ -10,16 +12,17 @@ use std::sync::Arc;
 
 use chinwag_protocol::{
     PeerId as _,
-    call::{Answer, CallError, Client, GroupReply, Remote, Reply},
+    call::{Answer, CallError, Client, GroupReply, Remote, Reply, reply_bytes},
     group::Group,
-    identity::{Nid, Sid},
+    identity::Nid,
+    tree::Reduce,
     value::{Text, Value},
 };
 use futures_util::StreamExt as _;
 
 use crate::{
     cluster::providers::has_tags,
-    outbound::fan_out::call_members,
+    outbound::fan_out::{call_all_members, reduce_members},
     request::{arguments::message_and_remote, options},
     service::{AnyService, Scope, Service},
 };
@@ -31,11 +34,18 @@ const LARGE_ANSWER: usize = 64 << 10;
 pub(crate) fn service() -> AnyService {
     let comm = Service::new("comm", |_| ()).raw("send", |(), scope, arguments, _| {
         Box::pin(async move {
-            let with = read_tags(arguments.get(2))?;
+            let Options { with, reduce } = Options::read(arguments.get(2))?;
             match message_and_remote("comm.send", &arguments) {
                 Ok((message, remote)) => {
                     let members = tagged(&scope, members(&scope).await?, &with);
-                    call_all(&scope, &members, &remote, message).await.map(Answer::from)
+                    match reduce {
+                        Some(reduce) => {
+                            reduce_members(scope.caller(), (scope.gid(), &members), &remote, message, reduce)
+                                .await
+                                .map(Answer::from)
+                        }
+                        None => call_all(&scope, &members, &remote, message).await.map(Answer::from),
+                    }
                 }
                 Err(error) => reply_with_error(&scope, &error).await.map(Answer::from),
             }
@@ -44,14 +54,25 @@ pub(crate) fn service() -> AnyService {
     comm.into()
 }
 
-/// Reads the tags of the members to call from `{with}`.
-fn read_tags(options: Option<&Value>) -> Result<Vec<(Text, Value)>, CallError> {
-    let mut with = Vec::new();
-    options::read("comm.send", 3, options, &["with"], |_, value| {
-        with = options::tags(value)?;
-        Ok(())
-    })?;
-    Ok(with)
+#[derive(Default)]
+struct Options {
+    /// The tags of the members to call.
+    with: Vec<(Text, Value)>,
+    reduce: Option<Reduce>,
+}
+
+impl Options {
+    fn read(given: Option<&Value>) -> Result<Options, CallError> {
+        let mut read = Options::default();
+        options::read("comm.send", 3, given, &["with", "reduce"], |key, value| {
+            match key {
+                "with" => read.with = options::tags(value)?,
+                _ => read.reduce = Some(value.as_str().unwrap_or_default().parse()?),
+            }
+            Ok(())
+        })?;
+        Ok(read)
+    }
 }
 
 /// Returns the members that have these tags.
@@ -61,11 +82,7 @@ fn tagged(scope: &Scope, members: Arc<Group>, with: &[(Text, Value)]) -> Arc<Gro
     }
     let known = scope.caller().doors().facts.known();
     let is_tagged = |key: &Nid| known.members.get(key).is_some_and(|member| has_tags(member, with));
-    let others = members.iter().filter(|(_, member)| !is_tagged(&member.nid)).map(|(sid, _)| sid.clone());
-    let others: Vec<Sid> = others.collect();
-    let mut left = (*members).clone();
-    others.iter().for_each(|sid| drop(left.remove(sid.as_str())));
-    Arc::new(left)
+    Arc::new(members.only(|member| is_tagged(&member.nid)))
 }
 
 /// Returns the members of the scope's group, or an error if there are none.
@@ -92,16 +109,16 @@ pub(crate) async fn every_member(
     remote: &Remote,
     arguments: Vec<Value>,
 ) -> Result<GroupReply, CallError> {
-    call_all(scope, &*members(scope).await?, remote, arguments).await
+    call_all(scope, &members(scope).await?, remote, arguments).await
 }
 
 async fn call_all(
     scope: &Scope,
-    members: &Group,
+    members: &Arc<Group>,
     remote: &Remote,
     arguments: Vec<Value>,
 ) -> Result<GroupReply, CallError> {
-    let mut replies = each_node(scope, members, remote, arguments).await;
+    let mut replies = each_node(scope, members, remote, arguments).await?;
     for (sid, member) in members.iter() {
         let Some(first) = members.sid_of(&member.nid).filter(|first| *first != sid) else { continue };
         if let Some(error) = replies.errors.get(first).cloned() {
@@ -114,13 +131,19 @@ async fn call_all(
     Ok(replies)
 }
 
-/// Calls `remote` on each member of the scope's group. Records each answer once, under the member's first SID.
-pub(crate) async fn every_node(scope: &Scope, remote: &Remote, arguments: Vec<Value>) -> Result<GroupReply, CallError> {
-    Ok(each_node(scope, &*members(scope).await?, remote, arguments).await)
+/// Calls `remote` on each member of the scope's group, and adds up the answers.
+pub(crate) async fn sum(scope: &Scope, remote: &Remote, arguments: Vec<Value>) -> Reply {
+    let members = members(scope).await?;
+    Ok(reduce_members(scope.caller(), (scope.gid(), &members), remote, arguments, Reduce::Sum).await?.into())
 }
 
-async fn each_node(scope: &Scope, members: &Group, remote: &Remote, arguments: Vec<Value>) -> GroupReply {
-    let (mut answers, _) = call_members(scope.caller(), (scope.gid(), members), remote, arguments).await;
+async fn each_node(
+    scope: &Scope,
+    members: &Arc<Group>,
+    remote: &Remote,
+    arguments: Vec<Value>,
+) -> Result<GroupReply, CallError> {
+    let mut answers = call_all_members(scope.caller(), (scope.gid(), members), remote, arguments).await?;
     let mut replies = GroupReply::default();
     let (mut held, mut last_large) = (Vec::new(), None);
     while let Some((sid, mut reply)) = answers.next().await {
@@ -132,7 +155,7 @@ async fn each_node(scope: &Scope, members: &Group, remote: &Remote, arguments: V
             replies.record(sid, reply);
             continue;
         }
-        let bytes = memory_bytes(&reply);
+        let bytes = reply_bytes(&reply);
         if bytes > LARGE_ANSWER
             && let Some(member) = members.get(sid.as_str())
         {
@@ -146,7 +169,7 @@ async fn each_node(scope: &Scope, members: &Group, remote: &Remote, arguments: V
         }
         replies.record(sid, reply);
     }
-    replies
+    Ok(replies)
 }
 
 /// Returns whether two values are equal, with the keys of their objects in the same order.
@@ -160,16 +183,6 @@ fn is_identical(one: &Value, other: &Value) -> bool {
             one.len() == other.len() && one.iter().zip(other.iter()).all(same)
         }
         _ => one == other,
-    }
-}
-
-/// Returns about how many bytes of memory a reply takes.
-fn memory_bytes(reply: &Reply) -> usize {
-    let of_error = |error: &CallError| error.message.len() + error.cause.memory_bytes();
-    match reply {
-        Ok(Answer::Value(value)) => value.memory_bytes(),
-        Ok(Answer::Group { errors, value }) => errors.values().map(of_error).sum::<usize>() + value.memory_bytes(),
-        Err(error) => of_error(error),
     }
 }
 

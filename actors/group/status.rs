@@ -14,7 +14,7 @@ use chinwag_protocol::{
 };
 use futures_util::future::join_all;
 
-use super::comm::{every_member, every_node};
+use super::comm::{every_member, sum};
 use crate::{
     request::value,
     service::{AnyService, Scope, Service},
@@ -39,9 +39,7 @@ async fn get(scope: Scope, arguments: Vec<Value>) -> Reply {
     if !summed {
         return Ok(every_member(&scope, &remote, arguments).await?.into());
     }
-    let replies = every_node(&scope, &remote, arguments).await?;
-    let sum = |values: std::collections::BTreeMap<_, Value>| values.values().filter_map(Value::as_f64).sum::<f64>();
-    Ok(replies.aggregate(sum).into())
+    sum(&scope, &remote, arguments).await
 }
 
 /// Stops every other member first, and this node last, so that it can still answer.

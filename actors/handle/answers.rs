@@ -104,7 +104,8 @@ impl<T> Answers<T> {
     /// [`ErrorKind::Partial`], with the failures as its cause.
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));

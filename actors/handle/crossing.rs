@@ -54,8 +54,9 @@ impl Crossing {
     /// Begins with no calls. The threads of a program each have a value of their own.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Call, Gid};
     /// use chinwag_actors::crossing::Crossing;
-    /// use chinwag_protocol::{call::Call, identity::Gid};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));

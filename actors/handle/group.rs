@@ -12,12 +12,16 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::answers::Answers;
-use crate::{outbound::fan_out::call_members, wiring::caller::Caller};
+use crate::{
+    outbound::fan_out::{call_all_members, call_members},
+    wiring::caller::Caller,
+};
 
 /// A group of nodes, addressed as one. Returned by [`NodeHandle::group`](super::NodeHandle::group).
 ///
 /// ```
-/// use chinwag_protocol::call::Remote;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::Remote;
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -131,11 +135,14 @@ impl Group {
 
     /// Calls a service of the group, and returns the answer as it came: with the errors of members that failed.
     ///
+    /// Most programs need only [`actor_for`](Group::actor_for), which is typed, or [`call`](Group::call), which is not.
+    ///
     /// # Errors
     /// The errors of [`NodeHandle::call`](super::NodeHandle::call).
     ///
     /// ```
-    /// use chinwag_protocol::call::Answer;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Answer;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -148,6 +155,8 @@ impl Group {
     }
 
     /// Calls a service of every member, waits for all of them, and reads each answer as a `T`.
+    ///
+    /// Most programs need only [`actor_for`](Group::actor_for), which is typed, or [`call`](Group::call), which is not.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`]. The failures of members are part of the reply.
@@ -166,10 +175,19 @@ impl Group {
         method: &str,
         arguments: impl IntoArguments,
     ) -> Result<GroupReply<T>, CallError> {
-        Ok(self.ask(service, method, arguments).await?.all().await)
+        let (members, remote) = (self.members().await?, Remote::new(service, method));
+        let mut answers =
+            call_all_members(&self.caller, (self.gid()?, &members), &remote, arguments.into_arguments()?).await?;
+        let mut replies = GroupReply::default();
+        while let Some((sid, reply)) = answers.next().await {
+            replies.insert(sid, reply.and_then(|answer| answer.read()));
+        }
+        Ok(replies)
     }
 
     /// Calls a service of every member, and returns the answers as they arrive, so that the slowest member delays nobody.
+    ///
+    /// Most programs need only [`actor_for`](Group::actor_for), which is typed, or [`call`](Group::call), which is not.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`]. The failures of members are among the answers.

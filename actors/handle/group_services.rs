@@ -18,7 +18,8 @@ impl Group {
     /// The service `comm` of the group, which calls every member.
     ///
     /// ```
-    /// use chinwag_protocol::call::Remote;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Remote;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -91,7 +92,8 @@ impl Group {
 /// The service `comm` of a group, which calls every member. Returned by [`Group::comm`].
 ///
 /// ```
-/// use chinwag_protocol::call::Remote;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::Remote;
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -109,7 +111,8 @@ impl GroupComm<'_> {
     /// [`ErrorKind::UnknownGroup`], and an error if the group has no members.
     ///
     /// ```
-    /// use chinwag_protocol::call::Remote;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Remote;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -183,7 +186,8 @@ impl GroupGroups<'_> {
     /// The errors of [`get`](GroupGroups::get).
     ///
     /// ```
-    /// use chinwag_protocol::identity::NodeAddr;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::NodeAddr;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -236,7 +240,8 @@ impl GroupGroups<'_> {
 /// The service `routes` of a group: the members' route tables. Returned by [`Group::routes`].
 ///
 /// ```
-/// use chinwag_protocol::value::{Function, Value};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{Value, protocol::value::Function};
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -255,7 +260,8 @@ impl GroupRoutes<'_> {
     /// [`ErrorKind::UnknownGroup`].
     ///
     /// ```
-    /// use chinwag_protocol::value::{Function, Value};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Value, protocol::value::Function};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -379,7 +385,8 @@ impl GroupStatus<'_> {
     /// [`ErrorKind::UnknownGroup`], and the errors of [`NodeHandle::spawn`](super::NodeHandle::spawn).
     ///
     /// ```
-    /// use chinwag_protocol::identity::NodeAddr;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::NodeAddr;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -413,8 +420,8 @@ impl GroupStatus<'_> {
 /// The service `gossip` of a group, which spreads messages among the members. Returned by [`Group::gossip`].
 ///
 /// ```
-/// use chinwag_actors::service::Service;
-/// use chinwag_protocol::call::Remote;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{Remote, Service};
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -434,8 +441,8 @@ impl GroupGossip<'_> {
     /// [`ErrorKind::UnknownGroup`].
     ///
     /// ```
-    /// use chinwag_actors::service::Service;
-    /// use chinwag_protocol::call::Remote;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Remote, Service};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -456,8 +463,8 @@ impl GroupGossip<'_> {
     /// [`ErrorKind::UnknownGroup`].
     ///
     /// ```
-    /// use chinwag_actors::service::Service;
-    /// use chinwag_protocol::call::Remote;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Remote, Service};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -498,8 +505,8 @@ impl GroupGossip<'_> {
     /// [`ErrorKind::BadArgument`] for an interval of zero or of more than a year.
     ///
     /// ```
-    /// use chinwag_actors::handle::Lasting;
-    /// use chinwag_protocol::value::Value;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Lasting, Value};
     /// use std::time::Duration;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
@@ -521,7 +528,8 @@ impl GroupGossip<'_> {
     /// [`ErrorKind::NotFound`] if no calls have this name.
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));

@@ -18,7 +18,8 @@ use crate::{limits::load::Load, local::membership::Standing, wiring::caller::Cal
 /// The service `groups` of a node: its map of groups. Returned by [`NodeHandle::groups`].
 ///
 /// ```
-/// use chinwag_protocol::identity::NodeAddr;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::NodeAddr;
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -81,7 +82,8 @@ impl<'a> LocalGroups<'a> {
     /// [`ErrorKind::UnknownGroup`].
     ///
     /// ```
-    /// use chinwag_protocol::identity::NodeAddr;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::NodeAddr;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -135,7 +137,8 @@ impl<'a> LocalGroups<'a> {
 /// The service `routes` of a node: its route table. Returned by [`NodeHandle::routes`].
 ///
 /// ```
-/// use chinwag_protocol::value::{Function, Value};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{Value, protocol::value::Function};
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -175,7 +178,8 @@ impl<'a> LocalRoutes<'a> {
     /// object.
     ///
     /// ```
-    /// use chinwag_protocol::{call::ErrorKind, value::{Function, Value}};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{ErrorKind, Value, protocol::value::Function};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -194,7 +198,8 @@ impl<'a> LocalRoutes<'a> {
     /// [`ErrorKind::Reserved`] if a built-in service has the name.
     ///
     /// ```
-    /// use chinwag_protocol::value::Value;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Value;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -280,7 +285,8 @@ impl<'a> LocalStatus<'a> {
     /// [`ErrorKind::Unsupported`] if the platform does not say.
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -298,7 +304,8 @@ impl<'a> LocalStatus<'a> {
     /// The errors of [`heap_total`](LocalStatus::heap_total).
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -316,7 +323,8 @@ impl<'a> LocalStatus<'a> {
     /// The errors of [`NodeHandle::spawn`].
     ///
     /// ```
-    /// use chinwag_protocol::identity::NodeAddr;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::NodeAddr;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -333,7 +341,8 @@ impl<'a> LocalStatus<'a> {
 /// The service `membership` of a node: who is alive, as this node sees it. Returned by [`NodeHandle::membership`].
 ///
 /// ```
-/// use chinwag_protocol::swim::Status;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::protocol::swim::Status;
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -375,8 +384,8 @@ impl<'a> LocalMembership<'a> {
     /// The errors of [`list`](LocalMembership::list), and [`ErrorKind::Busy`] if there are too many subscribers.
     ///
     /// ```
-    /// use chinwag_actors::handle::Lasting;
-    /// use chinwag_protocol::value::Value;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Lasting, Value};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -399,7 +408,8 @@ impl<'a> LocalMembership<'a> {
     /// [`ErrorKind::NotFound`] if there is no subscription of this name.
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -452,7 +462,8 @@ impl<'a> LocalMembership<'a> {
 /// The service `comm` of a node, which calls other nodes. Returned by [`NodeHandle::comm`].
 ///
 /// ```
-/// use chinwag_protocol::call::Remote;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::Remote;
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -473,7 +484,8 @@ impl<'a> LocalComm<'a> {
     /// The errors of [`NodeHandle::call_on`].
     ///
     /// ```
-    /// use chinwag_protocol::call::Remote;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Remote;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));

@@ -93,7 +93,8 @@ impl NodeHandle {
     /// Calls that are made to answer another call belong to the trace of that call.
     ///
     /// ```
-    /// use chinwag_protocol::call::TraceParent;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::protocol::call::TraceParent;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -152,13 +153,16 @@ impl NodeHandle {
 
     /// Calls a service of this node, or of a group that it knows.
     ///
+    /// Most programs need only [`actor_for`](Group::actor_for), which is typed, or [`call`](Group::call), which is not.
+    ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], [`ErrorKind::UnknownService`] and [`ErrorKind::UnknownMethod`] if one of these does not
     /// exist, [`ErrorKind::DeadlineExceeded`], [`ErrorKind::Busy`] if the node has too many calls under way, and any error
     /// that the service returns.
     ///
     /// ```
-    /// use chinwag_protocol::identity::Gid;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Gid;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -172,12 +176,15 @@ impl NodeHandle {
 
     /// Calls a service of another node.
     ///
+    /// Most programs need only [`actor_for`](Group::actor_for), which is typed, or [`call`](Group::call), which is not.
+    ///
     /// # Errors
     /// The errors of [`call`](NodeHandle::call), [`ErrorKind::Unreachable`] if the other node cannot be reached, and
     /// [`ErrorKind::Interrupted`] if the connection ends before the answer.
     ///
     /// ```
-    /// use chinwag_protocol::{call::{Call, ErrorKind}, identity::{Gid, NodeAddr}};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Call, ErrorKind, Gid, NodeAddr};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -195,7 +202,8 @@ impl NodeHandle {
     /// group fails.
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -313,7 +321,8 @@ impl NodeHandle {
     /// [`MAX_SUBSCRIBERS`](crate::local::membership::MAX_SUBSCRIBERS) already, and [`ErrorKind::Stopping`].
     ///
     /// ```
-    /// use chinwag_actors::local::membership::Event;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Event;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -328,8 +337,11 @@ impl NodeHandle {
 
     /// The service `comm` of this node, which calls other nodes.
     ///
+    /// Most programs need only [`actor_for`](Group::actor_for), which is typed, or [`call`](Group::call), which is not.
+    ///
     /// ```
-    /// use chinwag_protocol::call::Remote;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Remote;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -348,7 +360,8 @@ impl NodeHandle {
     /// the node starts no others.
     ///
     /// ```
-    /// use chinwag_protocol::{call::ErrorKind, identity::NodeAddr};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{ErrorKind, NodeAddr};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -375,7 +388,8 @@ impl NodeHandle {
     /// [`ErrorKind::Busy`] if too many functions are pending.
     ///
     /// ```
-    /// use chinwag_actors::handle::Lasting;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Lasting;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -398,7 +412,8 @@ impl NodeHandle {
     /// The errors of [`call`](NodeHandle::call), and [`ErrorKind::Unsupported`] for shipped code on a node that takes none.
     ///
     /// ```
-    /// use chinwag_actors::handle::Lasting;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Lasting;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));

@@ -30,7 +30,8 @@ impl NodeHandle {
     /// The errors of [`call`](NodeHandle::call).
     ///
     /// ```
-    /// use chinwag_protocol::{call::Call, identity::Gid};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Call, Gid};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -54,7 +55,8 @@ impl NodeHandle {
     /// [`ErrorKind::Forbidden`] if the caller may not make the call here either, and the errors of [`call_on`](NodeHandle::call_on).
     ///
     /// ```
-    /// use chinwag_protocol::{call::{Call, ErrorKind, Rights}, identity::{Gid, NodeAddr}};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Call, ErrorKind, Gid, NodeAddr, protocol::call::Rights};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -100,7 +102,8 @@ impl NodeHandle {
     /// the node. A second call has no effect.
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -118,7 +121,8 @@ impl NodeHandle {
     /// [`ErrorKind::Stopping`] on a node that has been told to stop, unless the call belongs to gossip or membership.
     ///
     /// ```
-    /// use chinwag_protocol::{call::Call, identity::Gid};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{Call, Gid};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));

@@ -66,7 +66,8 @@ impl Fill {
     /// The share of the bound that is used: 0 to 1, or more if the bound is exceeded.
     ///
     /// ```
-    /// use chinwag_actors::load::Fill;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::actors::load::Fill;
     /// assert_eq!(Fill { held: 1, most: 4 }.share(), 0.25);
     /// ```
     pub fn share(self) -> f64 {
@@ -96,7 +97,8 @@ const CACHES: [&str; 14] = [
 /// [share](Fill::share) a reason for an alarm. The other entries are caches, counts and times.
 ///
 /// ```
-/// use chinwag_actors::load::is_limit;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::actors::load::is_limit;
 /// assert!(is_limit("calls") && is_limit("gossip.queued"));
 /// assert!(!is_limit("gossip.retained"));
 /// ```
@@ -107,7 +109,8 @@ pub fn is_limit(name: &str) -> bool {
 /// The entry of the [`Load`] that has the seconds for which the node's certificate is still valid, out of those of its lifetime.
 ///
 /// ```
-/// assert!(!chinwag_actors::load::is_limit(chinwag_actors::load::CERTIFICATE));
+/// # use chinwag_actors::prelude as chinwag;
+/// assert!(!chinwag::actors::load::is_limit(chinwag::actors::load::CERTIFICATE));
 /// ```
 pub const CERTIFICATE: &str = "tls.secondsLeft";
 
@@ -115,7 +118,8 @@ pub const CERTIFICATE: &str = "tls.secondsLeft";
 /// days. Tools that renew certificates do so earlier, when a third or a half is left.
 ///
 /// ```
-/// use chinwag_actors::load::{Fill, is_expiring};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::actors::load::{Fill, is_expiring};
 /// let days = |left: u64, of: u64| Fill { held: left * 86_400, most: of * 86_400 };
 /// assert!(is_expiring(days(20, 90)) && !is_expiring(days(30, 90)) && !is_expiring(days(40, 3_650)));
 /// ```

@@ -4,13 +4,14 @@
 //! |---|---|---|
 //! | `send(args, {node, service, method[, gid]})` | the answer of the called method | its error |
 //! | `post(letters)` | used between chinwag nodes, see [`posts`](chinwag_protocol::link::posts) | |
+//! | `relay` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
 //! | `feed`, `merge`, `compare` | used between chinwag nodes, see [`topics`](chinwag_protocol::topics) and [`values`](chinwag_protocol::values) | |
 
 use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use chinwag_protocol::{
-    call::{Call, CallError, DEFAULT_DEADLINE, ErrorKind},
+    call::{Call, CallError, DEFAULT_DEADLINE, ErrorKind, MAX_DEADLINE},
     identity::{Gid, NodeAddr},
     link::posts::{Post, Streams},
     packed::Packed,
@@ -19,17 +20,20 @@ use chinwag_protocol::{
 use rand::RngExt as _;
 use tokio::time::{Instant, timeout_at};
 
-use super::sharing::{self, Sharing};
+use super::{
+    relay::Relay,
+    sharing::{self, Sharing},
+};
 use crate::{
     dispatch::inbox::{Accepted, Inbox},
     limits::limiter::client_of,
     outbound::lanes::Lanes,
     request::{Invoke, Request, Response, arguments::message_and_remote, value},
-    wiring::{doors::Doors, state::NodeState},
+    wiring::{caller::Caller, doors::Doors, state::NodeState},
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 5] = ["compare", "feed", "merge", "post", "send"];
+pub(crate) const METHODS: [&str; 6] = ["compare", "feed", "merge", "post", "relay", "send"];
 
 /// How often a post looks for room in the inbox.
 const ROOM_PAUSE: Duration = Duration::from_millis(5);
@@ -37,6 +41,7 @@ const ROOM_PAUSE: Duration = Duration::from_millis(5);
 struct Comm {
     lanes: Rc<Lanes>,
     posts: Rc<Posts>,
+    relay: Relay,
     sharing: Sharing,
 }
 
@@ -50,7 +55,12 @@ struct Posts {
 /// Returns the service.
 pub(crate) fn service(state: Rc<NodeState>, doors: Arc<Doors>, lanes: Rc<Lanes>, inbox: Rc<Inbox>) -> Rc<dyn Invoke> {
     let sharing = Sharing { state: state.clone(), doors };
-    Rc::new(Comm { lanes, sharing, posts: Rc::new(Posts { state, inbox, streams: RefCell::default() }) })
+    Rc::new(Comm {
+        lanes,
+        sharing,
+        relay: Relay::default(),
+        posts: Rc::new(Posts { state, inbox, streams: RefCell::default() }),
+    })
 }
 
 impl Invoke for Comm {
@@ -58,6 +68,11 @@ impl Invoke for Comm {
         if sharing::METHODS.contains(&request.call.method.as_str()) {
             let blob = request.call.arguments.first().and_then(Packed::blob_of_value).unwrap_or_default();
             return Response::Now(self.sharing.answer(&request.call.method, &blob).and_then(value));
+        }
+        if request.call.method == "relay" {
+            let caller =
+                Caller::new(self.sharing.doors.clone()).with_deadline(MAX_DEADLINE).on_behalf_of(request.origin());
+            return Response::Later(Box::pin(self.relay.clone().answer(caller, request.call.arguments)));
         }
         if request.call.method == "post" {
             let blob = request.call.arguments.first().and_then(Packed::blob_of_value);

@@ -25,7 +25,9 @@ use crate::{
 /// What a node is given when it starts.
 ///
 /// ```
-/// use chinwag_actors::{environment::Environment, node, service::Service};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::Service;
+/// use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// let counter = Service::new("counter", |_| 0_u64).method("count", |n: &mut u64, ()| { *n += 1; *n });
 /// let mut environment = Environment::isolated("127.0.0.1:8080".parse()?);

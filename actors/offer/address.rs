@@ -60,8 +60,9 @@ const MAX_UNANSWERED: u32 = 3;
 /// As a value, an address is `{node, service, method}`, which `comm.send` takes as its second argument.
 ///
 /// ```
+/// # use chinwag_actors::prelude as chinwag;
 /// use actix::{Actor, Context, Handler, Message};
-/// use chinwag_actors::offer::Offer;
+/// use chinwag::Offer;
 /// use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Message, Serialize, Deserialize)]
@@ -156,9 +157,10 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// already.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// # use actix::Message;
     /// # use serde::{Deserialize, Serialize};
-    /// use chinwag_actors::offer::RemoteRecipient;
+    /// use chinwag::RemoteRecipient;
     /// # #[derive(Message, Serialize, Deserialize)]
     /// # #[rtype(result = "()")]
     /// # struct Done;
@@ -243,7 +245,8 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// An error that the actor returns is part of the result.
     ///
     /// ```
-    /// use chinwag_protocol::call::{ErrorKind, Performed};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{ErrorKind, Performed};
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # use example::*;
     /// # run(async |node, shop| {

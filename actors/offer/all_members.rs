@@ -13,8 +13,8 @@ use super::{
 use crate::{
     handle::Answers,
     outbound::{
+        arguments::MAX_CONCURRENT_CALLS,
         choice::{Offerer, without_membership},
-        fan_out::MAX_CONCURRENT_CALLS,
     },
 };
 
@@ -30,7 +30,7 @@ use crate::{
 /// # Ok(()) });
 /// ```
 #[derive(Debug)]
-pub struct AllMembers<M: RemoteMessage>(GroupActor<M>);
+pub struct AllMembers<M: RemoteMessage>(pub(super) GroupActor<M>);
 
 impl<M: RemoteMessage> GroupActor<M> {
     /// All members that offer the actor.

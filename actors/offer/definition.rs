@@ -30,8 +30,9 @@ use crate::{
 /// An actor that a node offers: its name, and the messages that other nodes can send it.
 ///
 /// ```
+/// # use chinwag_actors::prelude as chinwag;
 /// use actix::{Actor, Context, Handler, Message};
-/// use chinwag_actors::offer::Offer;
+/// use chinwag::Offer;
 /// use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Message, Serialize, Deserialize)]
@@ -101,8 +102,9 @@ impl<I: Instance> Offer<I> {
     /// [`handles`](Offer::handles).
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::Actor as _;
-    /// use chinwag_actors::offer::Offer;
+    /// use chinwag::Offer;
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # use example::*;
     /// # run(async |node, shop| {
@@ -129,8 +131,9 @@ impl<I: Instance> Offer<I> {
     /// Offers the actor in this group only.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::Actor as _;
-    /// use chinwag_actors::offer::Offer;
+    /// use chinwag::Offer;
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # use example::*;
     /// # run(async |node, shop| {
@@ -156,8 +159,9 @@ impl<I: Instance> Offer<I> {
     /// Adds a type of message, which other nodes send by this name. [`takes`](Offer::takes) leaves no room for a wrong name.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::Actor as _;
-    /// use chinwag_actors::offer::Offer;
+    /// use chinwag::Offer;
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # use example::*;
     /// # run(async |node, shop| {
@@ -180,9 +184,9 @@ impl<I: Instance> Offer<I> {
     /// for `{service, schema: true}`. This needs the feature `schemars`.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::{Actor, Context, Handler, Message};
-    /// use chinwag_actors::offer::Offer;
-    /// use chinwag_protocol::value::{Object, Value};
+    /// use chinwag::{Offer, Value, protocol::value::Object};
     /// use schemars::JsonSchema;
     /// use serde::{Deserialize, Serialize};
     ///
@@ -227,8 +231,9 @@ impl<I: Instance> Offer<I> {
     /// Adds a type of message whose handler gets it as [`Scoped`], with the context of the call.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::{Actor, Context, Handler, Message};
-    /// use chinwag_actors::offer::{Offer, Scoped};
+    /// use chinwag::{Offer, Scoped};
     /// # use serde::{Deserialize, Serialize};
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # #[derive(Message, Serialize, Deserialize)]
@@ -258,7 +263,7 @@ impl<I: Instance> Offer<I> {
         })
     }
 
-    fn add(
+    pub(super) fn add(
         mut self,
         method: impl Into<Text>,
         make: impl Fn(&I, &Scope, &Text, &Text) -> Method + Send + Sync + 'static,
@@ -273,8 +278,9 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// [on its own](Offer::on_own_thread).
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::{Actor, Context, Handler, Message};
-    /// use chinwag_actors::offer::Offer;
+    /// use chinwag::Offer;
     /// use serde::{Deserialize, Serialize};
     ///
     /// #[derive(Message, Serialize, Deserialize)]
@@ -318,8 +324,9 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// `all` included, ends it when it leaves the group, and creates it anew when it panics. [`Scope::gid`] names the group.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::{Actor, Context, Handler, Message};
-    /// use chinwag_actors::offer::Offer;
+    /// use chinwag::Offer;
     /// use serde::{Deserialize, Serialize};
     ///
     /// #[derive(Message, Serialize, Deserialize)]
@@ -352,10 +359,11 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// its thread is blocked, and is declared failed after some seconds. In a simulation, the actor runs on the simulation's thread.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # use example::*;
     /// # run(async |node, shop| {
-    /// let stock = chinwag_actors::offer::Offer::supervised("stock", |_| Inventory(5)).on_own_thread();
+    /// let stock = chinwag::Offer::supervised("stock", |_| Inventory(5)).on_own_thread();
     /// node.offer(stock.handles::<Total>("total")).await?;
     /// assert_eq!(shop.actor::<Total>("stock", "total").any().send(Total).await?, 5);
     /// # Ok(()) });
@@ -369,8 +377,9 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
 /// An offer without the type of its actor's address, as a node takes it.
 ///
 /// ```
+/// # use chinwag_actors::prelude as chinwag;
 /// use actix::Actor as _;
-/// use chinwag_actors::offer::{AnyOffer, Offer};
+/// use chinwag::{AnyOffer, Offer};
 /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
 /// # use example::*;
 /// # run(async |node, shop| {
@@ -419,7 +428,8 @@ impl AnyOffer {
     /// The name by which the actor is called.
     ///
     /// ```
-    /// use chinwag_actors::offer::{AnyOffer, Offer};
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::{AnyOffer, Offer};
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # use example::*;
     /// # run(async |node, shop| {

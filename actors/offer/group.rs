@@ -40,8 +40,9 @@ use crate::{
 /// keeps the list of these members until something changes.
 ///
 /// ```
+/// # use chinwag_actors::prelude as chinwag;
 /// use actix::{Actor, Context, Handler, Message};
-/// use chinwag_actors::offer::Offer;
+/// use chinwag::Offer;
 /// use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Clone, Message, Serialize, Deserialize)]
@@ -77,7 +78,7 @@ pub(super) struct Shared<M: RemoteMessage> {
     pub(super) name: Text,
     pub(super) method: Text,
     /// The tags that a member must have.
-    with: Vec<(Text, Value)>,
+    pub(super) with: Vec<(Text, Value)>,
     known: Mutex<Option<Known<M>>>,
     /// Held until a rumor is in its outbox, so that none overtakes one that waits for the members to be read.
     turn: tokio::sync::Mutex<()>,
@@ -111,7 +112,7 @@ impl<M: RemoteMessage> fmt::Debug for GroupActor<M> {
 }
 
 impl<M: RemoteMessage> Shared<M> {
-    fn gid(&self) -> Result<&Gid, CallError> {
+    pub(super) fn gid(&self) -> Result<&Gid, CallError> {
         self.gid.as_ref().map_err(Clone::clone)
     }
 
@@ -316,7 +317,7 @@ pub(super) fn pack<M: Serialize>(message: &M) -> Result<Packed, CallError> {
     Packed::new(message).map_err(unsendable)
 }
 
-fn unsendable(why: ConversionError) -> CallError {
+pub(super) fn unsendable(why: ConversionError) -> CallError {
     CallError::new(ErrorKind::BadArgument, format!("the message: {why}"))
 }
 

@@ -50,7 +50,8 @@ impl<M: RemoteMessage + Clone> Idempotent<M> {
     /// The errors of [`OneMember::send`], for the last member that was tried.
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # use example::*;
     /// # run(async |node, shop| {

@@ -34,6 +34,7 @@ mod method;
 mod one_member;
 mod one_way;
 mod receiver;
+mod reduce;
 mod singleton;
 
 #[cfg(test)]
@@ -57,6 +58,7 @@ pub use self::{
     method::Incoming,
     one_member::OneMember,
     receiver::{Accepts, Created, Instance, Named, RemoteMessage, Scoped},
+    reduce::Reducible,
     singleton::{Singleton, Term},
 };
 pub(crate) use self::{address::reading, keeper::keep};
@@ -75,9 +77,9 @@ impl NodeHandle {
     /// [`ErrorKind::Reserved`] if the node has a service or an offer of that name, and [`ErrorKind::Busy`] if it has too many.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::{Actor, Context, Handler, Message};
-    /// use chinwag_actors::offer::Offer;
-    /// use chinwag_protocol::call::ErrorKind;
+    /// use chinwag::{ErrorKind, Offer};
     /// # use serde::{Deserialize, Serialize};
     /// # #[derive(Message, Serialize, Deserialize)]
     /// # #[rtype(result = "()")]
@@ -113,7 +115,8 @@ impl NodeHandle {
     /// [`ErrorKind::NoOffer`] if the node does not offer it.
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
     /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
@@ -140,8 +143,9 @@ impl NodeHandle {
     /// [`ErrorKind::Busy`] if the node has too many offers and addresses, and [`ErrorKind::Stopping`].
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::{Actor, Context, Handler, Message};
-    /// use chinwag_actors::offer::RemoteRecipient;
+    /// use chinwag::RemoteRecipient;
     /// use serde::{Deserialize, Serialize};
     ///
     /// #[derive(Message, Serialize, Deserialize)]

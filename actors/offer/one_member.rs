@@ -115,7 +115,8 @@ impl<M: RemoteMessage> OneMember<M> {
     /// [`RemoteRecipient::send`].
     ///
     /// ```
-    /// use chinwag_protocol::call::Performed;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Performed;
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # use example::*;
     /// # run(async |node, shop| {

@@ -23,8 +23,9 @@ use crate::{
 /// The result can be a `Result` whose error is a type of the application.
 ///
 /// ```
+/// # use chinwag_actors::prelude as chinwag;
 /// use actix::Message;
-/// use chinwag_actors::offer::RemoteMessage;
+/// use chinwag::RemoteMessage;
 /// use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Message, Serialize, Deserialize)]
@@ -56,8 +57,9 @@ where
 /// A message that states its name once, so that its senders and its actor cannot disagree on it.
 ///
 /// ```
+/// # use chinwag_actors::prelude as chinwag;
 /// use actix::{Actor, Context, Handler, Message};
-/// use chinwag_actors::offer::{Named, Offer};
+/// use chinwag::{Named, Offer};
 /// use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Message, Serialize, Deserialize)]
@@ -87,9 +89,9 @@ pub trait Named: RemoteMessage {
 /// depth of the call that brought the message.
 ///
 /// ```
+/// # use chinwag_actors::prelude as chinwag;
 /// use actix::{Actor, Context, Handler, Message, ResponseFuture};
-/// use chinwag_actors::offer::{Offer, Scoped};
-/// use chinwag_protocol::call::CallError;
+/// use chinwag::{CallError, Offer, Scoped};
 /// use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Message, Serialize, Deserialize)]
@@ -126,8 +128,9 @@ impl<M: Message> Message for Scoped<M> {
 /// An address that takes messages of the type `M`. [`Offer::new`](crate::offer::Offer::new) accepts these types.
 ///
 /// ```
+/// # use chinwag_actors::prelude as chinwag;
 /// use actix::Actor as _;
-/// use chinwag_actors::offer::{Accepts, AnyOffer, Offer};
+/// use chinwag::{AnyOffer, Offer, actors::offer::Accepts};
 /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
 /// # use example::*;
 /// # run(async |node, shop| {

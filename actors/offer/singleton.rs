@@ -44,7 +44,8 @@ use crate::{
 /// The term of an instance of a singleton. Later instances have greater terms, as far as the members can know.
 ///
 /// ```
-/// use chinwag_actors::offer::Term;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::Term;
 /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
 /// # use example::*;
 /// # run(async |node, shop| {
@@ -107,8 +108,9 @@ impl Group {
     /// partition heals, one instance remains, in a term above those of both sides.
     ///
     /// ```
+    /// # use chinwag_actors::prelude as chinwag;
     /// use actix::{Actor, Context, Handler, Message};
-    /// use chinwag_actors::offer::Term;
+    /// use chinwag::Term;
     /// use serde::{Deserialize, Serialize};
     ///
     /// #[derive(Message, Serialize, Deserialize)]
@@ -203,6 +205,14 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         self
     }
 
+    /// Adds a type of message that states its own name. See [`Named`](super::Named).
+    pub fn takes<M: super::Named>(self) -> Singleton<A>
+    where
+        Created<A>: Accepts<M>,
+    {
+        self.handles::<M>(M::NAME)
+    }
+
     /// Runs the actor on a thread of its own. See [`Offer::on_own_thread`]. A handler that runs when the instance ends is not interrupted.
     ///
     /// ```
@@ -226,7 +236,8 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// part in membership.
     ///
     /// ```
-    /// use chinwag_protocol::call::ErrorKind;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::ErrorKind;
     /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
     /// # use example::*;
     /// # run(async |node, shop| {

@@ -1,26 +1,24 @@
-//! Calls every member of a group at once.
+//! Calls every member of a group: directly, or down a tree if there are many and the caller waits for all.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, Remote, Reply},
+    call::{Aggregate, Call, CallError, Remote, Reply},
     group::Group,
     identity::{Gid, Sid},
-    value::{Value, memory_bytes},
-    wire::{self, Limits},
+    tree::{Gathered, MOST_DIRECT, Reduce, Task},
+    value::Value,
 };
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::{
+    FutureExt as _, Stream, StreamExt as _,
+    stream::{self, BoxStream},
+};
 
-use crate::{cluster::providers::OwnNames, limits::limiter::Permit, wiring::caller::Caller};
-
-/// The most calls at once. A guess: enough to call a hundred nodes concurrently, and few enough that a large group does not
-/// fill every queue of this node.
-pub(crate) const MAX_CONCURRENT_CALLS: usize = 512;
-
-/// The memory that the arguments of these calls may take together, in bytes, and how much they may take even if the node's budget is
-/// spent. Both are guesses.
-const MOST_BYTES: usize = 32 << 20;
-const FREE_BYTES: usize = 256 << 10;
+use super::{arguments::calls_at_once, tree::Branches};
+use crate::{
+    cluster::providers::OwnNames,
+    wiring::{caller::Caller, messages::NameAndChance},
+};
 
 /// The deadline of a call on an unreachable member. A guess: well above a probe's timeout, and well below a call's deadline,
 /// for which a member that does not exist would otherwise delay every call on its group.
@@ -59,20 +57,87 @@ pub(crate) async fn call_members(
     (stream::iter(calls).buffer_unordered(at_once), called)
 }
 
-/// Returns how many members are called at once, and the memory for it. Each call has its own copy of the arguments, and their text.
-fn calls_at_once(caller: &Caller, arguments: &[Value], members: usize) -> (usize, Option<Permit>) {
-    let longest = Limits::default().written;
-    let mut text = 0;
-    for argument in arguments {
-        text = wire::encoded_len_within(argument, longest - text).map_or(longest, |length| text + length);
-    }
-    let bytes = text.max(memory_bytes(arguments)).max(1);
-    let mut calls = members.min(MOST_BYTES / bytes).clamp(1, MAX_CONCURRENT_CALLS);
-    while calls > 1 && calls * bytes > FREE_BYTES {
-        match caller.doors().budgets.arguments.take(caller.client(), calls * bytes) {
-            Ok(spent) => return (calls, Some(spent)),
-            Err(_) => calls /= 2,
+/// What a call on members brings next.
+enum Brought {
+    Reply(Sid, Reply),
+    Reduced(Value),
+}
+
+/// Calls every member, for a caller that waits for all of them. In a tree, a slow member delays the answers of its part.
+pub(crate) async fn call_all_members(
+    caller: &Caller,
+    group: (&Gid, &Arc<Group>),
+    remote: &Remote,
+    arguments: Vec<Value>,
+) -> Result<impl Stream<Item = (Sid, Reply)> + Send + Unpin + use<>, CallError> {
+    Ok(bring(caller, group, remote, arguments, None).await?.filter_map(|brought| {
+        std::future::ready(if let Brought::Reply(sid, reply) = brought { Some((sid, reply)) } else { None })
+    }))
+}
+
+/// Calls every member, and reduces the answers. A node that is in the group under several SIDs counts once.
+pub(crate) async fn reduce_members(
+    caller: &Caller,
+    group: (&Gid, &Arc<Group>),
+    remote: &Remote,
+    arguments: Vec<Value>,
+    reduce: Reduce,
+) -> Result<Aggregate<Value>, CallError> {
+    let mut brought = bring(caller, group, remote, arguments, Some(reduce)).await?;
+    let (mut errors, mut values, mut held) = (BTreeMap::new(), Vec::new(), Vec::new());
+    while let Some(next) = brought.next().await {
+        let reduced = match next {
+            Brought::Reduced(value) => vec![value],
+            Brought::Reply(sid, reply) => {
+                let Gathered { replies, reduced, .. } = Gathered::of_one(0, reply, Some(reduce));
+                errors.extend(replies.into_iter().filter_map(|(_, reply)| Some((sid.clone(), reply.err()?))));
+                reduced
+            }
+        };
+        for value in reduced {
+            let room = caller.doors().budgets.answers.take(caller.client(), value.memory_bytes());
+            held.push(room.map_err(|_| CallError::no_room_for_answer(group.0))?);
+            values.push(value);
         }
     }
-    (calls, None)
+    Ok(Aggregate { errors, value: reduce.fold(values) })
+}
+
+async fn bring(
+    caller: &Caller,
+    (gid, group): (&Gid, &Arc<Group>),
+    remote: &Remote,
+    arguments: Vec<Value>,
+    reduce: Option<Reduce>,
+) -> Result<BoxStream<'static, Brought>, CallError> {
+    let as_brought = |(sid, reply)| Brought::Reply(sid, reply);
+    if group.len() <= MOST_DIRECT {
+        return Ok(call_members(caller, (gid, group), remote, arguments).await.0.map(as_brought).boxed());
+    }
+    caller.refuse_new_work()?;
+    let (doors, end, unreachable) = (caller.doors(), caller.time_limit().instant(), caller.unreachable().await);
+    let (name, _) = doors.routes.deliver(NameAndChance).await?;
+    let task = Task { gid: gid.clone(), remote: remote.clone(), arguments, reduce, lasts: doors.clock.until(end) };
+    let directly = {
+        let (caller, task) = (caller.clone(), task.clone());
+        move |members: Group| {
+            let (caller, task) = (caller.with_deadline(caller.doors().clock.until(end)), task.clone());
+            let calling =
+                async move { call_members(&caller, (&task.gid, &members), &task.remote, task.arguments).await.0 };
+            calling.flatten_stream().map(as_brought).boxed()
+        }
+    };
+    let unheard = (!unreachable.is_empty()).then(|| directly(group.only(|member| unreachable.contains(&member.nid))));
+    let in_tree = group.in_key_order(..).filter(|(_, member)| !unreachable.contains(&member.nid));
+    let (sids, members): (Vec<Sid>, Vec<_>) = in_tree.map(|(sid, member)| (sid.clone(), member.node.clone())).unzip();
+    let id = format!("{}-{name}", doors.me.sid());
+    let group = group.clone();
+    let parts = Branches { caller: caller.clone(), id, task, members, end }.gather(0, false).map(move |gathered| {
+        let replies = gathered.replies.into_iter();
+        let replies = replies.filter_map(|(place, reply)| Some(Brought::Reply(sids.get(place)?.clone(), reply)));
+        let brought: Vec<Brought> = replies.chain(gathered.reduced.into_iter().map(Brought::Reduced)).collect();
+        let unable = group.among(gathered.unable.iter().filter_map(|place| sids.get(*place)));
+        stream::iter(brought).chain(stream::iter((!unable.is_empty()).then(|| directly(unable))).flatten()).boxed()
+    });
+    Ok(stream::iter(unheard).chain(parts).flatten_unordered(MOST_DIRECT).boxed())
 }

@@ -1,5 +1,6 @@
 //! Calls on other nodes.
 
+pub(crate) mod arguments;
 pub(crate) mod bundling;
 pub(crate) mod choice;
 pub(crate) mod fan_out;
@@ -7,4 +8,5 @@ pub(crate) mod hubs;
 pub(crate) mod lanes;
 pub(crate) mod posting;
 pub(crate) mod threads;
+pub(crate) mod tree;
 pub(crate) mod typed;

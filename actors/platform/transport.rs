@@ -35,8 +35,8 @@ pub type MakeTransport = Arc<dyn Fn() -> Rc<dyn Transport> + Send + Sync>;
 /// - Calls are independent of each other: a slow call delays no other.
 ///
 /// ```
-/// use chinwag_actors::transport::{Transport, TransportFuture};
-/// use chinwag_protocol::{call::{Call, CallError, ErrorKind, Reply}, identity::NodeAddr};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{Call, CallError, ErrorKind, NodeAddr, actors::transport::{Transport, TransportFuture}, protocol::call::Reply};
 ///
 /// /// A network whose cables have been pulled out.
 /// struct Unplugged;

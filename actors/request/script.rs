@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 /// Source text to run at top level.
 ///
 /// ```
-/// use chinwag_actors::script::Script;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::Script;
 /// let file = Script::named("greet.js", "console.log('hi')");
 /// assert_ne!(file, Script::from("console.log('hi')"));
 /// ```
@@ -22,7 +23,8 @@ impl Script {
     /// The text of a file with this name.
     ///
     /// ```
-    /// use chinwag_actors::script::Script;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Script;
     /// // the name that a text without one has in the places of errors
     /// assert_eq!(Script::named("script", "1 + 1"), Script::from("1 + 1"));
     /// ```
@@ -37,7 +39,8 @@ impl Script {
     /// can be typed again.
     ///
     /// ```
-    /// use chinwag_actors::script::Script;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Script;
     /// // an object, and a block
     /// assert_ne!(Script::line(1, "{a: 1}"), Script::named("REPL1", "{a: 1}"));
     /// ```

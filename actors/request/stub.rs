@@ -22,8 +22,8 @@ const AFTER: &str = "; distribution.local.comm.send(args, remote, (error, value)
 /// Returns a stub that calls `service.method` of `node`, wherever it is evaluated or recognized.
 ///
 /// ```
-/// use chinwag_actors::stub;
-/// use chinwag_protocol::{call::Remote, identity::NodeAddr};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{NodeAddr, Remote, actors::stub};
 /// let node = NodeAddr::new("127.0.0.1", 8080);
 /// let stub = stub::function(&node, "counter", "count");
 /// assert_eq!(stub::remote(&stub), Some(Remote::new("counter", "count").on(node)));
@@ -36,8 +36,8 @@ pub fn function(node: &NodeAddr, service: &str, method: &str) -> Function {
 /// Returns a stub that calls `service.method` of a group, as `node` sees the group.
 ///
 /// ```
-/// use chinwag_actors::stub;
-/// use chinwag_protocol::identity::{Gid, NodeAddr};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{Gid, NodeAddr, actors::stub};
 /// let stub = stub::function_of(&NodeAddr::new("127.0.0.1", 8080), &Gid::all(), "status", "get");
 /// assert_eq!(stub::remote(&stub).unwrap().gid, Gid::all());
 /// ```
@@ -52,8 +52,8 @@ pub fn function_of(node: &NodeAddr, gid: &Gid, service: &str, method: &str) -> F
 /// Returns where a stub calls, or `None` for any other function.
 ///
 /// ```
-/// use chinwag_actors::stub;
-/// use chinwag_protocol::value::Function;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{actors::stub, protocol::value::Function};
 /// assert_eq!(stub::remote(&Function::new("x => x")), None);
 /// ```
 pub fn remote(function: &Function) -> Option<Remote> {

@@ -25,8 +25,9 @@ pub type Console = Arc<dyn Fn(ConsoleLevel, &str) + Send + Sync>;
 /// They can be serialized without `console`, to which settings that are read give its default.
 ///
 /// ```
+/// # use chinwag_actors::prelude as chinwag;
 /// use std::{sync::Arc, time::Duration};
-/// use chinwag_actors::scripts::{ConsoleLevel, ScriptSettings};
+/// use chinwag::actors::scripts::{ConsoleLevel, ScriptSettings};
 ///
 /// let mut settings = ScriptSettings::default();
 /// settings.processor_time = Duration::from_millis(100);

@@ -51,7 +51,8 @@ pub(super) fn compile(ctx: &Ctx<'_>, source: &str) -> Result<(), SyntaxFault> {
 /// Returns whether a text does not compile only because something is missing at its end, as JavaScript sees it.
 ///
 /// ```
-/// use chinwag_actors::scripts::is_unfinished;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::actors::scripts::is_unfinished;
 /// assert!(is_unfinished("[1, 2].map((n) => {"));
 /// assert!(is_unfinished("`a template"));
 /// assert!(!is_unfinished("console.log(':)')"));

@@ -22,7 +22,8 @@ use chinwag_protocol::{
 /// How a node takes part in membership.
 ///
 /// ```
-/// use chinwag_actors::settings::{MembershipSettings, Settings};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{Settings, actors::settings::MembershipSettings};
 /// let mut membership = MembershipSettings::default();
 /// membership.seeds.push("127.0.0.1:8080".parse()?);
 /// let settings = Settings::from(membership);
@@ -73,7 +74,8 @@ impl MembershipSettings {
     /// Returns the settings of a node that does not take part.
     ///
     /// ```
-    /// use chinwag_actors::settings::MembershipSettings;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::actors::settings::MembershipSettings;
     /// assert!(!MembershipSettings::off().on);
     /// ```
     pub fn off() -> MembershipSettings {
@@ -84,7 +86,8 @@ impl MembershipSettings {
     /// process that is stopped for less than 2.2 periods counts as slow, not dead.
     ///
     /// ```
-    /// use chinwag_actors::settings::MembershipSettings;
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::actors::settings::MembershipSettings;
     /// use std::time::Duration;
     /// let quick = MembershipSettings::paced(Duration::from_millis(200));
     /// assert_eq!(quick.detection.suspicion_min, Duration::from_millis(440));
@@ -99,7 +102,8 @@ impl MembershipSettings {
 /// addresses, the node tries each of them.
 ///
 /// ```
-/// use chinwag_actors::settings::Seed;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::actors::settings::Seed;
 /// let seed: Seed = "node.example:8080".parse()?;
 /// assert_eq!((seed.host(), seed.port()), ("node.example", 8080));
 /// assert_eq!(seed.to_string(), "node.example:8080");

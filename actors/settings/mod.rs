@@ -14,7 +14,8 @@ use crate::scripts::ScriptSettings;
 /// `Busy`, so that no queue grows without limit.
 ///
 /// ```
-/// use chinwag_actors::settings::{MembershipSettings, Settings};
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::{Settings, actors::settings::MembershipSettings};
 /// let mut settings = Settings::default();
 /// settings.calls_in_flight = 64;
 /// assert_eq!(settings.calls_to_a_peer, 256);
@@ -81,7 +82,8 @@ impl Settings {
     /// Call this once, before you set single bounds.
     ///
     /// ```
-    /// let mut settings = chinwag_actors::settings::Settings::default();
+    /// # use chinwag_actors::prelude as chinwag;
+    /// let mut settings = chinwag::Settings::default();
     /// settings.fit_memory(832 << 20);
     /// assert_eq!((settings.bytes_of_services, settings.connections), (16 << 20, 2_048));
     /// ```
@@ -97,7 +99,8 @@ impl Settings {
     /// because a script engine needs as much.
     ///
     /// ```
-    /// let mut settings = chinwag_actors::settings::Settings::default();
+    /// # use chinwag_actors::prelude as chinwag;
+    /// let mut settings = chinwag::Settings::default();
     /// assert_eq!(settings.fitted(64 << 20), 64 << 20);
     /// settings.fit_memory(1 << 20);
     /// assert_eq!(settings.fitted(64 << 20), 4 << 20);
@@ -113,7 +116,8 @@ impl Settings {
     /// ends soon.
     ///
     /// ```
-    /// let mut settings = chinwag_actors::settings::Settings::default();
+    /// # use chinwag_actors::prelude as chinwag;
+    /// let mut settings = chinwag::Settings::default();
     /// assert_eq!(settings.grandchildren(), 4);
     /// settings.children = 4;
     /// assert_eq!(settings.grandchildren(), 0);

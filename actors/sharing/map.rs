@@ -151,7 +151,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V>
     }
 
     /// Waits until this node has caught up with the members. Call this once after the start: until then, reads can miss keys. It gives up
-    /// on members that stay silent for five seconds.
+    /// on members that stay silent for two seconds.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, and [`ErrorKind::Stopping`].

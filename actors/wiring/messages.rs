@@ -62,7 +62,8 @@ pub(crate) struct AddCallback {
 /// The result of a callback.
 ///
 /// ```
-/// use chinwag_actors::handle::CallbackFuture;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::actors::handle::CallbackFuture;
 /// let answer: CallbackFuture = Box::pin(async { Ok("hello".into()) });
 /// # drop(answer);
 /// ```
@@ -71,7 +72,8 @@ pub type CallbackFuture = Pin<Box<dyn Future<Output = Result<Value, CallError>> 
 /// How often a callback may be called.
 ///
 /// ```
-/// use chinwag_actors::handle::Lasting;
+/// # use chinwag_actors::prelude as chinwag;
+/// use chinwag::Lasting;
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));

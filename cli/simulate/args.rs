@@ -10,11 +10,18 @@ use chinwag_simulation::{
 };
 use clap::Args;
 
-use super::output::{OutputFile, SimulateError};
+use super::{
+    output::{OutputFile, SimulateError},
+    sweep::{self, Protocol, Sweep},
+};
 use crate::values;
 
 /// The arguments of the experiment with a rumor. They conflict with other kinds of simulation.
-const MEASURED: [&str; 8] = ["nodes", "fanout", "payload_bytes", "loss", "latency", "overlay", "runs", "plot"];
+const MEASURED: [&str; 11] =
+    ["protocol", "sweep", "csv", "nodes", "fanout", "payload_bytes", "loss", "latency", "overlay", "runs", "plot"];
+
+/// The arguments that conflict with a comparison of rumors.
+const SINGLE: [&str; 3] = ["membership", "trace", "html"];
 
 /// Extensions from which other programs conclude how to open a file.
 const FORMATS: [&str; 13] =
@@ -24,6 +31,7 @@ const FORMATS: [&str; 13] =
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag simulate --nodes 1000 --loss 0.1 --runs 20
+  chinwag simulate --protocol chinwag,push --sweep fanout=1..10 --runs 20
   chinwag simulate --membership --nodes 100
   chinwag simulate --swarm 100")]
 pub(crate) struct SimulateArgs {
@@ -51,6 +59,15 @@ pub(crate) struct SimulateArgs {
     /// First seed
     #[arg(long, default_value_t = 1, allow_negative_numbers = true)]
     pub(super) seed: u64,
+    /// Protocols to compare on the same seeds: a comma-separated list of chinwag, push, push-pull, flood
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = protocol, conflicts_with_all = SINGLE)]
+    pub(super) protocol: Vec<Protocol>,
+    /// Vary fanout, loss, nodes or payload-bytes: NAME=FIRST..LAST, with :STEP, or NAME=A,B,C
+    #[arg(long, value_name = "NAME=VALUES", value_parser = sweep::parse, conflicts_with_all = SINGLE)]
+    pub(super) sweep: Option<Sweep>,
+    /// Write a row for every run
+    #[arg(long, value_name = "FILE", value_parser = values::path(), conflicts_with_all = SINGLE)]
+    pub(super) csv: Option<PathBuf>,
     /// Print figures as JSON
     #[arg(long)]
     pub(super) json: bool,
@@ -107,6 +124,11 @@ impl SimulateArgs {
         let trace = written.map(|file| OutputFile::open(file)).transpose()?;
         Ok((trace, self.plot.as_deref().map(OutputFile::open).transpose()?))
     }
+}
+
+fn protocol(text: &str) -> Result<Protocol, String> {
+    clap::ValueEnum::from_str(&text.trim().replace('_', "-"), true)
+        .map_err(|_| "expected chinwag, push, push-pull or flood".to_owned())
 }
 
 /// The kinds that a swarm draws.

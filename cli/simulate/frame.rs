@@ -12,7 +12,7 @@ use plotters::{
 const KEY: u32 = 44;
 
 /// The error of the drawing library.
-type DrawingError = DrawingAreaErrorKind<<SVGBackend<'static> as DrawingBackend>::ErrorType>;
+pub(super) type DrawingError = DrawingAreaErrorKind<<SVGBackend<'static> as DrawingBackend>::ErrorType>;
 
 /// The points of a line: times, and shares from 0 to 1.
 pub(super) type Line = Vec<(f64, f64)>;

@@ -4,6 +4,8 @@
 //! do not depend on the number of cores.
 
 mod args;
+mod bands;
+mod compare;
 mod frame;
 mod membership;
 mod output;
@@ -12,6 +14,7 @@ mod parallel;
 mod plot;
 mod rumor;
 mod scenarios;
+mod sweep;
 mod table;
 
 use std::{

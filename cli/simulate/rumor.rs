@@ -13,6 +13,7 @@ use chinwag_simulation::{
 
 use super::{
     args::SimulateArgs,
+    compare,
     output::{SimulateError, json, print},
     page,
     parallel::each,
@@ -31,6 +32,9 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
     spread.loss = args.loss;
     spread.latency = args.latency;
     spread.seed = args.seed;
+    if !args.protocol.is_empty() || args.sweep.is_some() || args.csv.is_some() {
+        return compare::measure(args, &spread);
+    }
     spread.check()?;
     let (trace, plot) = args.open_files()?;
     let began = Instant::now();

@@ -186,7 +186,8 @@ pub enum KeyringError {
 /// Keys that are accepted at the same time. The first one signs.
 ///
 /// ```
-/// use chinwag_protocol::auth::{KeyRole, Keyring};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::auth::{KeyRole, Keyring};
 /// let ring = Keyring::parse("5f2c7be0a1d94c3e # made in May\nc0ffee00c0ffee00\n", KeyRole::Cluster)?;
 /// assert_eq!(ring.keys().len(), 2);
 /// # Ok::<(), chinwag_protocol::auth::KeyringError>(())

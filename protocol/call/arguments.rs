@@ -6,7 +6,8 @@ use crate::value::Value;
 /// The arguments of a call as ordinary types: a tuple, or a vector of values.
 ///
 /// ```
-/// use chinwag_protocol::{call::IntoArguments, value::Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::call::IntoArguments};
 /// assert_eq!(("nid", 3).into_arguments().unwrap(), [Value::from("nid"), Value::from(3)]);
 /// ```
 pub trait IntoArguments {
@@ -32,7 +33,8 @@ impl IntoArguments for () {
 /// Ordinary types that the arguments of a call are read into: a tuple, or a vector of values.
 ///
 /// ```
-/// use chinwag_protocol::{call::FromArguments, value::Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::call::FromArguments};
 /// let (name, times) = <(String, u32)>::from_arguments("say", vec![Value::from("hi"), Value::from(2)]).unwrap();
 /// assert_eq!((name.as_str(), times), ("hi", 2));
 /// let error = <(String, u32)>::from_arguments("say", vec![Value::from("hi")]).unwrap_err();

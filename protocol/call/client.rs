@@ -5,7 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 /// A client of a node. A node gives each client a share of what it has room for, so that one client cannot take all of it.
 ///
 /// ```
-/// use chinwag_protocol::call::Client;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::call::Client;
 ///
 /// let at = |peer: &str| Client::at(peer.parse().ok());
 /// // a machine is one client, whichever ports it uses

@@ -11,7 +11,8 @@ use crate::{
 /// Why a call failed.
 ///
 /// ```
-/// use chinwag_protocol::call::{CallError, ErrorKind, Performed};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{CallError, ErrorKind, Performed};
 ///
 /// let error = CallError::new(ErrorKind::DeadlineExceeded, "browncs.status.get did not answer in time");
 /// assert_eq!(error.to_string(), "browncs.status.get did not answer in time");
@@ -45,7 +46,8 @@ impl PartialEq for CallError {
 /// means for the call.
 ///
 /// ```
-/// use chinwag_protocol::call::{CallError, ErrorKind, Performed};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{CallError, ErrorKind, Performed};
 ///
 /// fn can_try_again(error: &CallError) -> bool {
 ///     error.kind == ErrorKind::Busy || error.performed() == Performed::No
@@ -251,7 +253,8 @@ impl CallError {
     /// call that was under way when the node stopped has the same kind.
     ///
     /// ```
-    /// use chinwag_protocol::call::{CallError, ErrorKind, Performed};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{CallError, ErrorKind, Performed};
     ///
     /// assert_eq!(CallError::stopping("the node is stopping").performed(), Performed::No);
     /// assert_eq!(CallError::new(ErrorKind::Stopping, "the node has ended").performed(), Performed::Unknown);
@@ -285,7 +288,8 @@ impl CallError {
     /// On the wire, the cause has `performed: true`, unless the kind says so already.
     ///
     /// ```
-    /// use chinwag_protocol::call::{CallError, ErrorKind, Performed};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{CallError, ErrorKind, Performed};
     /// let busy = CallError::new(ErrorKind::Busy, "the database is full").of_handler();
     /// assert_eq!(CallError::from_value(busy.into()).performed(), Performed::Yes);
     /// ```
@@ -366,7 +370,8 @@ impl CallError {
     /// Returns the error with a cause.
     ///
     /// ```
-    /// use chinwag_protocol::{call::CallError, value::Value};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{CallError, Value};
     ///
     /// let error = CallError::other("too few nuts").caused_by(Value::from(3));
     /// assert_eq!(error.cause, Value::from(3));

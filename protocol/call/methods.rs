@@ -28,7 +28,8 @@ impl Call {
     /// because the peers that it told of its farewell ask it for the rumor.
     ///
     /// ```
-    /// use chinwag_protocol::{call::Call, identity::Gid};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{Call, Gid};
     /// assert!(Call::new(Gid::local(), "gossip", "pull", vec![]).is_protocol());
     /// assert!(!Call::new(Gid::all(), "gossip", "send", vec![]).is_protocol());
     /// ```
@@ -41,7 +42,8 @@ impl Call {
     /// The rights that the call needs, beside those for what its arguments name. `log.read` is a method of the program `chinwag`.
     ///
     /// ```
-    /// use chinwag_protocol::{call::{Call, Rights}, identity::Gid};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{Call, Gid, protocol::call::Rights};
     /// let needs = |service, method| Call::new(Gid::all(), service, method, vec![]).needs();
     /// assert_eq!(needs("status", "get"), Rights::READ);
     /// assert!(needs("status", "stop").has(Rights::STOP));
@@ -53,7 +55,7 @@ impl Call {
             ("status", "drain" | "stop") => Rights::CALL.or(Rights::STOP),
             _ if self.is_protocol() => Rights::PROTOCOL,
             ("status" | "groups" | "routes", "get") | ("gossip", "list") => Rights::READ,
-            ("membership", "list") | ("log", "read") if self.gid.is_local() => Rights::READ,
+            ("membership", "list") | ("log", "read") | ("comm", "relay") if self.gid.is_local() => Rights::READ,
             _ => Rights::CALL,
         }
     }
@@ -82,7 +84,8 @@ impl Call {
     /// arrived.
     ///
     /// ```
-    /// use chinwag_protocol::{call::Call, identity::Gid};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{Call, Gid};
     /// assert!(Call::new(Gid::all(), "status", "get", vec![]).is_repeatable());
     /// assert!(!Call::new(Gid::local(), "groups", "put", vec![]).is_repeatable());
     /// ```

@@ -28,7 +28,7 @@ pub use self::{
     error::{CallError, ErrorKind, Performed},
     methods::PROTOCOL_METHODS,
     outcome::{reply_from_result, result_from_reply},
-    reply::{Aggregate, Answer, GroupReply, Reply, reply_from_pair, reply_to_pair},
+    reply::{Aggregate, Answer, GroupReply, Reply, reply_bytes, reply_from_pair, reply_to_pair},
     rights::Rights,
     trace::{TraceParent, TraceParentError, TraceState},
 };
@@ -49,8 +49,9 @@ pub const MAX_DEADLINE: Duration = Duration::from_secs(600);
 /// A call on a service of one node or of a group.
 ///
 /// ```
+/// # use chinwag_protocol::prelude as chinwag;
 /// use std::time::Duration;
-/// use chinwag_protocol::{call::{Call, CallContext}, identity::Gid};
+/// use chinwag::{Call, Gid, protocol::call::CallContext};
 ///
 /// let call = Call::new(Gid::all(), "status", "get", vec!["sid".into()]);
 /// let patient = call.within(CallContext::new(Duration::from_secs(60)));
@@ -74,7 +75,8 @@ impl Call {
     /// Creates a call with the default deadline that is not nested in another.
     ///
     /// ```
-    /// use chinwag_protocol::{call::Call, identity::Gid, value::Value};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{Call, Gid, Value};
     /// let call = Call::new(Gid::local(), "status", "get", vec![Value::from("nid")]);
     /// assert_eq!(call.to_string(), "local.status.get");
     /// ```
@@ -113,7 +115,8 @@ impl std::fmt::Display for Call {
 /// The context of a call, which travels with it from node to node.
 ///
 /// ```
-/// use chinwag_protocol::call::CallContext;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::call::CallContext;
 /// use std::time::Duration;
 ///
 /// let context = CallContext::new(Duration::from_secs(3));
@@ -212,7 +215,8 @@ impl CallContext {
 /// A method of a service, possibly on a certain node: the second argument of `comm.send`.
 ///
 /// ```
-/// use chinwag_protocol::{call::Remote, identity::NodeAddr, value::Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{NodeAddr, Remote, Value};
 ///
 /// let remote = Remote::new("status", "get").on(NodeAddr::new("127.0.0.1", 8081));
 /// assert_eq!(remote.to_value().get("method"), Some(&Value::from("get")));

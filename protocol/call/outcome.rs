@@ -30,7 +30,8 @@ const QUOTED: usize = 512;
 /// Returns the reply of an actor whose result this is.
 ///
 /// ```
-/// use chinwag_protocol::{call::{ErrorKind, reply_from_result}, value::Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{ErrorKind, Value, protocol::call::reply_from_result};
 /// let answer = reply_from_result(&Ok::<u32, String>(3)).unwrap();
 /// assert_eq!(answer.into_value(), Value::from(3));
 /// let error = reply_from_result(&Err::<u32, _>("out of stock".to_owned())).unwrap_err();
@@ -66,7 +67,8 @@ fn actor_error(error: Value) -> CallError {
 /// Reads the result of an actor from its reply.
 ///
 /// ```
-/// use chinwag_protocol::call::{reply_from_result, result_from_reply};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::call::{reply_from_result, result_from_reply};
 /// for result in [Ok(3), Err("out of stock".to_owned())] {
 ///     let reply = reply_from_result::<Result<u32, String>>(&result);
 ///     assert_eq!(result_from_reply::<Result<u32, String>>(reply)?, result);

@@ -16,7 +16,8 @@ pub type Reply = Result<Answer, CallError>;
 /// The answer to a call that did not fail.
 ///
 /// ```
-/// use chinwag_protocol::{call::Answer, value::Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Answer, Value};
 ///
 /// let answer = Answer::from(Value::from("507aa"));
 /// assert!(matches!(&answer, Answer::Value(_)), "a service of one node answered");
@@ -58,18 +59,23 @@ impl Answer {
     /// not a `T`.
     ///
     /// ```
-    /// use chinwag_protocol::call::Answer;
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::Answer;
     /// assert_eq!(Answer::Value(8080.into()).read::<u16>()?, 8080);
     /// assert!(Answer::Value("text".into()).read::<u16>().is_err());
     /// # Ok::<(), chinwag_protocol::call::CallError>(())
     /// ```
     pub fn read<T: DeserializeOwned>(self) -> Result<T, CallError> {
+        Ok(self.into_complete()?.deserialize()?)
+    }
+
+    pub(crate) fn into_complete(self) -> Result<Value, CallError> {
         match self {
             Answer::Group { errors, .. } if !errors.is_empty() => {
                 let failed = errors.len();
                 Err(partial(errors, format_args!("{failed} members of the group failed")))
             }
-            Answer::Group { value, .. } | Answer::Value(value) => Ok(value.deserialize()?),
+            Answer::Group { value, .. } | Answer::Value(value) => Ok(value),
         }
     }
 }
@@ -115,8 +121,8 @@ pub fn reply_to_pair(reply: Reply) -> (Value, Value) {
 /// there that is not null means that the call failed.
 ///
 /// ```
-/// use chinwag_protocol::call::{reply_from_pair, reply_to_pair};
-/// use chinwag_protocol::value::Value;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::call::{reply_from_pair, reply_to_pair}};
 ///
 /// let reply = reply_from_pair(Value::Null, Value::from(8080));
 /// assert_eq!(reply_to_pair(reply), (Value::Null, Value::from(8080)));
@@ -135,12 +141,22 @@ pub fn reply_from_pair(error: Value, value: Value) -> Reply {
     }
 }
 
+/// Returns about how many bytes of memory a reply takes.
+#[doc(hidden)]
+pub fn reply_bytes(reply: &Reply) -> usize {
+    let of_error = |error: &CallError| error.message.len() + error.cause.memory_bytes();
+    match reply {
+        Ok(Answer::Value(value)) => value.memory_bytes(),
+        Ok(Answer::Group { errors, value }) => errors.values().map(of_error).sum::<usize>() + value.memory_bytes(),
+        Err(error) => of_error(error),
+    }
+}
+
 /// The answers and failures of a group's members.
 ///
 /// ```
-/// use chinwag_protocol::call::{Answer, CallError, GroupReply};
-/// use chinwag_protocol::identity::Sid;
-/// use chinwag_protocol::value::Value;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Answer, CallError, GroupReply, Sid, Value};
 ///
 /// let mut reply = GroupReply::default();
 /// for (sid, heap) in [("507aa", Some(5.0)), ("8bc87", None), ("d3272", Some(7.0))] {
@@ -182,7 +198,8 @@ impl<T> GroupReply<T> {
     /// [`ErrorKind::Partial`] otherwise, with the errors of the other members as its cause.
     ///
     /// ```
-    /// use chinwag_protocol::call::{CallError, ErrorKind, GroupReply};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{CallError, ErrorKind, GroupReply};
     ///
     /// let mut reply = GroupReply::default();
     /// reply.insert("507aa".parse()?, Ok(8080));
@@ -229,7 +246,8 @@ impl GroupReply {
     /// Reads each value as a `T`. A member whose value is none has an error of kind [`ErrorKind::BadAnswer`] instead.
     ///
     /// ```
-    /// use chinwag_protocol::call::{Answer, ErrorKind, GroupReply};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{Answer, ErrorKind, GroupReply};
     ///
     /// let mut reply = GroupReply::default();
     /// reply.record("507aa".parse()?, Ok(Answer::Value(8080.into())));

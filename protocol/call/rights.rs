@@ -6,7 +6,8 @@ use std::{fmt, str::FromStr};
 /// gains a right by calling through another node.
 ///
 /// ```
-/// use chinwag_protocol::call::Rights;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::call::Rights;
 /// let remote = Rights::TOOL.without(Rights::SPAWN);
 /// assert!(remote.has(Rights::CALL) && !remote.has(Rights::SPAWN) && !remote.has(Rights::PROTOCOL));
 /// assert_eq!(remote.to_string().parse(), Ok(remote));

@@ -13,7 +13,8 @@ use std::{fmt, str::FromStr, sync::Arc};
 /// The trace that a call belongs to, and the operation in it that made the call.
 ///
 /// ```
-/// use chinwag_protocol::call::TraceParent;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::call::TraceParent;
 /// let text = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 /// let parent: TraceParent = text.parse()?;
 /// assert_eq!(parent.trace_id(), "4bf92f3577b34da6a3ce929d0e0e4736");
@@ -88,7 +89,8 @@ fn bytes<const N: usize>(digits: &str) -> Result<[u8; N], TraceParentError> {
 /// What tracing systems add to a trace: the header `tracestate`. Nodes pass it on with the [`TraceParent`], and do not interpret it.
 ///
 /// ```
-/// use chinwag_protocol::call::TraceState;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::call::TraceState;
 /// let state = TraceState::of_headers(["rojo=00f067aa0ba902b7", "congo=t61rcWkgMzE"]).unwrap();
 /// assert_eq!(state.as_str(), "rojo=00f067aa0ba902b7,congo=t61rcWkgMzE");
 /// ```
@@ -104,7 +106,8 @@ impl TraceState {
     /// bytes. Returns `None` if no entry remains.
     ///
     /// ```
-    /// assert_eq!(chinwag_protocol::call::TraceState::of_headers([" , nonsense"]), None);
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// assert_eq!(chinwag::protocol::call::TraceState::of_headers([" , nonsense"]), None);
     /// ```
     pub fn of_headers<'a>(values: impl IntoIterator<Item = &'a str>) -> Option<TraceState> {
         let is_entry = |entry: &&str| entry.contains('=') && entry.bytes().all(|byte| matches!(byte, b' '..=b'~'));
@@ -121,7 +124,8 @@ impl TraceState {
     /// Returns the value of the header.
     ///
     /// ```
-    /// assert_eq!(chinwag_protocol::call::TraceState::of_headers(["a=1 , b=2"]).unwrap().as_str(), "a=1,b=2");
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// assert_eq!(chinwag::protocol::call::TraceState::of_headers(["a=1 , b=2"]).unwrap().as_str(), "a=1,b=2");
     /// ```
     pub fn as_str(&self) -> &str {
         &self.0

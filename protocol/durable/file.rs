@@ -22,7 +22,8 @@ use super::entry::{Change, Entries};
 /// The version of the file that this program writes. It reads no later one.
 pub const FILE_VERSION: u32 = 1;
 
-/// The longest file that is read. A guess: several times what the bounds on groups, services and gossip allow.
+/// The longest file that earlier releases read.
+#[deprecated = "a node reads every file that it has written, and shared values can make one longer"]
 pub const MAX_FILE_BYTES: u64 = 1 << 30;
 
 /// How the file begins. The version and a line feed follow.
@@ -81,8 +82,22 @@ pub fn create(entries: &Entries) -> Vec<u8> {
     let mut file = MAGIC.to_vec();
     file.extend_from_slice(format!("{FILE_VERSION}\n").as_bytes());
     let all: Vec<Change> = entries.iter().map(|(key, value)| Change::Set(key.clone(), value.clone())).collect();
-    let first = append(file.len() as u64, &all);
-    file.extend_from_slice(&first);
+    // The length of a batch has four bytes. The file gets its name once all of them are on the disk.
+    let mut rest = &all[..];
+    loop {
+        let mut bytes = 0;
+        let fits = |change: &&Change| {
+            let Change::Set(key, value) = change else { return true };
+            bytes += key.len() + value.len() + 9;
+            bytes < 1 << 30
+        };
+        let (batch, later) = rest.split_at(rest.iter().take_while(fits).count());
+        file.extend(append(file.len() as u64, batch));
+        rest = later;
+        if rest.is_empty() {
+            break;
+        }
+    }
     file
 }
 
@@ -187,7 +202,7 @@ fn text(body: &mut &[u8]) -> Option<String> {
     String::from_utf8(text.to_vec()).ok()
 }
 
-/// The length of a text as four bytes. No batch is as long as 4 GB, because a file is not.
+/// The length of a text as four bytes. No batch is as long as 4 GB.
 fn length_of(text: &[u8]) -> [u8; 4] {
     u32::try_from(text.len()).unwrap_or(u32::MAX).to_le_bytes()
 }

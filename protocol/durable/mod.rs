@@ -36,7 +36,9 @@ mod tests;
 mod values;
 
 pub use entry::{Change, Entries};
-pub use file::{Contents, FILE_VERSION, FileError, MAX_FILE_BYTES, append, apply, create, read};
+#[allow(deprecated, reason = "programs still use it")]
+pub use file::MAX_FILE_BYTES;
+pub use file::{Contents, FILE_VERSION, FileError, append, apply, create, read};
 pub use memory::{Memory, RESERVED_LIVES, Service};
 pub use recorder::Recorder;
 pub use values::read_values;

@@ -7,7 +7,8 @@ use crate::value::{Object, Value};
 /// The name of a group, and options for its services, such as the fan-out.
 ///
 /// ```
-/// use chinwag_protocol::{group::GroupConfig, identity::Gid, value::Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Gid, GroupConfig, Value};
 ///
 /// let config = GroupConfig::new(Gid::new("browncs")?).with("subset", "log");
 /// assert_eq!(config.options.get("subset"), Some(&Value::from("log")));

@@ -42,7 +42,8 @@ impl Entry {
 /// A node's map from names to groups.
 ///
 /// ```
-/// use chinwag_protocol::{group::{GroupConfig, Groups}, identity::{Gid, NodeAddr}};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Gid, GroupConfig, NodeAddr, protocol::group::Groups};
 /// let me = NodeAddr::new("127.0.0.1", 8080);
 /// let mut groups = Groups::new(me.clone());
 /// let browncs = Gid::new("browncs").unwrap();

@@ -31,7 +31,8 @@ impl From<NodeAddr> for Member {
 /// A set of nodes by SID, in the order in which they were added. Share it behind an [`Arc`](std::sync::Arc).
 ///
 /// ```
-/// use chinwag_protocol::{group::Group, identity::NodeAddr};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{NodeAddr, protocol::group::Group};
 ///
 /// let [first, second] = [8080, 8081].map(|port| NodeAddr::new("127.0.0.1", port));
 /// let mut group = Group::from([first.clone()]);
@@ -115,6 +116,48 @@ impl Group {
         let first = || self.sids.iter().find(is_other);
         let last = || self.sids.iter().rev().find(is_other);
         Some([*below.or_else(last)?.0, *above.or_else(first)?.0])
+    }
+
+    /// Iterates over the members with these keys, in the order of the keys, which is the same on every node. Each comes once.
+    ///
+    /// ```
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{NodeAddr, protocol::group::Group};
+    ///
+    /// let group = Group::from([1, 2, 3].map(|port| NodeAddr::new("127.0.0.1", port)));
+    /// assert!(group.in_key_order(..).is_sorted_by_key(|(_, member)| member.nid));
+    /// ```
+    pub fn in_key_order(&self, keys: impl std::ops::RangeBounds<Nid>) -> impl Iterator<Item = (&Sid, &Member)> {
+        let member = |(key, sid)| Some((sid, self.members.get::<Sid>(sid).filter(|member| &member.nid == key)?));
+        self.sids.range(keys).filter_map(member)
+    }
+
+    /// Returns the group of the members for which a condition holds, under the same SIDs.
+    ///
+    /// ```
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{NodeAddr, protocol::group::Group};
+    ///
+    /// let group = Group::from([1, 2, 3].map(|port| NodeAddr::new("127.0.0.1", port)));
+    /// assert_eq!(group.only(|member| member.node.port() > 1).len(), 2);
+    /// ```
+    #[must_use]
+    pub fn only(&self, holds: impl Fn(&Member) -> bool) -> Group {
+        self.among(self.iter().filter(|(_, member)| holds(member)).map(|(sid, _)| sid))
+    }
+
+    /// Returns the group of the members with these SIDs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn among<'a>(&self, sids: impl IntoIterator<Item = &'a Sid>) -> Group {
+        let mut group = Group::default();
+        for (sid, member) in sids.into_iter().filter_map(|sid| self.members.get_key_value(sid)) {
+            match group.contains(&member.nid) && self.sid_of(&member.nid) != Some(sid) {
+                true => group.set(sid.clone(), member.clone()),
+                false => group.hold(sid.clone(), member.nid, member.node.clone()),
+            }
+        }
+        group
     }
 
     /// Iterates over the members in order.

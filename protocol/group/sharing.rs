@@ -18,8 +18,9 @@ const REMEMBERED: usize = 16;
 /// It affects nothing but the use of memory. Clones share their changes.
 ///
 /// ```
+/// # use chinwag_protocol::prelude as chinwag;
 /// use std::sync::Arc;
-/// use chinwag_protocol::{group::{Group, GroupConfig, Groups, Sharing}, identity::{Gid, NodeAddr}};
+/// use chinwag::{Gid, GroupConfig, NodeAddr, protocol::group::{Group, Groups, Sharing}};
 /// let [one, two, three] = [1, 2, 3].map(|port| NodeAddr::new("127.0.0.1", port));
 /// let (sharing, town) = (Sharing::default(), Gid::new("town").unwrap());
 /// let everybody: Arc<Group> = Arc::new([one.clone(), two.clone(), three.clone()].into());

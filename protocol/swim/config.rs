@@ -5,7 +5,8 @@ use std::time::Duration;
 /// The settings of failure detection. [`SwimConfig::default`] is meant for a data centre or a single machine.
 ///
 /// ```
-/// use chinwag_protocol::swim::SwimConfig;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::swim::SwimConfig;
 /// use std::time::Duration;
 ///
 /// let mut wide_area = SwimConfig::default();
@@ -181,7 +182,8 @@ impl SwimConfig {
     /// The defaults with a protocol period of `interval` instead of a second, and every other time in proportion.
     ///
     /// ```
-    /// use chinwag_protocol::swim::SwimConfig;
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::protocol::swim::SwimConfig;
     /// use std::time::Duration;
     ///
     /// let quick = SwimConfig::paced(Duration::from_millis(200));

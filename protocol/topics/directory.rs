@@ -48,6 +48,8 @@ pub(super) struct Topic {
     pub is_established: bool,
     /// The members whose messages they have had.
     pub publishers: Vec<Nid>,
+    /// The members that may learn of the subscription after it has returned, from a batch that does not say so.
+    pub doubted: Vec<Nid>,
     /// The other members that have subscribers, in order.
     pub audience: Vec<(Nid, Introduction)>,
     pub present: BTreeMap<EntryId, Presence>,

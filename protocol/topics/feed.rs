@@ -99,6 +99,10 @@ impl Feed {
         self.open.as_ref().is_some_and(|open| open.confirmed >= Some(version))
     }
 
+    pub(super) fn has_unanswered(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.unanswered.is_some())
+    }
+
     /// Returns whether the member has yet to take messages or gaps.
     pub(super) fn has_messages(&self) -> bool {
         let unanswered = self.open.as_ref().and_then(|open| open.unanswered.as_ref());

@@ -246,7 +246,11 @@ impl Topics {
     pub fn establish(&mut self, now: Duration, name: &Text, version: u64) -> bool {
         let is_confirmed = self.is_confirmed(now, version);
         self.directory.change(name, |topic| {
-            topic.is_established |= is_confirmed;
+            if is_confirmed && !std::mem::replace(&mut topic.is_established, true) {
+                let is_doubted = |feed: &Feed| !feed.has_confirmed(version) && feed.has_unanswered();
+                topic.doubted =
+                    self.peers.iter().filter(|(_, peer)| is_doubted(&peer.feed)).map(|(member, _)| *member).collect();
+            }
             topic.is_established
         })
     }

@@ -9,7 +9,8 @@ use super::reference::Segment;
 /// Why a value could not be converted to a type, or a type to a value, and where in the value the problem is.
 ///
 /// ```
-/// use chinwag_protocol::value::{Object, Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::value::Object};
 ///
 /// #[derive(Debug, serde::Deserialize)]
 /// struct Node { port: u16 }

@@ -15,7 +15,8 @@ const DAY: i64 = 86_400_000;
 /// Its text is that of `toISOString`: years outside of 0 to 9999 have a sign and six digits.
 ///
 /// ```
-/// use chinwag_protocol::value::Date;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::value::Date;
 ///
 /// assert_eq!(Date::new(0).to_string(), "1970-01-01T00:00:00.000Z");
 /// assert_eq!(Date::new(253_402_300_800_000).to_string(), "+010000-01-01T00:00:00.000Z");

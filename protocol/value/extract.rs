@@ -50,7 +50,8 @@ impl Value {
     /// A part without references that lead out of it can also be moved or cloned.
     ///
     /// ```
-    /// use chinwag_protocol::value::{Object, Reference, Value};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{Value, protocol::value::{Object, Reference}};
     ///
     /// // [{k: 1}, {friend: <the first>}]
     /// let first = Object::from_iter([("k", 1)]);
@@ -74,7 +75,8 @@ impl Value {
     /// than it, and always 1 MiB more.
     ///
     /// ```
-    /// use chinwag_protocol::value::{Reference, Value};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{Value, protocol::value::Reference};
     ///
     /// let mut elements = vec![Value::from(vec![Value::Null; 10_000])];
     /// elements.resize(1_000, Reference::new(1, [0]).into());

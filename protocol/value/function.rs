@@ -8,7 +8,8 @@ use std::sync::Arc;
 /// A function as source text. Cheap to clone.
 ///
 /// ```
-/// use chinwag_protocol::value::Function;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::value::Function;
 ///
 /// let double = Function::new("(x) => 2 * x");
 /// assert_eq!(double.source(), "(x) => 2 * x");
@@ -39,9 +40,10 @@ impl Function {
     /// and two functions with equal sources stay equal.
     ///
     /// ```
+    /// # use chinwag_protocol::prelude as chinwag;
     /// use std::sync::Arc;
     ///
-    /// use chinwag_protocol::value::Function;
+    /// use chinwag::protocol::value::Function;
     ///
     /// let function = Function::new("() => count").with_original(Arc::new(7_u32));
     /// assert_eq!(function.original::<u32>(), Some(&7));

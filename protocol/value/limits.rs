@@ -3,7 +3,8 @@
 /// How much a message may cost.
 ///
 /// ```
-/// use chinwag_protocol::wire::Limits;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::Limits;
 ///
 /// let mut limits = Limits::default();
 /// limits.bytes = 64 * 1024;

@@ -18,7 +18,8 @@ impl Value {
     /// each of them. The time is in proportion to the number of values.
     ///
     /// ```
-    /// use chinwag_protocol::value::{Object, Value};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{Value, protocol::value::Object};
     ///
     /// let empty = Value::from(Object::new());
     /// let many = Value::from(vec![empty; 1_000]);

@@ -14,8 +14,8 @@
 //! container apart by hand can leave references that lead nowhere; they read as `undefined`.
 //!
 //! ```
-//! use chinwag_protocol::value::{Object, Reference, Value};
-//! use chinwag_protocol::wire;
+//! # use chinwag_protocol::prelude as chinwag;
+//! use chinwag::{Value, protocol::{value::{Object, Reference}, wire}};
 //!
 //! let mut node = Object::new();
 //! node.insert("name", "loop");

@@ -11,7 +11,8 @@ pub(crate) const EXACT: u64 = 1 << 53;
 /// It has no arithmetic: convert it with [`to_i64`](Self::to_i64) and its siblings, or pass it on.
 ///
 /// ```
-/// use chinwag_protocol::value::BigInt;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::value::BigInt;
 ///
 /// let big: BigInt = "-123456789012345678901234567890".parse()?;
 /// assert_eq!(big.to_i64(), None);

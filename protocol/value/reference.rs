@@ -35,7 +35,8 @@ impl Reference {
     /// Creates a reference to the value that `path` leads to from the container `up` levels above.
     ///
     /// ```
-    /// use chinwag_protocol::value::{Object, Reference, Value};
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::{Value, protocol::value::{Object, Reference}};
     ///
     /// let mut pair = Object::new();
     /// pair.insert("first", vec![Value::from(1)]);

@@ -12,7 +12,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error, de::Vis
 /// A string that is cheap to clone: clones share the text, and text of up to 15 bytes needs no allocation.
 ///
 /// ```
-/// use chinwag_protocol::value::Text;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::value::Text;
 /// let name = Text::from("inventory");
 /// assert_eq!(name.clone(), "inventory");
 /// assert!(name.starts_with("inv"));

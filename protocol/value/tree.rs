@@ -15,7 +15,8 @@ use super::text::Text;
 /// A value that can cross the wire.
 ///
 /// ```
-/// use chinwag_protocol::value::{Object, Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::value::Object};
 ///
 /// let order = Value::from(Object::from_iter([("item", Value::from("nut")), ("count", Value::from(2))]));
 /// assert_eq!(order.get("item").and_then(Value::as_str), Some("nut"));
@@ -152,7 +153,8 @@ impl Eq for Value {}
 /// array have no form on the wire and are lost, in the JavaScript reference, too.
 ///
 /// ```
-/// use chinwag_protocol::value::{Array, Value};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::value::Array};
 ///
 /// let mut array = Array::from(vec![Value::from("nid")]);
 /// array.push(8080);
@@ -264,7 +266,8 @@ impl<V: Into<Value>> Extend<V> for Array {
 /// their members until one of them is changed.
 ///
 /// ```
-/// use chinwag_protocol::value::Object;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::value::Object;
 ///
 /// let object: Object = [("b", 1), ("10", 2), ("9", 3), ("a", 4)].into_iter().collect();
 /// let keys: Vec<&str> = object.keys().collect();
@@ -442,7 +445,8 @@ impl IntoIterator for Object {
 /// A JavaScript `Error` as a value.
 ///
 /// ```
-/// use chinwag_protocol::value::ErrorValue;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::value::ErrorValue;
 ///
 /// let error = ErrorValue::new("no such key").named("RangeError").caused_by("nid");
 /// assert_eq!(error.to_string(), "RangeError: no such key");

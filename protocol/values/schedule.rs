@@ -12,7 +12,7 @@ const SOON: Duration = Duration::from_millis(50);
 
 /// After how many peers that are catching up themselves, or after what time, a replica takes itself for caught up. Both are guesses.
 const MOST_ASKED: usize = 16;
-const LONGEST: Duration = Duration::from_secs(5);
+const LONGEST: Duration = Duration::from_secs(2);
 
 /// When a replica compares, and with whom.
 ///

@@ -177,7 +177,8 @@ proptest! {
                 }
             }
         }
-        for (node, peer) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
+        // a write can count as new on one replica and lose against a removal on the next, which takes a second round
+        for (node, peer) in [(0, 1), (0, 2), (1, 0), (2, 0)].repeat(2) {
             let [replica, peer] = replicas.get_disjoint_mut([node, peer]).unwrap();
             pull(replica, peer, 99);
         }

@@ -7,8 +7,8 @@ use crate::value::{ConversionError, shortened};
 /// Why a value was not written. No part of it has been written. The fault is in the value.
 ///
 /// ```
-/// use chinwag_protocol::value::Value;
-/// use chinwag_protocol::wire::{EncodeError, encode_within};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::wire::{EncodeError, encode_within}};
 ///
 /// let error = encode_within(&Value::from("x".repeat(100)), 64).unwrap_err();
 /// assert_eq!(error, EncodeError::TooLong { limit: 64 });
@@ -31,7 +31,8 @@ pub enum EncodeError {
 /// Why a message could not be read. Nothing of it is kept, and the sender is at fault.
 ///
 /// ```
-/// use chinwag_protocol::wire::{Limits, Reason, decode};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Limits, protocol::wire::{Reason, decode}};
 ///
 /// let error = decode(br#"{"type":"number","value":"0x1F"}"#, &Limits::default()).unwrap_err();
 /// assert!(matches!(error.reason(), Reason::Malformed { what: "number", .. }));

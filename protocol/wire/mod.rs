@@ -5,8 +5,8 @@
 //! Every value is `{"type": T, "value": V}`, numbers as text, arrays as objects from index to element:
 //!
 //! ```
-//! use chinwag_protocol::value::Value;
-//! use chinwag_protocol::wire::{Limits, decode, encode};
+//! # use chinwag_protocol::prelude as chinwag;
+//! use chinwag::{Limits, Value, protocol::wire::{decode, encode}};
 //!
 //! let argument = Value::from("nid");
 //! assert_eq!(encode(&argument), r#"{"type":"string","value":"nid"}"#);
@@ -120,8 +120,8 @@ pub fn encode_within(value: &Value, most: usize) -> Result<String, EncodeError> 
 /// Returns the length of the typed form of a value in bytes, without writing it, however long it is.
 ///
 /// ```
-/// use chinwag_protocol::value::Value;
-/// use chinwag_protocol::wire::{encode, encoded_len};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::wire::{encode, encoded_len}};
 ///
 /// let value = Value::from(vec![Value::from("nid"), Value::from(8080)]);
 /// assert_eq!(encoded_len(&value), encode(&value).len());
@@ -142,8 +142,8 @@ pub fn encoded_len_within(value: &Value, most: usize) -> Result<usize, EncodeErr
 /// Returns the plain form of a value as JSON text, if it has at most `most` bytes.
 ///
 /// ```
-/// use chinwag_protocol::value::{Object, Value};
-/// use chinwag_protocol::wire::encode_plain_within;
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Value, protocol::{value::Object, wire::encode_plain_within}};
 ///
 /// let node = Value::from(Object::from_iter([("port", 8080)]));
 /// assert_eq!(encode_plain_within(&node, 13)?, r#"{"port":8080}"#);
@@ -180,7 +180,8 @@ fn text_of(bytes: Vec<u8>) -> String {
 /// Returns the typed form of a call's arguments, which is the body of a request. Each must be self-contained.
 ///
 /// ```
-/// use chinwag_protocol::wire::{Limits, encode_arguments};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Limits, protocol::wire::encode_arguments};
 ///
 /// assert_eq!(
 ///     encode_arguments(&["nid".into()], &Limits::default())?,
@@ -203,8 +204,8 @@ pub fn encode_arguments(values: &[Value], limits: &Limits) -> Result<Vec<u8>, En
 /// A value that holds itself has no plain form; in its place, the answer is an error that says so.
 ///
 /// ```
-/// use chinwag_protocol::value::{ErrorValue, Value};
-/// use chinwag_protocol::wire::{Form, Limits, encode_pair};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Limits, Value, protocol::{value::ErrorValue, wire::{Form, encode_pair}}};
 ///
 /// let limits = Limits::default();
 /// let answer = encode_pair(&Value::Null, &Value::from(8080), Form::Plain, &limits)?;
@@ -266,7 +267,8 @@ pub fn decode(bytes: &[u8], limits: &Limits) -> Result<Value, DecodeError> {
 /// # Examples
 ///
 /// ```
-/// use chinwag_protocol::wire::{Limits, decode_plain};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Limits, protocol::wire::decode_plain};
 ///
 /// let value = decode_plain(br#"{"port": 8080}"#, &Limits::default())?;
 /// assert_eq!(value.get("port"), Some(&8080.into()));
@@ -280,7 +282,8 @@ pub fn decode_plain(bytes: &[u8], limits: &Limits) -> Result<Value, DecodeError>
 /// Reads the arguments of a call in either form. A value that several arguments share is copied.
 ///
 /// ```
-/// use chinwag_protocol::wire::{Form, Limits, decode_arguments};
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::{Limits, protocol::wire::{Form, decode_arguments}};
 ///
 /// let arguments = decode_arguments(br#"["nid"]"#, &Limits::default())?;
 /// assert_eq!(arguments.form, Form::Plain);

@@ -211,6 +211,8 @@ pub(super) struct CheckResults {
     pub violations: Vec<Violation>,
     /// Whether a final check has failed.
     pub failed_finally: bool,
+    /// The place of the check that has failed last in [`holds`](CheckResults::holds).
+    awaited: Option<usize>,
 }
 
 impl CheckResults {
@@ -223,8 +225,12 @@ impl CheckResults {
 
     /// Whether all checks hold. It stops at the first that does not.
     pub(crate) async fn holds(&mut self, checks: &[&dyn Property], net: &Net, history: &History) -> bool {
-        for check in checks {
-            if self.one(*check, net, history).await.is_some() {
+        // While the network heals, the same check fails many times in a row. The others that may fail for a while need not run then.
+        let always = checks.iter().take_while(|check| check.is_final()).count();
+        let awaited = self.awaited.filter(|awaited| *awaited >= always);
+        for index in (0..always).chain(awaited).chain((always..checks.len()).filter(|index| Some(*index) != awaited)) {
+            if self.one(checks[index], net, history).await.is_some() {
+                self.awaited = Some(index);
                 return false;
             }
         }

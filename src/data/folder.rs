@@ -2,12 +2,12 @@
 
 use std::{
     fs::{File, OpenOptions},
-    io::{self, Read as _, Seek as _, SeekFrom, Write as _},
+    io::{self, Seek as _, SeekFrom, Write as _},
     path::{Path, PathBuf},
 };
 
 use chinwag_protocol::{
-    durable::{self, Change, Contents, Entries, FileError, MAX_FILE_BYTES},
+    durable::{self, Change, Contents, Entries, FileError},
     identity::NodeAddr,
 };
 
@@ -100,14 +100,7 @@ impl Folder {
     }
 
     fn read(&self) -> io::Result<Result<Contents, DataError>> {
-        let mut bytes = Vec::new();
-        File::open(self.state())?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 > MAX_FILE_BYTES {
-            return Err(io::Error::new(
-                io::ErrorKind::FileTooLarge,
-                format!("it has more than {MAX_FILE_BYTES} bytes"),
-            ));
-        }
+        let bytes = std::fs::read(self.state())?;
         Ok(durable::read(&bytes).map_err(|why| DataError::Unreadable { file: self.state(), why }))
     }
 

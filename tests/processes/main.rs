@@ -20,6 +20,7 @@ mod prompt;
 mod reload;
 mod restarts;
 mod screens;
+mod reducing;
 mod sharing;
 mod shop;
 mod stored;

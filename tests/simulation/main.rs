@@ -34,3 +34,4 @@ mod sink;
 #[path = "../support/mod.rs"]
 mod support;
 mod testbed;
+mod tree;

@@ -142,7 +142,8 @@ fn a_key_stays_removed_for_a_member_that_was_away_longer_than_removals_are_kept(
         map(1).remove(1_u32).await.unwrap();
         assert_eq!(changes.next().await, Some(MapChange::Removed(1)));
         net.advance(MINUTE).await;
-        assert_eq!(metrics(&net.node(0)).await.values[GROUP].removals, 0);
+        let held = metrics(&net.node(0)).await.values[GROUP];
+        assert_eq!((held.removals, held.repaired), (0, 0), "rumors have brought both writes");
         net.heal();
         net.restart(2);
         assert_eq!(changes.next().await, Some(MapChange::Set(2, "away".into())));
@@ -183,8 +184,6 @@ fn services_of_an_application_keep_the_names_of_the_built_in_ones() {
     run(Simulation::new(7).distributed(own), 2, async |net| {
         let node = net.node(0);
         assert_eq!(call(&node, "counters", "get").await, "distributed".into());
-        net.node(1).offer(AnyOffer::from_fn("topics", ["present"], async |_| Ok("offered".into()))).await.unwrap();
-        until("the offer is known", async || call(&node, "topics", "present").await == "offered".into()).await;
         #[cfg(feature = "scripts")]
         {
             let put = "await new Promise((done) => distribution.local.routes.put({entries: () => 'put'}, {service: 'maps', gid: 'town'}, done))";
@@ -193,6 +192,8 @@ fn services_of_an_application_keep_the_names_of_the_built_in_ones() {
             let assigned = "distribution.all.maps = 1; distribution.util.distribute('topics', () => 2); [distribution.all.maps, distribution.all.topics]";
             assert_eq!(node.evaluate(assigned).await.unwrap(), "[ 1, 2 ]");
         }
+        net.node(1).offer(AnyOffer::from_fn("topics", ["present"], async |_| Ok("offered".into()))).await.unwrap();
+        until("the offer is known", async || call(&node, "topics", "present").await == "offered".into()).await;
     });
 }
 

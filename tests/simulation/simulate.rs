@@ -336,3 +336,23 @@ fn messages_of_a_crashed_node_are_counted_as_not_told() {
     assert_eq!(code, Some(0));
     assert!(out.contains("0 messages told") && out.contains("1 message not told"), "{out}");
 }
+
+#[test]
+fn a_sweep_prints_each_case_writes_each_run_and_plots_each_protocol() {
+    let [csv, plot] = ["sweep.csv", "sweep.svg"].map(|name| file(name).to_string_lossy().into_owned());
+    let compare = ["--nodes", "20", "--runs", "3", "--protocol", "chinwag, push,Push-Pull,flood", "--plot", &plot];
+    let (code, out, error) = simulate(&[&compare[..], &["--sweep", "fanout=1..2", "--csv", &csv, "--json"]].concat());
+    assert_eq!(code, Some(0), "{error}");
+    let cases: Vec<Value> = serde_json::from_str(&out).unwrap();
+    let incomplete = Vec::from_iter(cases.iter().take(4).map(|case| (case["protocol"].as_str().unwrap(), case["incomplete_runs"] != 0)));
+    assert_eq!(incomplete, [("chinwag", false), ("push", true), ("push-pull", false), ("flood", false)]);
+    let rows = std::fs::read_to_string(&csv).unwrap();
+    assert_eq!(rows.lines().map(|row| row.split(',').count()).collect::<Vec<_>>(), [14; 1 + 2 * 4 * 3]);
+    let polygons = || std::fs::read_to_string(&plot).unwrap().matches("<polygon").count();
+    assert_eq!(polygons(), 3 * 4);
+
+    let (_, table, _) = simulate(&compare);
+    assert!(table.contains("push-pull") && table.contains("3 of 3") && polygons() == 4, "{table}");
+    let (code, _, error) = simulate(&["--sweep", "loss=0.5..1"]);
+    assert!(code == Some(2) && error.contains("less than 1"), "{error}");
+}

@@ -129,8 +129,11 @@ pub(super) fn to_call(message: &Message, rights: Rights) -> Result<(Call, Option
     };
     let (service, method, _) = message.calls();
     let mut call = Call::new(message.remote.gid.clone(), service, method, arguments);
-    // Rumors carry the news of membership. They make no other requests of the protocols, because nobody could check their sender.
+    // Rumors carry the news of membership and shared values. They make no other requests of the protocols, because nobody could check their sender.
     let is_news = letters.is_none() && call.is_protocol() && Method::of_name(&call.method).is_none();
-    call.context.rights = rights.and(message.rights).and(if is_news { Rights::ALL } else { Rights::TOOL });
+    let is_write =
+        |letters: &Vec<Letter>| call.service == "comm" && letters.iter().all(|letter| letter.method == "merge");
+    let is_own = is_news || call.gid.is_local() && letters.as_ref().is_some_and(is_write);
+    call.context.rights = rights.and(message.rights).and(if is_own { Rights::ALL } else { Rights::TOOL });
     Ok((call, letters))
 }

@@ -82,10 +82,6 @@ async fn run(mut view: View<Values>) {
     let (removal_time, mut swept) = (view.doors.hubs.removal_time, view.hub.now());
     loop {
         let due = view.hub.with(|values| values.is_member.then(|| values.schedule.due()));
-        let is_empty = |values: &mut Values| values.replica.figures().bytes == 0 && !values.replica.has_unsaved();
-        if view.members.is_none() && view.hub.with(is_empty) && view.doors.hubs.values.remove_unused(&view.hub) {
-            return;
-        }
         let (hub, waking) = (view.hub.clone(), view.sleep_until(due));
         tokio::select! {
             biased;
@@ -93,6 +89,12 @@ async fn run(mut view: View<Values>) {
             () = waking => {}
             () = hub.work.notified() => continue,
         }
+        drop(hub);
+        let is_empty = |values: &mut Values| values.replica.figures().bytes == 0 && !values.replica.has_unsaved();
+        if view.members.is_none() && view.hub.with(is_empty) && view.doors.hubs.values.remove_unused(&view.hub) {
+            return;
+        }
+        let hub = view.hub.clone();
         let now = hub.now();
         if now >= swept + removal_time / 4 {
             hub.with(|values| values.replica.forget_removals(now, removal_time));

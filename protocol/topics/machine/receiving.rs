@@ -67,6 +67,12 @@ impl Topics {
                     topic.publishers.insert(place, from);
                     self.peers.get_mut(&from)?.has_traces = true;
                 }
+                if topic.doubted.extract_if(.., |member| *member == from).count() > 0
+                    && matches!(item, Item::Message(..))
+                {
+                    // the member's own report can come after this message
+                    self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed: None });
+                }
                 match item {
                     Item::Message(_, message) if self.queues.push(now, &topic.subscribers, from, message) => {
                         self.peers.get_mut(&from)?.full.insert(name.clone());

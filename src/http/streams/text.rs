@@ -11,10 +11,10 @@ pub(super) fn text(event: Value, id: Option<&str>) -> Bytes {
     let mut event = event.as_object().cloned().unwrap_or_default();
     let name = event.get("event").and_then(Value::as_str).unwrap_or_default().to_owned();
     event.extend(id.map(|id| ("id", id)));
-    let id = id.map(|id| format!("id: {id}\n")).unwrap_or_default();
+    let place = id.map(|id| format!("id: {id}\n")).unwrap_or_default();
     match wire::encode_plain_within(&event.into(), Limits::default().written) {
-        Ok(json) => format!("event: {name}\n{id}data: {json}\n\n").into(),
+        Ok(json) => format!("event: {name}\n{place}data: {json}\n\n").into(),
         // bytes take several times as much in JSON
-        Err(_) => format!("event: gap\n{id}data: {{\"event\":\"gap\",\"missed\":1,\"sid\":null}}\n\n").into(),
+        Err(_) => text(Value::from_json(serde_json::json!({"event": "gap", "missed": 1, "sid": null})), id),
     }
 }

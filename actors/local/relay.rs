@@ -1,0 +1,134 @@
+//! `local.comm.relay`: performs a call on a large group for a part of it. See [`chinwag_protocol::tree`].
+
+use std::{cell::RefCell, collections::BTreeMap, pin::pin, rc::Rc, time::Duration};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind, Reply, Rights},
+    identity::NodeAddr,
+    tree::{Answer, Gathered, Members, Reduce, Request, Task, Work},
+    value::Value,
+};
+use futures_util::{
+    FutureExt as _, StreamExt as _,
+    future::{LocalBoxFuture, Shared},
+    stream,
+};
+
+use crate::{
+    cluster::providers::OwnNames, outbound::tree::Branches, request::value, runtime::task::spawn, settings::defaults,
+    wiring::caller::Caller,
+};
+
+/// The memory that the answers of a part may take, in bytes. More would not fit into an answer, and the caller asks for smaller parts.
+const MOST_BYTES: usize = 16 << 20;
+
+/// What the members of a part have answered, or will.
+type Kept = Shared<LocalBoxFuture<'static, Result<Gathered, CallError>>>;
+
+/// The answers that this node keeps, by the id of their call and the size of their part. Its own answer is that of a part of one.
+#[derive(Clone, Default)]
+pub(super) struct Relay(Rc<RefCell<BTreeMap<(String, usize), Kept>>>);
+
+impl Relay {
+    pub(super) async fn answer(self, caller: Caller, arguments: Vec<Value>) -> Reply {
+        let Request { id, count, work } = Request::read(arguments)?;
+        let kept = self.0.borrow().get(&(id.clone(), count)).cloned();
+        let kept = match (kept, work) {
+            (None, None) => return value(Answer::Lacks.into_value()),
+            (Some(kept), None) if kept.peek().is_none() => return value(Answer::Working.into_value()),
+            (Some(kept), _) => kept,
+            (None, Some(work)) if count == 1 => self.perform(&caller, id, work.task)?,
+            (None, Some(Work { task, members, is_repeated })) => {
+                if matches!(members, Members::Listed(_)) && !caller.rights().has(Rights::CALL) {
+                    return Err(CallError::new(ErrorKind::Forbidden, "a reader names no nodes to call"));
+                }
+                let view = caller.members(&task.gid).await.ok();
+                let Some(members) = members.find(count, &caller.doors().me, view.as_deref()) else {
+                    return value(Answer::Differs.into_value());
+                };
+                let lasts = task.lasts;
+                let gathering = self.clone().gather(caller.clone(), id.clone(), task, members, is_repeated);
+                self.keep(&caller, (id, count), lasts, gathering)?
+            }
+        };
+        value(Answer::Done(kept.await?).into_value())
+    }
+
+    /// Performs the task on this node, unless it has done so.
+    fn perform(&self, caller: &Caller, id: String, task: Task) -> Result<Kept, CallError> {
+        let (own, lasts) = (caller.clone(), task.lasts);
+        self.keep(caller, (id, 1), lasts, async move {
+            let reply = call_here(&own, &task, &task.remote.method, task.arguments.clone()).await;
+            Ok(Gathered::of_one(0, reply, task.reduce))
+        })
+    }
+
+    async fn gather(
+        self,
+        caller: Caller,
+        id: String,
+        task: Task,
+        members: Vec<NodeAddr>,
+        is_repeated: bool,
+    ) -> Result<Gathered, CallError> {
+        let (own, end) = (self.perform(&caller, id.clone(), task.clone())?, caller.time_limit().instant());
+        let others = Branches { caller: caller.clone(), id, task: task.clone(), members, end }.gather(1, is_repeated);
+        let mut parts = pin!(stream::select(stream::once(own), others.map(Ok)));
+        let (mut all, mut bytes) = (Gathered::default(), 0);
+        while let Some(part) = parts.next().await.transpose()? {
+            bytes += part.memory_bytes();
+            if bytes > MOST_BYTES {
+                return Err(CallError::limit_exceeded("the answers of a part of the group are too large"));
+            }
+            all.extend(part);
+        }
+        match task.reduce.filter(|_| all.reduced.len() > 1) {
+            None => {}
+            Some(Reduce::Own) => {
+                // without the method, the next node reduces them
+                let method = Reduce::method_for(&task.remote.method);
+                if let Ok(reduced) = call_here(&caller, &task, &method, vec![all.reduced.clone().into()]).await {
+                    all.reduced = vec![reduced.into_value()];
+                }
+            }
+            Some(reduce) => all.reduced = vec![reduce.fold(all.reduced)],
+        }
+        Ok(all)
+    }
+
+    /// Returns what is kept under a key. If nothing is, it runs `work` to its end, whoever waits for it, and keeps the result for a time.
+    fn keep(
+        &self,
+        caller: &Caller,
+        key: (String, usize),
+        lasts: Duration,
+        work: impl Future<Output = Result<Gathered, CallError>> + 'static,
+    ) -> Result<Kept, CallError> {
+        if let Some(kept) = self.0.borrow().get(&key) {
+            return Ok(kept.clone());
+        }
+        let (budgets, client, clock) = (caller.doors().budgets.clone(), caller.client(), caller.doors().clock);
+        let full = |why| CallError::new(ErrorKind::Busy, format!("this node keeps too many answers for groups: {why}"));
+        let place = budgets.answers.take(client, defaults::TASK_BYTES).map_err(full)?;
+        let (kept, all) = (work.boxed_local().shared(), self.clone());
+        self.0.borrow_mut().insert(key.clone(), kept.clone());
+        let running = kept.clone();
+        spawn(async move {
+            let bytes = running.await.map_or(0, |gathered| gathered.memory_bytes());
+            let _held = (place, budgets.answers.charge(client, bytes));
+            clock.sleep(lasts).await;
+            all.0.borrow_mut().remove(&key);
+        });
+        Ok(kept)
+    }
+}
+
+/// Calls a method of the task's service on this node.
+async fn call_here(caller: &Caller, task: &Task, method: &str, arguments: Vec<Value>) -> Reply {
+    let (doors, remote) = (caller.doors(), &task.remote);
+    let service = match remote.gid.is_local() {
+        true => OwnNames::new(&doors.facts.known(), &task.gid, &remote.service).on(&doors.me.key()).clone(),
+        false => remote.service.clone(),
+    };
+    caller.call(remote.gid.clone(), &service, method, arguments).await
+}

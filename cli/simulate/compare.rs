@@ -1,0 +1,208 @@
+//! `chinwag simulate --protocol`, `--sweep` and `--csv`: the same seeds for several protocols and settings.
+
+use std::{fmt::Write as _, process::ExitCode, time::Duration};
+
+use chinwag_simulation::{
+    Overlay, SimulationError,
+    spread::{Report, Run, Spread},
+    theory,
+};
+use comfy_table::{CellAlignment, Table, presets::UTF8_BORDERS_ONLY};
+use serde::Serialize;
+
+use super::{
+    args::SimulateArgs,
+    bands::{self, Band, Panel},
+    output::{OutputFile, SimulateError, json, print},
+    parallel::each,
+    sweep::{Protocol, Setting, Sweep},
+};
+
+/// The runs of one protocol with one value of the sweep.
+struct Case {
+    protocol: Protocol,
+    value: f64,
+    spread: Spread,
+    runs: Vec<Run>,
+}
+
+/// Returns the time until the last node that was reached, in mean latencies.
+fn latencies(spread: &Spread, run: &Run) -> f64 {
+    run.curve.last().map_or(0.0, |(at, _)| at.as_secs_f64() * 1_000.0 / spread.latency.mean())
+}
+
+/// Runs every protocol with every value of the sweep.
+pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, SimulateError> {
+    let protocols = if args.protocol.is_empty() { &[Protocol::Chinwag] } else { &args.protocol[..] };
+    let mut cases = Vec::new();
+    for value in args.sweep.as_ref().map_or(&[0.0][..], |Sweep(_, values)| values) {
+        let mut spread = spread.clone();
+        args.sweep.iter().try_for_each(|Sweep(setting, _)| setting.set(&mut spread, *value))?;
+        spread.check()?;
+        let case =
+            |protocol: &Protocol| Case { protocol: *protocol, value: *value, spread: spread.clone(), runs: Vec::new() };
+        cases.extend(protocols.iter().map(case));
+    }
+    if args.csv.is_some() && args.csv == args.plot {
+        return Err(SimulateError::Invalid("the rows and the plot need a file each".to_owned()));
+    }
+    let ((_, plot), csv) = (args.open_files()?, args.csv.as_deref().map(OutputFile::open).transpose()?);
+
+    let one = |number: u64| {
+        let case = cases.get((number / args.runs) as usize)?;
+        Some(case.protocol.run(&case.spread, number % args.runs))
+    };
+    let runs = each(args.runs.saturating_mul(cases.len() as u64), "runs", one, |run| matches!(run, Some(Err(_))));
+    let mut runs = runs.into_iter().flatten().collect::<Result<Vec<Run>, SimulationError>>()?.into_iter();
+    cases.iter_mut().for_each(|case| case.runs = runs.by_ref().take(args.runs as usize).collect());
+
+    let setting = args.sweep.as_ref().map(|Sweep(setting, _)| *setting);
+    print(&if args.json { json(&cases.iter().map(Row::of).collect::<Vec<_>>())? } else { table(&cases, setting) })?;
+    if let Some(csv) = csv {
+        csv.write(&rows(&cases))?;
+    }
+    if let Some(plot) = plot {
+        let panels = match setting {
+            Some(setting) => by_value(&cases, protocols, setting),
+            None => vec![by_time(&cases)],
+        };
+        plot.write(&bands::draw(&title(spread, setting, args.runs), &panels).map_err(SimulateError::Failed)?)?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+#[derive(Serialize)]
+struct Row {
+    protocol: String,
+    #[serde(flatten)]
+    report: Report,
+}
+
+impl Row {
+    fn of(case: &Case) -> Row {
+        Row { protocol: case.protocol.to_string(), report: case.spread.report(&case.runs, Duration::ZERO) }
+    }
+}
+
+fn table(cases: &[Case], setting: Option<Setting>) -> String {
+    let mut table = Table::new();
+    let figures = ["protocol", "reached", "complete", "latencies", "requests", "payloads"];
+    table.load_style(UTF8_BORDERS_ONLY).set_header(setting.map(Setting::name).into_iter().chain(figures));
+    for case in cases {
+        let Row { protocol, report } = Row::of(case);
+        table.add_row(setting.map(|_| case.value.to_string()).into_iter().chain([
+            protocol,
+            format!("{:.2}%", report.coverage * 100.0),
+            format!("{} of {}", report.runs - report.incomplete_runs, report.runs),
+            report.convergence_latencies.map_or_else(|| "-".to_owned(), |times| format!("{:.1}", times.p50)),
+            format!("{:.2}", report.requests_per_node),
+            format!("{:.2}", report.payloads_per_node),
+        ]));
+    }
+    table.column_iter_mut().for_each(|column| column.set_cell_alignment(CellAlignment::Right));
+    format!(
+        "{table}\nlatencies: to the last node, the median of the complete runs; requests and payloads: for each node"
+    )
+}
+
+/// Returns one row for each run. Only a latency can contain a comma.
+fn rows(cases: &[Case]) -> String {
+    let mut text = "protocol,nodes,overlay,fanout,payload_bytes,loss,latency,seed,reached,complete,last_ms,last_hop,requests,payloads\n"
+        .to_owned();
+    for Case { protocol, spread, runs, .. } in cases {
+        let Spread { nodes, overlay, fanout, payload_bytes, loss, latency, .. } = spread;
+        for (number, run) in (0..).zip(runs) {
+            let Run { reached, last_hop, requests, payloads, .. } = run;
+            let (seed, complete) = (spread.seed.wrapping_add(number), run.convergence.is_some());
+            let last = run.curve.last().map_or(0, |(at, _)| at.as_millis());
+            // writing to a string cannot fail
+            let _ = writeln!(
+                text,
+                "{protocol},{nodes},{overlay},{fanout},{payload_bytes},{loss},\"{latency}\",{seed},{reached},{complete},{last},\
+                 {last_hop},{requests},{payloads}"
+            );
+        }
+    }
+    text
+}
+
+fn title(spread: &Spread, varied: Option<Setting>, runs: u64) -> String {
+    let fixed = [
+        (Setting::Nodes, format!("{} nodes", spread.nodes)),
+        (Setting::Fanout, format!("fan-out {}", spread.fanout)),
+        (Setting::Loss, format!("loss {}", spread.loss)),
+    ];
+    let fixed: Vec<String> =
+        fixed.into_iter().filter(|(setting, _)| Some(*setting) != varied).map(|(_, text)| text).collect();
+    format!(
+        "{}, {}, latency {}: the median of {runs} runs, and the band of 80% of them",
+        fixed.join(", "),
+        spread.overlay,
+        spread.latency
+    )
+}
+
+/// Returns whether the theory describes a case.
+fn has_theory(case: &Case) -> bool {
+    case.protocol == Protocol::Push && case.spread.overlay == Overlay::Clique
+}
+
+fn fanout(spread: &Spread) -> f64 {
+    spread.fanout.count(spread.nodes) as f64
+}
+
+/// Returns the plots of coverage, time and payloads over the values of a sweep.
+fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Panel> {
+    let panel = |y, is_y_logarithmic, figure: fn(&Spread, &Run) -> f64| {
+        let band = |protocol: &Protocol| {
+            let own = cases.iter().filter(|case| case.protocol == *protocol);
+            Band::of(
+                protocol,
+                own.map(|case| (case.value, case.runs.iter().map(|run| figure(&case.spread, run)).collect())),
+            )
+        };
+        let is_x_logarithmic = matches!(setting, Setting::Nodes | Setting::PayloadBytes);
+        let bands = protocols.iter().map(band).collect();
+        Panel { x: (setting.name(), is_x_logarithmic), y: (y, is_y_logarithmic), bands, theory: Vec::new() }
+    };
+    let mut reached =
+        panel("% of nodes reached", false, |spread, run| 100.0 * f64::from(run.reached) / spread.nodes as f64);
+    let limit = |case: &Case| (case.value, 100.0 * theory::limit(fanout(&case.spread), case.spread.loss));
+    reached.theory = cases.iter().filter(|case| has_theory(case)).map(limit).collect();
+    let payloads = panel("payloads for each node", true, |spread, run| run.payloads as f64 / spread.nodes as f64);
+    vec![reached, panel("latencies to the last reached", true, latencies), payloads]
+}
+
+/// Returns the plot of coverage over time, until nine in ten runs of every protocol have ended.
+fn by_time(cases: &[Case]) -> Panel {
+    let ends = |case: &Case| {
+        Band::of("", [(0.0, case.runs.iter().map(|run| latencies(&case.spread, run)).collect())]).highest()
+    };
+    let end = cases.iter().map(ends).fold(1.0, f64::max).ceil() + 1.0;
+    // repair takes hundreds of latencies, and the first waves a few
+    let is_logarithmic = end > 60.0;
+    let times: Vec<f64> = match is_logarithmic {
+        true => (0..=200).map(|step| end.powf(f64::from(step) / 200.0)).collect(),
+        false => (0..=end as u32).map(f64::from).collect(),
+    };
+    let band = |Case { protocol, spread, runs, .. }: &Case| {
+        let share = |time: f64, run: &Run| {
+            let until = Duration::from_secs_f64(time * spread.latency.mean() / 1_000.0) + Duration::from_micros(1);
+            let reached = run.curve.iter().take_while(|(at, _)| *at <= until).last().map_or(0, |(_, reached)| *reached);
+            100.0 * f64::from(reached) / spread.nodes as f64
+        };
+        Band::of(protocol, times.iter().map(|time| (*time, runs.iter().map(|run| share(*time, run)).collect())))
+    };
+    let epidemic = |Case { spread, .. }: &Case| (0..).zip(theory::epidemic(spread.nodes, fanout(spread), spread.loss));
+    let theory = cases
+        .iter()
+        .filter(|case| has_theory(case))
+        .flat_map(epidemic)
+        .map(|(time, share)| (f64::from(time), 100.0 * share));
+    Panel {
+        x: ("one-way latencies since the send", is_logarithmic),
+        y: ("% of nodes reached", false),
+        bands: cases.iter().map(band).collect(),
+        theory: theory.filter(|(time, _)| (f64::from(is_logarithmic)..=end).contains(time)).collect(),
+    }
+}

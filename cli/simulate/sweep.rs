@@ -1,0 +1,154 @@
+//! The values of `--protocol` and `--sweep`.
+
+use std::fmt;
+
+use chinwag::protocol::fanout::Fanout;
+use chinwag_simulation::{
+    SimulationError,
+    protocols::{Flood, Push, PushPull},
+    spread::{Run, Spread},
+};
+use clap::ValueEnum;
+
+use crate::values;
+
+/// The most values of a sweep.
+const MOST_VALUES: usize = 1_000;
+
+/// A protocol that the simulator runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Protocol {
+    Chinwag,
+    Push,
+    PushPull,
+    Flood,
+}
+
+impl fmt::Display for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.to_possible_value().map_or(Ok(()), |value| f.write_str(value.get_name()))
+    }
+}
+
+impl Protocol {
+    pub(super) fn run(self, spread: &Spread, run: u64) -> Result<Run, SimulationError> {
+        match self {
+            Protocol::Chinwag => spread.run(run, false),
+            Protocol::Push => spread.run_protocol(&Push, run),
+            Protocol::PushPull => spread.run_protocol(&PushPull, run),
+            Protocol::Flood => spread.run_protocol(&Flood, run),
+        }
+    }
+}
+
+/// The setting that a sweep varies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Setting {
+    Fanout,
+    Loss,
+    Nodes,
+    PayloadBytes,
+}
+
+impl Setting {
+    const ALL: [Setting; 4] = [Setting::Fanout, Setting::Loss, Setting::Nodes, Setting::PayloadBytes];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Setting::Fanout => "fanout",
+            Setting::Loss => "loss",
+            Setting::Nodes => "nodes",
+            Setting::PayloadBytes => "payload-bytes",
+        }
+    }
+
+    fn read(self, text: &str) -> Result<f64, String> {
+        match self {
+            Setting::Loss => values::share(text),
+            Setting::PayloadBytes => values::size(text).map(|bytes| bytes as f64),
+            _ => text.trim().parse::<u32>().map(f64::from).map_err(|_| format!("{text:?} is no whole number")),
+        }
+    }
+
+    /// Returns the value that follows in a range without a step.
+    fn after(self, value: f64) -> f64 {
+        match self {
+            Setting::Fanout => value + 1.0,
+            Setting::Loss => value + 0.05,
+            Setting::Nodes | Setting::PayloadBytes => (value * 2.0).max(1.0),
+        }
+    }
+
+    pub(super) fn set(self, spread: &mut Spread, value: f64) -> Result<(), SimulationError> {
+        match self {
+            Setting::Fanout => {
+                let fanout = value.to_string().parse::<Fanout>();
+                spread.fanout = fanout.map_err(|why| SimulationError::Argument(why.to_string()))?;
+            }
+            Setting::Loss => spread.loss = value,
+            Setting::Nodes => spread.nodes = value as usize,
+            Setting::PayloadBytes => spread.payload_bytes = value as usize,
+        }
+        Ok(())
+    }
+}
+
+/// A setting and its values, in ascending order.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Sweep(pub(super) Setting, pub(super) Vec<f64>);
+
+/// Parses `NAME=FIRST..LAST`, `NAME=FIRST..LAST:STEP` and `NAME=A,B,C`. A range includes its last value.
+pub(super) fn parse(text: &str) -> Result<Sweep, String> {
+    let expected = "expected fanout, loss, nodes or payload-bytes, and values, as in fanout=1..10 or loss=0,10%,30%";
+    let (name, list) = text.split_once('=').ok_or(expected)?;
+    let name = name.trim().to_lowercase().replace('_', "-").replace("fan-out", "fanout");
+    let setting = Setting::ALL.into_iter().find(|setting| setting.name() == name).ok_or(expected)?;
+    let mut all = Vec::new();
+    for item in list.split(',') {
+        let (range, step) = item.split_once(':').map_or((item, None), |(range, step)| (range, Some(step)));
+        let (first, last) = range.split_once("..").unwrap_or((range, range));
+        let (mut value, last) = (setting.read(first)?, setting.read(last.trim_start_matches('='))?);
+        let step = step.map(|step| setting.read(step)).transpose()?;
+        if value > last {
+            return Err(format!("{item:?} ends before it begins"));
+        }
+        while value < last {
+            all.push(value);
+            if all.len() > MOST_VALUES {
+                return Err(format!("a sweep has at most {MOST_VALUES} values; give a larger step, as in 10..100:10"));
+            }
+            // sums of decimal fractions are not exact
+            value = (step.map_or_else(|| setting.after(value), |step| value + step) * 1e9).round() / 1e9;
+        }
+        all.push(last);
+    }
+    all.sort_by(f64::total_cmp);
+    all.dedup();
+    Ok(Sweep(setting, all))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sweeps_are_read_as_people_write_them_or_refused_with_the_cause() {
+        for (text, values) in [
+            ("fanout=1..3", &[1.0, 2.0, 3.0][..]),
+            ("Fan-out = 1..=2, 8", &[1.0, 2.0, 8.0]),
+            ("loss=0..30%:10%", &[0.0, 0.1, 0.2, 0.3]),
+            ("nodes=10..100", &[10.0, 20.0, 40.0, 80.0, 100.0]),
+            ("payload_bytes=1KiB,100", &[100.0, 1_024.0]),
+        ] {
+            assert_eq!(parse(text).unwrap().1, values, "{text}");
+        }
+        for (text, cause) in [
+            ("size=1", "expected fanout"),
+            ("nodes=9..1", "ends before"),
+            ("fanout=1..2:0", "at most"),
+            ("fanout=log", "whole"),
+        ] {
+            assert!(parse(text).unwrap_err().contains(cause), "{text}");
+        }
+    }
+}

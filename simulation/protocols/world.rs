@@ -1,0 +1,181 @@
+//! Runs a [`Protocol`]: one agenda of messages and rounds, in virtual time.
+
+use std::{cmp::Reverse, collections::BinaryHeap, time::Duration};
+
+use chinwag_protocol::overlay::Neighbours;
+use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng, seq::index};
+
+use super::Protocol;
+use crate::{
+    NETWORK, SCENARIO, SimulationError,
+    net::seed_of,
+    spread::{Run, Spread, TICK, TICKS},
+};
+
+/// The most messages that can be under way in a run. They take about 300 MB.
+pub const MOST_MESSAGES: usize = 10_000_000;
+
+/// Of the events at one time, messages come before rounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Event {
+    Rumor { from: u32, hops: u32 },
+    Question { from: u32 },
+    Round,
+}
+
+#[derive(Debug)]
+struct World {
+    spread: Spread,
+    neighbours: Neighbours,
+    rng: ChaCha8Rng,
+    /// In milliseconds, as are the times of the agenda.
+    now: u64,
+    agenda: BinaryHeap<Reverse<(u64, Event, u32)>>,
+    /// The hops that the rumor took to each node that has it.
+    hops: Vec<Option<u32>>,
+    /// When each node may have its next round.
+    next_round: Vec<u64>,
+    run: Run,
+}
+
+/// One node, as its [`Protocol`] sees it. Nodes are numbered from 0.
+#[derive(Debug)]
+pub struct Peer<'a> {
+    number: u32,
+    world: &'a mut World,
+}
+
+impl Peer<'_> {
+    /// Returns whether the node has the rumor.
+    pub fn has_rumor(&self) -> bool {
+        self.hops().is_some()
+    }
+
+    fn hops(&self) -> Option<u32> {
+        self.world.hops.get(self.number as usize).copied().flatten()
+    }
+
+    fn degree(&self) -> usize {
+        match &self.world.neighbours {
+            Neighbours::Everyone(nodes) => *nodes as usize - 1,
+            Neighbours::Lists(lists) => lists.get(self.number as usize).map_or(0, Vec::len),
+        }
+    }
+
+    /// Returns the fan-out of the experiment, for the number of nodes that this one knows.
+    pub fn fanout(&self) -> usize {
+        self.world.spread.fanout.count(self.degree() + 1)
+    }
+
+    /// Returns so many different random neighbours, or all if there are fewer.
+    pub fn sample(&mut self, count: usize) -> Vec<u32> {
+        let (degree, me) = (self.degree(), self.number);
+        let drawn = index::sample(&mut self.world.rng, degree, count.min(degree)).into_iter();
+        match &self.world.neighbours {
+            Neighbours::Everyone(_) => drawn.map(|index| index as u32 + u32::from(index as u32 >= me)).collect(),
+            Neighbours::Lists(lists) => drawn.filter_map(|index| lists.get(me as usize)?.get(index).copied()).collect(),
+        }
+    }
+
+    /// Returns `true` with this probability.
+    pub fn chance(&mut self, probability: f64) -> bool {
+        self.world.rng.random::<f64>() < probability
+    }
+
+    /// Sends the rumor to a node, if this node has it.
+    pub fn push(&mut self, to: u32) {
+        if let Some(hops) = self.hops() {
+            self.world.run.payloads += 1;
+            self.send(to, Event::Rumor { from: self.number, hops: hops + 1 });
+        }
+    }
+
+    /// Sends a node a message without the rumor, which it takes in [`Protocol::asked`].
+    pub fn ask(&mut self, to: u32) {
+        self.send(to, Event::Question { from: self.number });
+    }
+
+    fn send(&mut self, to: u32, event: Event) {
+        let is_lost = self.chance(self.world.spread.loss);
+        let world = &mut *self.world;
+        let arrives = world.now + world.spread.latency.draw(&mut world.rng).as_millis() as u64;
+        world.run.requests += 1;
+        world.agenda.extend((!is_lost).then_some(Reverse((arrives, event, to))));
+    }
+
+    /// Asks for a call of [`Protocol::round`] when the next round begins. Rounds are two mean latencies long, and the first begins with
+    /// the run.
+    pub fn wait_for_round(&mut self) {
+        let world = &mut *self.world;
+        let length = (2.0 * world.spread.latency.mean()).round() as u64;
+        if let Some(next) = world.next_round.get_mut(self.number as usize) {
+            let begins = world.now.next_multiple_of(length).max(*next);
+            *next = begins + length;
+            world.agenda.push(Reverse((begins, Event::Round, self.number)));
+        }
+    }
+}
+
+impl World {
+    /// Notes that a node has the rumor for the first time.
+    fn reach(&mut self, node: u32, hops: u32) {
+        self.hops.get_mut(node as usize).into_iter().for_each(|slot| *slot = Some(hops));
+        (self.run.reached, self.run.last_hop) = (self.run.reached + 1, self.run.last_hop.max(hops));
+        let now = Duration::from_millis(self.now);
+        self.run.curve.pop_if(|(at, _)| *at == now);
+        self.run.curve.push((now, self.run.reached));
+    }
+}
+
+impl Spread {
+    /// Runs another protocol once, on this thread. Every message counts as a request. The run ends when all nodes have the rumor, when
+    /// nothing is left to do, or at the time at which a run of chinwag is given up.
+    ///
+    /// # Errors
+    /// A [`SimulationError`] if the settings are invalid, or more than [`MOST_MESSAGES`] are under way.
+    pub fn run_protocol<P: Protocol>(&self, protocol: &P, run: u64) -> Result<Run, SimulationError> {
+        self.check()?;
+        let (seed, nodes) = (self.seed.wrapping_add(run), self.nodes);
+        let origin = ChaCha8Rng::from_seed(seed_of(seed, SCENARIO, 0)).random_range(0..nodes) as u32;
+        let (curve, trace) = Default::default();
+        let mut world = World {
+            spread: self.clone(),
+            neighbours: self.simulation(seed).check()?,
+            rng: ChaCha8Rng::from_seed(seed_of(seed, NETWORK, 0)),
+            now: 0,
+            agenda: [Reverse((0, Event::Rumor { from: origin, hops: 0 }, origin))].into(),
+            hops: vec![None; nodes],
+            next_round: vec![0; nodes],
+            run: Run { reached: 0, convergence: None, requests: 0, payloads: 0, last_hop: 0, curve, trace },
+        };
+        let mut protocols = vec![protocol.clone(); nodes];
+        for (number, protocol) in (0..).zip(&mut protocols) {
+            protocol.start(&mut Peer { number, world: &mut world });
+        }
+        let end = (TICKS * TICK * self.latency.mean()) as u64;
+        while let Some(Reverse((now, event, number))) = world.agenda.pop().filter(|Reverse((at, ..))| *at <= end) {
+            let Some(protocol) = protocols.get_mut(number as usize) else { continue };
+            world.now = now;
+            let node = &mut Peer { number, world: &mut world };
+            match event {
+                Event::Rumor { from, .. } if node.has_rumor() => protocol.heard_again(node, from),
+                Event::Rumor { from, hops } => {
+                    node.world.reach(number, hops);
+                    protocol.heard(node, (hops > 0).then_some(from));
+                }
+                Event::Question { from } => protocol.asked(node, from),
+                Event::Round => protocol.round(node),
+            }
+            if world.run.reached as usize == nodes {
+                world.run.convergence = Some(Duration::from_millis(now));
+                break;
+            }
+            if world.agenda.len() > MOST_MESSAGES {
+                let why =
+                    format!("more than {MOST_MESSAGES} messages are under way; use fewer nodes or another overlay");
+                return Err(SimulationError::Argument(why));
+            }
+        }
+        Ok(world.run)
+    }
+}

@@ -1,0 +1,152 @@
+//! Calls on groups that are large enough for a tree.
+
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use actix::{Actor, Context, Handler, Message};
+use chinwag::{Answer, CallError, ErrorKind, GroupReply, Offer, Reducible, Remote, Service, Sid, Value};
+use chinwag_simulation::{GROUP, Latency, Net, Simulation};
+use serde::{Deserialize, Serialize};
+
+use crate::support::number;
+
+const NODES: usize = 600;
+
+/// Runs nodes whose `job.run(ms)` answers 1 after a time. The test gets the number of these calls.
+fn run(nodes: usize, test: impl AsyncFnOnce(Net, Arc<AtomicUsize>)) {
+    let performed = Arc::new(AtomicUsize::new(0));
+    let counted = performed.clone();
+    let job = Service::new("job", |_| ()).async_method("run", move |(), _, (ms,): (u64,)| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        async move {
+            tokio::time::sleep(Duration::from_millis(ms)).await;
+            Ok::<_, CallError>(1)
+        }
+    });
+    let simulation = Simulation::new(number("CHINWAG_SEED", 1)).nodes(nodes).without_scripts().service(job);
+    simulation.latency(Latency::Constant(25)).traced().run(async |net| test(net, performed).await).unwrap();
+}
+
+/// Returns the sum of `job.run(ms)`, the members that have failed, and how long that took.
+async fn sum(net: &Net, ms: u32) -> (usize, BTreeSet<String>, Duration) {
+    let (began, town) = (net.now(), net.node(0).with_deadline(Duration::from_secs(3)).group(GROUP));
+    let arguments = ([ms], Remote::new("job", "run").to_value(), serde_json::json!({"reduce": "sum"}));
+    let Answer::Group { errors, value } = town.call_untyped("comm", "send", arguments).await.unwrap() else { panic!() };
+    (value.as_f64().unwrap() as usize, errors.keys().map(Sid::to_string).collect(), net.now() - began)
+}
+
+async fn sids(net: &Net, nodes: &[usize]) -> BTreeSet<String> {
+    let members = net.node(0).group(GROUP).members().await.unwrap();
+    nodes.iter().map(|node| members.sid_of(&net.addr(*node).key()).unwrap().to_string()).collect()
+}
+
+/// Returns the nodes in the order of their keys, but for the caller.
+fn by_key(net: &Net) -> Vec<usize> {
+    let mut nodes = Vec::from_iter(1..net.len());
+    nodes.sort_by_key(|node| net.addr(*node).key());
+    nodes
+}
+
+#[test]
+fn a_sum_takes_two_round_trips_and_one_request_for_each_member_of_which_the_caller_sends_64() {
+    for nodes in [NODES, 2 * NODES] {
+        run(nodes, async |net, _| {
+            assert_eq!(sum(&net, 0).await, (nodes, BTreeSet::new(), Duration::from_millis(100)));
+            let trace = net.trace();
+            let requests =
+                Vec::from_iter(trace.lines().filter(|line| line.contains("comm.relay") && line.contains('>')));
+            assert_eq!(requests.len(), nodes, "{:?}", &requests[..3]);
+            let of_caller = requests.iter().filter(|line| line.contains(" 0>")).count();
+            assert!((64..128).contains(&of_caller), "{of_caller}");
+        });
+    }
+}
+
+#[test]
+fn relays_that_are_dead_hang_or_die_cost_their_own_answers_under_loss_and_nobody_performs_twice() {
+    run(NODES, async |net, performed| {
+        // members that follow each other include relays, and those that replace them
+        let order = by_key(&net);
+        let (crashed, vanished, dying) =
+            (&order[..12], &order[100..103], Vec::from_iter(order[200..].iter().copied().step_by(7)));
+        crashed.iter().for_each(|node| net.crash(*node));
+        vanished.iter().for_each(|node| net.vanish(*node));
+        net.set_loss(0.01).unwrap();
+        let ((sum, failed, _), ()) = tokio::join!(sum(&net, 400), async {
+            net.advance(Duration::from_millis(200)).await;
+            for (number, node) in dying.iter().enumerate() {
+                if number % 2 == 0 { net.crash(*node) } else { net.pause(*node) }
+            }
+        });
+        let dead = [crashed, vanished, &dying].concat();
+        assert_eq!((sum, failed), (NODES - dead.len(), sids(&net, &dead).await));
+        assert!((sum..=sum + dying.len()).contains(&performed.load(Ordering::Relaxed)));
+    });
+}
+
+#[test]
+fn the_callers_view_decides_and_each_member_has_its_own_answer() {
+    run(NODES, async |net, performed| {
+        let left_out = Vec::from_iter(by_key(&net).into_iter().step_by(50));
+        for sid in sids(&net, &left_out).await {
+            net.node(0).groups().rem(GROUP, sid.as_str()).await.unwrap();
+        }
+        let called = NODES - left_out.len();
+        assert_eq!((sum(&net, 0).await.0, performed.load(Ordering::Relaxed)), (called, called));
+
+        let town = net.node(0).group(GROUP);
+        let (members, nids) =
+            (town.members().await.unwrap(), town.call_each::<String>("status", "get", ("nid",)).await.unwrap());
+        assert!(members.iter().all(|(sid, member)| nids.values[sid] == member.nid.to_string()));
+        let missing: GroupReply<Value> = town.call_each("job", "walk", ()).await.unwrap();
+        assert_eq!(missing.errors.values().filter(|why| why.is_refused_as(&ErrorKind::UnknownMethod)).count(), called);
+    });
+}
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Result<(u32, u32), String>")]
+struct Range;
+
+impl Reducible for Range {
+    fn reduce(one: Self::Result, other: Self::Result) -> Self::Result {
+        let (one, other) = (one?, other?);
+        Ok((one.0.min(other.0), one.1.max(other.1)))
+    }
+}
+
+struct Gauge(u32);
+
+impl Actor for Gauge {
+    type Context = Context<Gauge>;
+}
+
+impl Handler<Range> for Gauge {
+    type Result = Result<(u32, u32), String>;
+
+    fn handle(&mut self, _: Range, _: &mut Context<Gauge>) -> Self::Result {
+        if self.0 == 0 { Err("broken".to_owned()) } else { Ok((self.0, self.0)) }
+    }
+}
+
+#[test]
+fn an_application_reduces_with_its_own_function_in_small_and_large_groups() {
+    for nodes in [3, NODES] {
+        run(nodes, async |net, _| {
+            for node in 0..nodes {
+                let offer = Offer::new("gauge", Gauge(node as u32).start());
+                let offer =
+                    if node % 3 == 0 { offer.handles::<Range>("range") } else { offer.reduces::<Range>("range") };
+                net.node(node).offer(offer).await.unwrap();
+            }
+            let range = net.node(1).group(GROUP).actor::<Range>("gauge", "range").all().reduce(Range).await.unwrap();
+            assert_eq!(range.value, Some(Ok((1, nodes as u32 - 1))));
+            assert_eq!(Vec::from_iter(range.errors.into_values().map(|why| why.kind)), [ErrorKind::ActorError]);
+        });
+    }
+}
