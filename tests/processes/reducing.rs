@@ -18,7 +18,10 @@ fn the_answers_of_a_group_become_one_value_and_the_missing_members_are_named() {
         assert_eq!(text(&counted.stdout).trim(), "3 \"127.0.0.1\"");
         assert_eq!((counted.status.success(), text(&counted.stderr).lines().count()), (dead == 0, dead));
         let highest = nodes.iter().map(|process| process.node.port()).max().unwrap();
-        assert_eq!(text(&call(&[&group, "status", "get", "port", "--reduce", "max"]).stdout).trim(), highest.to_string());
+        assert_eq!(
+            text(&call(&[&group, "status", "get", "port", "--reduce", "max"]).stdout).trim(),
+            highest.to_string()
+        );
     }
     assert!(text(&call(&["town0", "status", "get", "ip", "--reduce", "sum"]).stderr).contains("expected a number"));
 }

@@ -344,7 +344,9 @@ fn a_sweep_prints_each_case_writes_each_run_and_plots_each_protocol() {
     let (code, out, error) = simulate(&[&compare[..], &["--sweep", "fanout=1..2", "--csv", &csv, "--json"]].concat());
     assert_eq!(code, Some(0), "{error}");
     let cases: Vec<Value> = serde_json::from_str(&out).unwrap();
-    let incomplete = Vec::from_iter(cases.iter().take(4).map(|case| (case["protocol"].as_str().unwrap(), case["incomplete_runs"] != 0)));
+    let incomplete = Vec::from_iter(
+        cases.iter().take(4).map(|case| (case["protocol"].as_str().unwrap(), case["incomplete_runs"] != 0)),
+    );
     assert_eq!(incomplete, [("chinwag", false), ("push", true), ("push-pull", false), ("flood", false)]);
     let rows = std::fs::read_to_string(&csv).unwrap();
     assert_eq!(rows.lines().map(|row| row.split(',').count()).collect::<Vec<_>>(), [14; 1 + 2 * 4 * 3]);
