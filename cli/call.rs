@@ -5,11 +5,7 @@
 
 use chinwag::{
     Answer, Call, CallError, ErrorKind, Gid, Remote, Value,
-    protocol::{
-        tree::{MOST_DIRECT, Reduce},
-        value::Object,
-        wire,
-    },
+    protocol::{tree::Reduce, value::Object, wire},
 };
 use clap::Args;
 use futures_util::{Stream, StreamExt as _};
@@ -72,10 +68,7 @@ pub(super) async fn run(args: CallArgs) -> Result<(), Failure> {
         } else {
             cluster::targets_with(&client, &call.gid, &cluster::members(&client).await?, &with).await?
         };
-        // the node reaches a large group faster by its tree
-        if (targets.len() <= MOST_DIRECT || !with.is_empty())
-            && let Some(done) = print_each(cluster::ask_each(&client, targets, &remote, &message), json).await?
-        {
+        if let Some(done) = print_each(cluster::ask_each(&client, targets, &remote, &message), json).await? {
             return done;
         }
     }
@@ -107,8 +100,13 @@ async fn print_reduced(
     if call.gid.is_local() {
         return Err(Failure::Misuse("--reduce is for the members of a group; name one, such as all".to_owned()));
     }
-    let own = || (Remote::new(call.service.clone(), call.method.clone()), call.arguments.clone());
-    let (remote, message) = for_each_member(&call, true).unwrap_or_else(own);
+    let (remote, message) = match for_each_member(&call, true) {
+        Some(each) => each,
+        None if ["status", "groups", "routes", "comm", "gossip"].contains(&call.service.as_str()) => {
+            return Err(Failure::Misuse(format!("{call} has no answer of each member that --reduce could take")));
+        }
+        None => (Remote::new(call.service.clone(), call.method.clone()), call.arguments.clone()),
+    };
     let options = Object::from_iter([
         ("reduce", Value::from(reduce.to_string())),
         ("with", with.into_iter().collect::<Object>().into()),

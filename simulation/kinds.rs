@@ -497,28 +497,6 @@ fn seeds(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     scenario.events.extend(events.into_iter().map(|(at, what)| ScenarioEvent { at, what }));
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_kind_is_drawn_and_gives_valid_scenarios() {
-        for kind in Kind::ALL.iter().copied() {
-            assert_eq!(kind.to_string().parse::<Kind>().unwrap(), kind);
-            // some kinds need a second cluster
-            let kinds = [Kind::Clusters, Kind::Joins, kind].into();
-            let without = [Kind::Clusters, Kind::Joins].into_iter().filter(|other| *other != kind).collect();
-            let drawn = (0..400).filter(|seed| {
-                let scenario = Scenario::drawn_with(*seed, &kinds);
-                scenario.check().unwrap();
-                scenario != Scenario::drawn_with(*seed, &without)
-            });
-            assert!(drawn.count() > 0, "{kind}");
-        }
-        assert!("late".parse::<Kind>().unwrap_err().to_string().contains("silent"));
-    }
-}
-
 /// A few nodes use two topics and two keys, also those that join later. There is more subscribing and publishing than ending.
 fn sharing(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     use Share::{Add, Publish, Remove, Set, Subscribe, Track, Unsubscribe, Untrack};
@@ -548,5 +526,27 @@ fn sharing(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
             (shares[rng.random_range(0..shares.len())], if rng.random_range(0..4) == 0 { "b" } else { "a" });
         let what = Action::Share { node: any(&users, rng), what, name: name.to_owned() };
         scenario.events.push(ScenarioEvent { at: rng.random_range(0..=last), what });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_kind_is_drawn_and_gives_valid_scenarios() {
+        for kind in Kind::ALL.iter().copied() {
+            assert_eq!(kind.to_string().parse::<Kind>().unwrap(), kind);
+            // some kinds need a second cluster
+            let kinds = [Kind::Clusters, Kind::Joins, kind].into();
+            let without = [Kind::Clusters, Kind::Joins].into_iter().filter(|other| *other != kind).collect();
+            let drawn = (0..400).filter(|seed| {
+                let scenario = Scenario::drawn_with(*seed, &kinds);
+                scenario.check().unwrap();
+                scenario != Scenario::drawn_with(*seed, &without)
+            });
+            assert!(drawn.count() > 0, "{kind}");
+        }
+        assert!("late".parse::<Kind>().unwrap_err().to_string().contains("silent"));
     }
 }

@@ -60,6 +60,18 @@ pub fn limit(fanout: f64, loss: f64) -> f64 {
     share
 }
 
+/// The probability that infect-and-die reaches every node of a large group: `exp(-e^-c)` for `ln n + c` messages that arrive from each
+/// node (Kermarrec, Massoulié and Ganesh, 2003).
+///
+/// ```
+/// use chinwag_simulation::theory::everybody;
+///
+/// assert!((everybody(1_000, 1_000_f64.ln(), 0.0) - 0.3679).abs() < 1e-4);
+/// ```
+pub fn everybody(nodes: usize, fanout: f64, loss: f64) -> f64 {
+    libm::exp(-libm::exp(libm::log(nodes as f64) - fanout * (1.0 - loss)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -78,16 +90,4 @@ mod tests {
         assert!(epidemic(1_000, 1.0, 0.5).pop().unwrap() < 0.01);
         assert_eq!(epidemic(1, 5.0, 0.0)[0], 1.0);
     }
-}
-
-/// The probability that infect-and-die reaches every node of a large group: `exp(-e^-c)` for `ln n + c` messages that arrive from each
-/// node (Kermarrec, Massoulié and Ganesh, 2003).
-///
-/// ```
-/// use chinwag_simulation::theory::everybody;
-///
-/// assert!((everybody(1_000, 1_000_f64.ln(), 0.0) - 0.3679).abs() < 1e-4);
-/// ```
-pub fn everybody(nodes: usize, fanout: f64, loss: f64) -> f64 {
-    libm::exp(-libm::exp(libm::log(nodes as f64) - fanout * (1.0 - loss)))
 }

@@ -134,7 +134,7 @@ pub mod protocol {
 
     /// Calls on large groups.
     pub mod tree {
-        pub use chinwag_protocol::tree::{MOST_DIRECT, Reduce};
+        pub use chinwag_protocol::tree::Reduce;
     }
 }
 

@@ -22,13 +22,10 @@ use futures_util::StreamExt as _;
 
 use crate::{
     cluster::providers::has_tags,
-    outbound::fan_out::{call_all_members, reduce_members},
+    outbound::fan_out::{LARGE_ANSWER, call_all_members, reduce_members},
     request::{arguments::message_and_remote, options},
     service::{AnyService, Scope, Service},
 };
-
-/// The memory from which an answer is charged to its member, in bytes. A guess: usual answers take much less.
-const LARGE_ANSWER: usize = 64 << 10;
 
 /// Returns the definition of the service.
 pub(crate) fn service() -> AnyService {

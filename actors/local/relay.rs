@@ -31,7 +31,17 @@ pub(super) struct Relay(Rc<RefCell<BTreeMap<(String, usize), Kept>>>);
 
 impl Relay {
     pub(super) async fn answer(self, caller: Caller, arguments: Vec<Value>) -> Reply {
-        let Request { id, count, work } = Request::read(arguments)?;
+        let Request { id, count, mut work } = Request::read(arguments)?;
+        if let Some(Work { task, members, .. }) = work.as_mut().filter(|_| !caller.rights().has(Rights::CALL)) {
+            if matches!(members, Members::Listed(_)) || !task.remote.gid.is_local() || task.remote.service == "comm" {
+                return Err(CallError::new(
+                    ErrorKind::Forbidden,
+                    "a reader only reads what the members of a group say of themselves",
+                ));
+            }
+            // a read can be repeated, so its answer need not outlive this request
+            task.lasts = task.lasts.min(caller.origin().time_left());
+        }
         let kept = self.0.borrow().get(&(id.clone(), count)).cloned();
         let kept = match (kept, work) {
             (None, None) => return value(Answer::Lacks.into_value()),
@@ -39,9 +49,6 @@ impl Relay {
             (Some(kept), _) => kept,
             (None, Some(work)) if count == 1 => self.perform(&caller, id, work.task)?,
             (None, Some(Work { task, members, is_repeated })) => {
-                if matches!(members, Members::Listed(_)) && !caller.rights().has(Rights::CALL) {
-                    return Err(CallError::new(ErrorKind::Forbidden, "a reader names no nodes to call"));
-                }
                 let view = caller.members(&task.gid).await.ok();
                 let Some(members) = members.find(count, &caller.doors().me, view.as_deref()) else {
                     return value(Answer::Differs.into_value());
@@ -72,6 +79,7 @@ impl Relay {
         is_repeated: bool,
     ) -> Result<Gathered, CallError> {
         let (own, end) = (self.perform(&caller, id.clone(), task.clone())?, caller.time_limit().instant());
+        let id = id.rsplit_once('/').map_or(&*id, |(call, _)| call).to_owned();
         let others = Branches { caller: caller.clone(), id, task: task.clone(), members, end }.gather(1, is_repeated);
         let mut parts = pin!(stream::select(stream::once(own), others.map(Ok)));
         let (mut all, mut bytes) = (Gathered::default(), 0);

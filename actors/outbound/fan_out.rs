@@ -20,6 +20,9 @@ use crate::{
     wiring::{caller::Caller, messages::NameAndChance},
 };
 
+/// The memory from which an answer is charged to its member, in bytes. A guess: usual answers take much less.
+pub(crate) const LARGE_ANSWER: usize = 64 << 10;
+
 /// The deadline of a call on an unreachable member. A guess: well above a probe's timeout, and well below a call's deadline,
 /// for which a member that does not exist would otherwise delay every call on its group.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -95,8 +98,11 @@ pub(crate) async fn reduce_members(
             }
         };
         for value in reduced {
-            let room = caller.doors().budgets.answers.take(caller.client(), value.memory_bytes());
-            held.push(room.map_err(|_| CallError::no_room_for_answer(group.0))?);
+            let bytes = value.memory_bytes();
+            if bytes > LARGE_ANSWER {
+                let room = caller.doors().budgets.answers.take(caller.client(), bytes);
+                held.push(room.map_err(|_| CallError::no_room_for_answer(group.0))?);
+            }
             values.push(value);
         }
     }

@@ -15,6 +15,9 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::{outbound::arguments::calls_at_once, wiring::caller::Caller};
 
+/// The fewest parts that a node asks at first. Ten steps then reach a million members.
+const NARROWEST: usize = 4;
+
 /// A call on members, as the first caller or a relay makes it.
 pub(crate) struct Branches {
     pub caller: Caller,
@@ -29,7 +32,10 @@ impl Branches {
     /// Returns what the members from the place `first` on answer, part by part.
     pub(crate) fn gather(self, first: usize, is_repeated: bool) -> impl Stream<Item = Gathered> + Send + use<> {
         let (at_once, spent) = calls_at_once(&self.caller, &self.task.arguments, self.members.len());
-        let waiting: VecDeque<Part> = cut(first..self.members.len(), WIDTH, is_repeated).collect();
+        // A part with a silent member takes nearly all the time, so none may wait for another. Large arguments make the tree deeper.
+        let width = at_once.clamp(NARROWEST, WIDTH);
+        let at_once = at_once.max(width + NARROWEST);
+        let waiting: VecDeque<Part> = cut(first..self.members.len(), width, is_repeated).collect();
         let state = (Arc::new(self), waiting, FuturesUnordered::new(), spent);
         stream::unfold(state, move |(branches, mut waiting, mut asked, spent)| async move {
             while asked.len() < at_once
@@ -71,7 +77,9 @@ impl Branches {
             Form::Question => None,
         };
         let work = named.map(|members| Work { task: self.task.clone(), members, is_repeated: part.is_repeated });
-        let arguments = Request { id: self.id.clone(), count: members.len(), work }.into_arguments()?;
+        // one process can be a member under several addresses
+        let id = format!("{}/{}", self.id, relay.sid());
+        let arguments = Request { id, count: members.len(), work }.into_arguments()?;
         let caller = self.caller.with_deadline(self.caller.doors().clock.until(self.end));
         let answer = caller.call_on(relay, Call::new(Gid::local(), "comm", "relay", arguments)).await?;
         Answer::read(answer.into_value(), members.len())

@@ -39,7 +39,7 @@ use crate::{cluster::hub::Values, handle::Group, outbound::hubs::values};
 /// assert!(flags.entries()?.is_empty());
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
-pub struct Map<K, V>(Arc<Place<Values>>, PhantomData<fn(K, V) -> (K, V)>);
+pub struct Map<K, V>(Arc<Place<Values>>, PhantomData<fn() -> (K, V)>);
 
 impl<K, V> Clone for Map<K, V> {
     fn clone(&self) -> Map<K, V> {

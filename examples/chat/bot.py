@@ -46,7 +46,8 @@ def say(node: str, text: str) -> None:
 
 def listen(node: str) -> None:
     """Follows the room. After a broken connection it states the last id, and so misses nothing or gets a gap."""
-    url, headers = f"http://{node}/chat/topics/subscribe?{urlencode({'topic': TOPIC, 'track': 'bot'})}", {}
+    url = f"http://{node}/chat/topics/subscribe?{urlencode({'topic': TOPIC, 'track': 'bot'})}"
+    headers: dict[str, str] = {}
     while True:
         try:
             with direct.open(Request(url, headers=headers), timeout=60) as lines:

@@ -129,6 +129,10 @@ impl Asking {
             Ok(Answer::Differs) if form == Form::Hashed => self.send(Form::Listed),
             Ok(Answer::Differs) => Step::Wait,
             Err(why) if why.lacks_method() && !self.was_working => Step::End(Verdict::Unable),
+            // an earlier release asks for the right to call before it finds that it has no such method
+            Err(why) if why.kind == ErrorKind::Forbidden && !self.has_others && !self.was_working => {
+                Step::End(Verdict::Unable)
+            }
             Err(why) if why.kind == ErrorKind::DeadlineExceeded => Step::Wait,
             Err(why) if number > 1 && why.is_refusal() => ended(&why),
             Err(_) if form == Form::Question => Step::Wait,

@@ -68,7 +68,7 @@ pub struct Work {
 /// A request to a relay.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request {
-    /// Names the call on the group.
+    /// Names the call on the group, and after a slash the member that is asked.
     pub id: String,
     /// The number of members in the part. It tells the parts of one call apart that have the same relay.
     pub count: usize,

@@ -14,32 +14,9 @@
 
 mod world;
 
-pub use self::world::{MOST_MESSAGES, Peer};
+pub use self::world::{MOST_MESSAGES, Peer, Protocol};
 #[cfg(doc)]
 use crate::spread::Spread;
-
-/// What one node does. Each node has a clone of its own, so it can keep state.
-#[allow(unused_variables, reason = "the names document the methods")]
-pub trait Protocol: Clone {
-    /// The run begins. This is called on every node, before the origin has the rumor.
-    fn start(&mut self, node: &mut Peer<'_>) {}
-
-    /// The node has the rumor for the first time. `from` is `None` on the origin.
-    fn heard(&mut self, node: &mut Peer<'_>, from: Option<u32>) {}
-
-    /// The rumor has come again.
-    fn heard_again(&mut self, node: &mut Peer<'_>, from: u32) {}
-
-    /// Another node [asks](Peer::ask) for the rumor. By default it gets it, if this node has it.
-    fn asked(&mut self, node: &mut Peer<'_>, from: u32) {
-        if node.has_rumor() {
-            node.push(from);
-        }
-    }
-
-    /// The round begins for which the node has [waited](Peer::wait_for_round).
-    fn round(&mut self, node: &mut Peer<'_>) {}
-}
 
 /// Each node passes the rumor on once, to as many random neighbours as the fan-out says. This is the protocol of the course's handout.
 #[derive(Clone, Copy, Debug)]

@@ -1,11 +1,10 @@
-//! Runs a [`Protocol`]: one agenda of messages and rounds, in virtual time.
+//! [`Protocol`], and what runs one: one agenda of messages and rounds, in virtual time.
 
 use std::{cmp::Reverse, collections::BinaryHeap, time::Duration};
 
 use chinwag_protocol::overlay::Neighbours;
 use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng, seq::index};
 
-use super::Protocol;
 use crate::{
     NETWORK, SCENARIO, SimulationError,
     net::seed_of,
@@ -14,6 +13,29 @@ use crate::{
 
 /// The most messages that can be under way in a run. They take about 300 MB.
 pub const MOST_MESSAGES: usize = 10_000_000;
+
+/// What one node does. Each node has a clone of its own, so it can keep state.
+#[allow(unused_variables, reason = "the names document the methods")]
+pub trait Protocol: Clone {
+    /// The run begins. This is called on every node, before the origin has the rumor.
+    fn start(&mut self, node: &mut Peer<'_>) {}
+
+    /// The node has the rumor for the first time. `from` is `None` on the origin.
+    fn heard(&mut self, node: &mut Peer<'_>, from: Option<u32>) {}
+
+    /// The rumor has come again.
+    fn heard_again(&mut self, node: &mut Peer<'_>, from: u32) {}
+
+    /// Another node [asks](Peer::ask) for the rumor. By default it gets it, if this node has it.
+    fn asked(&mut self, node: &mut Peer<'_>, from: u32) {
+        if node.has_rumor() {
+            node.push(from);
+        }
+    }
+
+    /// The round begins for which the node has [waited](Peer::wait_for_round).
+    fn round(&mut self, node: &mut Peer<'_>) {}
+}
 
 /// Of the events at one time, messages come before rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

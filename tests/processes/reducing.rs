@@ -23,5 +23,6 @@ fn the_answers_of_a_group_become_one_value_and_the_missing_members_are_named() {
             highest.to_string()
         );
     }
+    assert_eq!(call(&["town0", "status", "stop", "--reduce", "count"]).status.code(), Some(2));
     assert!(text(&call(&["town0", "status", "get", "ip", "--reduce", "sum"]).stderr).contains("expected a number"));
 }
