@@ -21,7 +21,9 @@ mod formed;
 mod support;
 
 use std::{
-    process::{Command, ExitCode},
+    process::{Command, ExitCode, Stdio},
+    sync::mpsc,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -35,6 +37,9 @@ use support::{
     role::Role,
     row, work,
 };
+
+/// How long `up --once` may take.
+const LONGEST_LAUNCH: Duration = Duration::from_secs(60);
 
 /// The pause before processes count as idle, and the time for which they are watched.
 const IDLE: Duration = Duration::from_secs(10);
@@ -52,12 +57,10 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
     let (mut bare_starts, mut launches) = (Vec::new(), Vec::new());
     for _ in 0..rounds {
         bare_starts.push(Role::start_bare(nodes).1.as_secs_f64() * 1e3);
-        launches.push(Launch::run(nodes));
+        launches.push(Launch::run(nodes).unwrap());
     }
     let launch = Launch::median(&launches);
-    let thrice = Launch::median(&(0..rounds.min(3)).map(|_| Launch::run(3 * nodes)).collect::<Vec<_>>());
-    let tenfold = (!quick && nodes <= 100).then(|| Launch::run(10 * nodes));
-
+    let thrice = Launch::median(&(0..rounds.min(3)).map(|_| Launch::run(3 * nodes).unwrap()).collect::<Vec<_>>());
     let up = Up::start(nodes);
     let requests: f64 = up.requests_until_formed().await.values().sum();
     assert!(requests <= 30.0, "{requests} requests for each of {nodes} nodes");
@@ -90,9 +93,6 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
         row(format!("{up} --once: the whole command, ms"), launch.whole, 0, None),
         row(format!("up {} --once: the whole command, ms", 3 * nodes), thrice.whole, 0, Some((&up, launch.whole))),
     ];
-    rows.extend(tenfold.map(|tenfold| {
-        row(format!("up {} --once: the whole command, ms", 10 * nodes), tenfold.whole, 0, Some((&up, launch.whole)))
-    }));
     rows.extend([
         row("an idle node: processor time, ms a second".to_owned(), ours.cpu, 2, of_serf(|serf| serf.idle.cpu)),
         row("an idle node: proportional memory, MB".to_owned(), ours.memory, 2, of_bare(bare.memory)),
@@ -101,6 +101,19 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
     report.table("rows", &["what", "chinwag", "beside", "its figure", "ratio"], &rows);
     work::compare(&mut report, &work::ROWS, quick).await;
     work::sharing::compare(&mut report, quick).await;
+
+    // this comes last, because it can be too much for a small machine
+    if !quick && nodes <= 100 {
+        let (what, tenfold) = (format!("up {} --once: the whole command, ms", 10 * nodes), Launch::run(10 * nodes));
+        report.check(tenfold.is_ok(), "the largest launch has failed");
+        match tenfold {
+            Ok(tenfold) => {
+                let rows = [row(what, tenfold.whole, 0, Some((&up, launch.whole)))];
+                report.table("largest", &["what", "chinwag", "beside", "its figure", "ratio"], &rows);
+            }
+            Err(why) => report.line(format!("{what}: {why}")),
+        }
+    }
     report
 }
 
@@ -112,14 +125,29 @@ struct Launch {
 }
 
 impl Launch {
-    fn run(nodes: usize) -> Launch {
-        let began = Instant::now();
-        let output = Command::new(PROGRAM).args(["up", &nodes.to_string(), "--once", "--json"]).output().unwrap();
-        let whole = began.elapsed().as_secs_f64() * 1e3;
-        let warnings = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() && warnings.is_empty(), "up {nodes}: {}\n{warnings}", output.status);
+    fn run(nodes: usize) -> Result<Launch, String> {
+        let (began, mut command) = (Instant::now(), Command::new(PROGRAM));
+        command.args(["up", &nodes.to_string(), "--once", "--json"]).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let (child, (ended, end)) = (command.spawn().unwrap(), mpsc::channel());
+        let id = child.id().to_string();
+        thread::spawn(move || ended.send(child.wait_with_output().unwrap()));
+        let Ok(output) = end.recv_timeout(LONGEST_LAUNCH) else {
+            // The nodes end with their parent, and then close its pipes.
+            Command::new("kill").args(["-KILL", &id]).status().unwrap();
+            drop(end.recv());
+            return Err(format!("not done within {LONGEST_LAUNCH:?}"));
+        };
+        let (whole, warnings) = (began.elapsed().as_secs_f64() * 1e3, String::from_utf8_lossy(&output.stderr));
+        if !output.status.success() || !warnings.is_empty() {
+            return Err(format!(
+                "{}, with {} warnings: {}",
+                output.status,
+                warnings.lines().count(),
+                warnings.lines().next().unwrap_or_default()
+            ));
+        }
         let last: Json = serde_json::from_str(String::from_utf8_lossy(&output.stdout).lines().last().unwrap()).unwrap();
-        Launch { stands: last["launch_ms"].as_f64().unwrap(), rumor: last["rumor_ms"].as_f64().unwrap(), whole }
+        Ok(Launch { stands: last["launch_ms"].as_f64().unwrap(), rumor: last["rumor_ms"].as_f64().unwrap(), whole })
     }
 
     fn median(launches: &[Launch]) -> Launch {

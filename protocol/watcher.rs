@@ -1,4 +1,4 @@
-//! [`Watcher`]: what a reader has yet to learn of a changing map.
+//! What a reader has yet to learn of a changing map.
 
 use std::collections::BTreeMap;
 
