@@ -42,7 +42,12 @@ fn measure(options: Options) -> Report {
     }
     rows.extend(fanouts.iter().map(|fanout| row(128, Overlay::Hypercube, *fanout, runs)));
     let larger = [1_000, 10_000, 100_000].into_iter().filter(|nodes| *nodes <= most);
-    rows.extend(larger.clone().map(|nodes| row(nodes, Overlay::Clique, Fanout::Log, runs)));
+    // the process keeps memory that it has had, so the sizes ascend
+    let mut sums = Vec::new();
+    for nodes in larger {
+        rows.push(row(nodes, Overlay::Clique, Fanout::Log, runs));
+        sums.extend([sum(nodes, false), sum(nodes, true)]);
+    }
     let mut report = Report::new("convergence");
     report.line(
         "a rumor of 4 kB to 100 nodes; the time is the median of the complete runs; requests and payload bytes by node",
@@ -56,7 +61,7 @@ fn measure(options: Options) -> Report {
     let broadcasts = ["log", "3", "all"].map(broadcasts);
     report.table("broadcasts", &["fan-out", "messages per operation", "median ms", "most ms"], &broadcasts);
     report.line("one rumor and one sum, 25 ms a message; with faults, 1% of the members are dead, half of them silent, and 1% is lost");
-    let sums: Vec<_> = larger.flat_map(|nodes| [sum(nodes, false), sum(nodes, true)]).collect();
+
     report.table("sums", &["nodes", "faults", "virtual ms", "exact", "wall s", "MB"], &sums);
     report.line("a rumor of 4 kB to all nodes of one process, over 1 ms a message and without loss; payloads and requests by node");
     report.table("runs", &COLUMNS, &rows);
