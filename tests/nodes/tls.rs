@@ -419,7 +419,7 @@ async fn a_node_answers_under_an_allowed_name_and_tells_its_health_without_a_cer
         assert!(answer.contains(says), "{host}: {answer}");
     }
     node.stop().await;
-    assert!(TcpStream::connect(checks).is_err(), "the port closes with the node");
+    until("the port closes with the node", async || TcpStream::connect(checks).is_err()).await;
 }
 
 #[tokio::test]

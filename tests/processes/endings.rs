@@ -11,6 +11,7 @@ use std::{
 
 use actix_web::{App, HttpResponse, HttpServer, rt::System, web};
 use chinwag::{Node, NodeAddr, Remote, membership::Event};
+use futures_util::FutureExt as _;
 
 use crate::support::{
     process::{OwnedChild, PROGRAM, Process, children, send},
@@ -181,12 +182,15 @@ async fn an_embedded_node_leaves_its_groups_when_its_host_ends() {
                     "system" => System::current().stop(),
                     _ => {}
                 }
-            });
+                node
+            })
         });
         let peer = said.await.unwrap();
         assert_eq!(gone(&mut events, &peer).await, "left", "{host}");
-        running.join().unwrap();
-        assert!(!listens(&peer), "{host}: the system ends after the node");
+        let ended = running.join().unwrap();
+        assert!(ended.stopped().now_or_never().is_some(), "{host}: the system ends after the node");
+        // a process that another test starts holds a copy of every socket until it runs its program
+        until("the port is closed", async || !listens(&peer)).await;
     }
     other.stop().await;
 }
