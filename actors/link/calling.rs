@@ -13,7 +13,7 @@ use std::{
     future::poll_fn,
     pin::{Pin, pin},
     rc::{Rc, Weak},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -42,8 +42,8 @@ const IDLE: Duration = Duration::from_secs(20);
 const REFUSAL: Duration = Duration::from_secs(10);
 const ATTEMPT: Duration = Duration::from_secs(10);
 
-/// How often the messages that wait for a link are checked for their deadlines.
-const CHECK: Duration = Duration::from_millis(10);
+/// How often the messages that wait for a link are checked for senders that have given up. A guess.
+const CHECK: Duration = Duration::from_millis(100);
 
 /// The deadline of a flush: the longest that a node grants by default.
 const FLUSH: Duration = Duration::from_secs(60);
@@ -242,7 +242,8 @@ impl<N: Network> Pool<N> {
 impl<I> Link<I> {
     fn send(&self, time_left: Duration, waiting: Waiting, replier: Replier) {
         if let Some(opening) = &mut *self.opening.borrow_mut() {
-            return opening.push((waiting, Instant::now() + time_left, replier));
+            opening.push((waiting, Instant::now() + time_left, replier));
+            return self.task.wake();
         }
         let (mut end, now) = (self.end.borrow_mut(), self.began.elapsed());
         match waiting {
@@ -260,17 +261,17 @@ impl<I> Link<I> {
         self.task.wake();
     }
 
-    /// Ends what has waited for too long for the link to open. Returns whether anything still waits.
-    fn expire_waiting(&self) -> bool {
+    /// Ends what has waited for too long for the link to open. Returns when to do so again, if anything still waits.
+    fn expire_waiting(&self) -> Option<Instant> {
         let (mut opening, now) = (self.opening.borrow_mut(), Instant::now());
-        let Some(waiting) = &mut *opening else { return false };
+        let waiting = opening.as_mut()?;
         for (_, _, replier) in waiting.extract_if(.., |(_, deadline, replier)| *deadline <= now || replier.is_gone()) {
             replier.reply(Err(CallError::new(
                 ErrorKind::DeadlineExceeded,
                 format!("{} did not open a link in time", self.to),
             )));
         }
-        !waiting.is_empty()
+        waiting.iter().map(|(_, deadline, _)| (*deadline).min(now + CHECK)).min()
     }
 }
 
@@ -316,18 +317,27 @@ impl<N: Network> Running<N> {
     async fn open(&self, pool: Rc<Pool<N>>) -> Option<N::Socket> {
         let (link, to) = (&*self.link, &self.link.to);
         let (mut dialling, mut began) = (pool.network.dial(to), Instant::now());
-        let dialled = loop {
-            tokio::select! {
-                biased;
-                dialled = &mut dialling => break dialled,
-                () = sleep(CHECK) => {}
+        // This sleeps unless messages wait. A thousand nodes that polled here would starve the one that they all wait for.
+        let mut timer = pin!(sleep(ATTEMPT));
+        let opening = poll_fn(|task| {
+            loop {
+                link.task.register(task.waker());
+                if let Poll::Ready(dialled) = dialling.as_mut().poll(task) {
+                    return Poll::Ready(Some(dialled));
+                }
+                let check = link.expire_waiting();
+                if began.elapsed() < ATTEMPT {
+                    timer.as_mut().reset(check.unwrap_or(began + ATTEMPT).min(began + ATTEMPT));
+                    ready!(timer.as_mut().poll(task));
+                } else if check.is_some() {
+                    // TCP waits longer and longer between its own attempts
+                    (dialling, began) = (pool.network.dial(to), Instant::now());
+                } else {
+                    return Poll::Ready(None);
+                }
             }
-            let is_needed = link.expire_waiting();
-            if began.elapsed() >= ATTEMPT {
-                // TCP waits longer and longer between its own attempts
-                (dialling, began) = (is_needed.then(|| pool.network.dial(to))?, Instant::now());
-            }
-        };
+        });
+        let dialled = opening.await?;
         link.expire_waiting();
         let waiting = link.opening.take().into_iter().flatten();
         let waiting = waiting
@@ -389,5 +399,81 @@ impl<N: Network> Running<N> {
             }
         }
         Poll::Pending
+    }
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    /// Opens every link at once, to a peer that says nothing.
+    struct Silent;
+
+    impl Socket for Silent {
+        fn poll_receive(&mut self, _: &mut Context<'_>) -> Poll<Option<Bytes>> {
+            Poll::Pending
+        }
+
+        fn send(&mut self, _: &mut Context<'_>, _: &mut dyn FnMut() -> Option<Bytes>) -> bool {
+            true
+        }
+
+        fn close(&mut self, _: &mut Context<'_>) {}
+    }
+
+    impl Network for Silent {
+        type Socket = Silent;
+        type Identity = ();
+
+        fn dial(&self, _: &NodeAddr) -> TransportFuture<Dialled<Silent, ()>> {
+            Box::pin(async { Dialled::Open(Silent, ()) })
+        }
+
+        fn send_plain(&self, _: &NodeAddr, _: Typed, _: Replier) {}
+    }
+
+    /// Opens no link, and counts how often it is asked whether it has.
+    struct Slow(Rc<Cell<u32>>);
+
+    impl Network for Slow {
+        type Socket = Silent;
+        type Identity = ();
+
+        fn dial(&self, _: &NodeAddr) -> TransportFuture<Dialled<Silent, ()>> {
+            let polls = self.0.clone();
+            Box::pin(poll_fn(move |_| {
+                polls.set(polls.get() + 1);
+                Poll::Pending
+            }))
+        }
+
+        fn send_plain(&self, _: &NodeAddr, _: Typed, _: Replier) {}
+    }
+
+    #[test]
+    fn a_link_that_opens_sleeps_until_it_gives_up() {
+        actix::System::new().block_on(async {
+            tokio::time::pause();
+            let (links, peer) = (Links::new(Slow(Rc::default()), 1 << 10), NodeAddr::new("127.0.0.1", 1));
+            links.open(&peer, None);
+            sleep(2 * ATTEMPT).await;
+            assert!(!links.has(&peer) && links.network().0.get() < 5, "{:?}", links.network().0);
+        });
+    }
+
+    #[test]
+    fn the_number_of_links_is_bounded_and_the_least_recently_used_give_way() {
+        actix::System::new().block_on(async {
+            let (links, peer) =
+                (Links::new(Silent, 1 << 10), |number: usize| NodeAddr::new("127.0.0.1", 1 + number as u16));
+            for number in 0..MOST_LINKS + 10 {
+                links.open(&peer(number), None);
+                while links.usable(&peer(number)).is_none() {
+                    tokio::task::yield_now().await;
+                }
+            }
+            assert!((0..MOST_LINKS + 10).all(|number| links.has(&peer(number)) == (number >= 10)));
+        });
     }
 }
