@@ -19,7 +19,7 @@ use chinwag_simulation::{
     protocols::{Flood, Push, PushPull},
     spread::{Percentiles, Run, Spread},
 };
-use support::{Cell, Options, Report, count, figure, none, words};
+use support::{Cell, Options, Report, count, figure, none, proc, words};
 
 /// The number of runs with 100 nodes. A tenfold number of nodes takes a tenth of the runs.
 const RUNS: u64 = 50;
@@ -149,7 +149,7 @@ fn sum(nodes: usize, has_faults: bool) -> Vec<Cell> {
     });
     let ((time, is_exact), yes) =
         (measured.expect("a network that can be"), |holds| words(if holds { "yes" } else { "no" }));
-    let memory = peak().map_or_else(none, |megabytes| figure(megabytes, 0));
+    let memory = proc::peak(std::process::id()).map_or_else(none, |megabytes| figure(megabytes, 0));
     let wall = figure(began.elapsed().as_secs_f64(), 2);
     vec![count(nodes as u64), yes(has_faults), count(time.as_millis() as u64), yes(is_exact), wall, memory]
 }
@@ -171,7 +171,7 @@ fn row(nodes: usize, overlay: Overlay, fanout: Fanout, most_runs: u64) -> Vec<Ce
         report.convergence_latencies.map_or_else(none, |times| figure(times.p50, 0)),
         figure(report.payloads_per_node, 3),
         figure(report.requests_per_node, 2),
-        peak().map_or_else(none, |megabytes| figure(megabytes, 0)),
+        proc::peak(std::process::id()).map_or_else(none, |megabytes| figure(megabytes, 0)),
         words(format!("{} of {runs}", report.incomplete_runs)),
     ]
 }
@@ -180,11 +180,4 @@ fn row(nodes: usize, overlay: Overlay, fanout: Fanout, most_runs: u64) -> Vec<Ce
 fn forget_peak() {
     // systems other than Linux have no such file, and report no peak
     let _ = std::fs::write("/proc/self/clear_refs", "5");
-}
-
-/// The peak of resident memory since the reset, in megabytes.
-fn peak() -> Option<f64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    Some(line.trim().trim_end_matches(" kB").trim().parse::<f64>().ok()? / 1_024.0)
 }

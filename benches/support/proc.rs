@@ -106,3 +106,10 @@ pub async fn activity(processes: &[u32], window: Duration) -> Vec<Activity> {
     };
     before.iter().zip(&after).map(activity).collect()
 }
+
+/// The peak of resident memory, in megabytes.
+pub fn peak(id: u32) -> Option<f64> {
+    let status = fs::read_to_string(format!("/proc/{id}/status")).ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
+    Some(line.trim().trim_end_matches(" kB").trim().parse::<f64>().ok()? / 1_024.0)
+}

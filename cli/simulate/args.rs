@@ -71,7 +71,7 @@ pub(crate) struct SimulateArgs {
     /// Print figures as JSON
     #[arg(long)]
     pub(super) json: bool,
-    /// Plot how the rumor spread, or how soon dead nodes were removed, as SVG
+    /// Plot how the rumor spread, or how soon dead nodes were removed, as SVG or PNG by the extension
     #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(super) plot: Option<PathBuf>,
     /// Write a line for every message of the first run
@@ -111,13 +111,18 @@ impl SimulateArgs {
         if written.is_some() && written == self.scenario.as_ref() {
             return Err(SimulateError::Invalid("the trace would overwrite the scenario".to_owned()));
         }
-        for (file, option, format) in
-            [(&self.plot, "--plot", "svg"), (&self.html, "--html", "html"), (&self.trace, "--trace", "txt")]
-        {
+        for (file, option, formats) in [
+            (&self.plot, "--plot", &["svg", "png"][..]),
+            (&self.html, "--html", &["html"]),
+            (&self.trace, "--trace", &["txt"]),
+        ] {
             let extension = file.as_ref().and_then(|file| file.extension()?.to_str()).map(str::to_lowercase);
-            if let Some(other) = extension.filter(|other| other != format && FORMATS.contains(&other.as_str())) {
+            if let Some(other) =
+                extension.filter(|other| !formats.contains(&other.as_str()) && FORMATS.contains(&other.as_str()))
+            {
                 return Err(SimulateError::Invalid(format!(
-                    "{option} cannot write .{other}; name a file that ends in .{format}"
+                    "{option} cannot write .{other}; name a file that ends in .{}",
+                    formats.join(" or .")
                 )));
             }
         }

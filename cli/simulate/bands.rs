@@ -4,7 +4,10 @@ use std::ops::Range;
 
 use plotters::{coord::Shift, element::DashedPathElement, prelude::*};
 
-use super::frame::{DrawingError, Line};
+use super::{
+    frame::Line,
+    picture::{DrawingError, Picture},
+};
 
 /// Colours that people who confuse red and green tell apart (Okabe and Ito).
 const COLOURS: [RGBColor; 4] =
@@ -61,38 +64,36 @@ fn around(places: impl Iterator<Item = f64>) -> Range<f64> {
     least - margin..most + margin
 }
 
-/// Returns the plots as SVG.
-///
-/// # Errors
-/// The error of the drawing library.
-pub(super) fn draw(title: &str, panels: &[Panel]) -> Result<String, String> {
-    let mut svg = String::new();
-    draw_into(&mut svg, title, panels).map_err(|why| why.to_string())?;
-    Ok(svg)
-}
+/// Plots under one title.
+pub(super) struct Panels(pub(super) String, pub(super) Vec<Panel>);
 
-fn draw_into(svg: &mut String, title: &str, panels: &[Panel]) -> Result<(), DrawingError> {
-    let root = SVGBackend::with_string(svg, (900, 340 + 220 * panels.len() as u32)).into_drawing_area();
-    root.fill(&WHITE)?;
-    let (key, plots) = root.margin(12, 0, 0, 0).titled(title, ("sans-serif", 18))?.split_vertically(32);
-    let (mut left, dashed) = (88, BLACK.stroke_width(2));
-    for (band, colour) in panels.iter().take(1).flat_map(|panel| &panel.bands).zip(COLOURS.iter().cycle()) {
-        key.draw(&PathElement::new([(left, 20), (left + 28, 20)], colour.stroke_width(3)))?;
-        key.draw(&Text::new(band.name.as_str(), (left + 36, 14), FONT))?;
-        left += 130;
+impl Picture for Panels {
+    fn size(&self) -> (u32, u32) {
+        (900, 340 + 220 * self.1.len() as u32)
     }
-    if panels.iter().any(|panel| !panel.theory.is_empty()) {
-        key.draw(&DashedPathElement::new([(left, 20), (left + 28, 20)], 6, 5, dashed))?;
-        key.draw(&Text::new("theory of push", (left + 36, 14), FONT))?;
+
+    fn draw<B: DrawingBackend>(self, root: &DrawingArea<B, Shift>) -> Result<(), DrawingError<B>> {
+        let Panels(title, panels) = &self;
+        let (key, plots) = root.margin(12, 0, 0, 0).titled(title, ("sans-serif", 18))?.split_vertically(32);
+        let (mut left, dashed) = (88, BLACK.stroke_width(2));
+        for (band, colour) in panels.iter().take(1).flat_map(|panel| &panel.bands).zip(COLOURS.iter().cycle()) {
+            key.draw(&PathElement::new([(left, 20), (left + 28, 20)], colour.stroke_width(3)))?;
+            key.draw(&Text::new(band.name.as_str(), (left + 36, 14), FONT))?;
+            left += 130;
+        }
+        if panels.iter().any(|panel| !panel.theory.is_empty()) {
+            key.draw(&DashedPathElement::new([(left, 20), (left + 28, 20)], 6, 5, dashed))?;
+            key.draw(&Text::new("theory of push", (left + 36, 14), FONT))?;
+        }
+        for (panel, area) in panels.iter().zip(plots.split_evenly((panels.len(), 1))) {
+            panel.draw(&area, dashed)?;
+        }
+        Ok(())
     }
-    for (panel, area) in panels.iter().zip(plots.split_evenly((panels.len(), 1))) {
-        panel.draw(&area, dashed)?;
-    }
-    root.present()
 }
 
 impl Panel {
-    fn draw(&self, area: &DrawingArea<SVGBackend<'_>, Shift>, dashed: ShapeStyle) -> Result<(), DrawingError> {
+    fn draw<B: DrawingBackend>(&self, area: &DrawingArea<B, Shift>, dashed: ShapeStyle) -> Result<(), DrawingError<B>> {
         let at = |x: f64, y: f64| (place(self.x, x), place(self.y, y));
         let points = self.bands.iter().flat_map(|band| &band.points).flat_map(|(x, ys)| ys.map(|y| (*x, y)));
         let all: Line = points.chain(self.theory.iter().copied()).map(|(x, y)| at(x, y)).collect();

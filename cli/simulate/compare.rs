@@ -59,14 +59,14 @@ pub(super) fn measure(args: &SimulateArgs, spread: &Spread) -> Result<ExitCode, 
     let setting = args.sweep.as_ref().map(|Sweep(setting, _)| *setting);
     print(&if args.json { json(&cases.iter().map(Row::of).collect::<Vec<_>>())? } else { table(&cases, setting) })?;
     if let Some(csv) = csv {
-        csv.write(&rows(&cases))?;
+        csv.write(rows(&cases))?;
     }
     if let Some(plot) = plot {
         let panels = match setting {
             Some(setting) => by_value(&cases, protocols, setting),
             None => vec![by_time(&cases)],
         };
-        plot.write(&bands::draw(&title(spread, setting, args.runs), &panels).map_err(SimulateError::Failed)?)?;
+        plot.draw(bands::Panels(title(spread, setting, args.runs), panels))?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -2,17 +2,21 @@
 //!
 //! Lines are black and differ in their strokes, so that no printer loses them.
 
+use std::ops::Range;
+
 use plotters::{
-    coord::ranged1d::{AsRangedCoord, ValueFormatter},
+    coord::{
+        Shift,
+        ranged1d::{AsRangedCoord, ValueFormatter},
+    },
     element::DashedPathElement,
     prelude::*,
 };
 
+use super::picture::{DrawingError, Picture};
+
 /// The height of the key below the plot.
 const KEY: u32 = 44;
-
-/// The error of the drawing library.
-pub(super) type DrawingError = DrawingAreaErrorKind<<SVGBackend<'static> as DrawingBackend>::ErrorType>;
 
 /// The points of a line: times, and shares from 0 to 1.
 pub(super) type Line = Vec<(f64, f64)>;
@@ -33,6 +37,8 @@ pub(super) struct Plot {
     pub(super) title: String,
     /// The second line of the title.
     pub(super) details: String,
+    /// The ends of the time axis, and whether it is logarithmic.
+    pub(super) span: (Range<f64>, bool),
     /// What the time axis shows.
     pub(super) times: String,
     /// The number of steps between two whole numbers to which times are rounded.
@@ -43,33 +49,32 @@ pub(super) struct Plot {
     pub(super) key: Vec<KeyEntry>,
 }
 
-impl Plot {
-    /// Returns the plot as SVG, with this time axis.
-    ///
-    /// # Errors
-    /// The error of the drawing library.
-    pub(super) fn draw<X>(self, time: X) -> Result<String, String>
-    where
-        X: AsRangedCoord<Value = f64>,
-        X::CoordDescType: ValueFormatter<f64>,
-    {
-        let mut svg = String::new();
-        self.draw_into(&mut svg, time).map_err(|why| why.to_string())?;
-        Ok(svg)
+const SIZE: (u32, u32) = (900, 600);
+
+impl Picture for Plot {
+    fn size(&self) -> (u32, u32) {
+        SIZE
     }
 
-    fn draw_into<X>(self, svg: &mut String, time: X) -> Result<(), DrawingError>
+    fn draw<B: DrawingBackend>(self, root: &DrawingArea<B, Shift>) -> Result<(), DrawingError<B>> {
+        match self.span.clone() {
+            (time, true) => self.draw_over(root, time.log_scale()),
+            (time, false) => self.draw_over(root, time),
+        }
+    }
+}
+
+impl Plot {
+    fn draw_over<B: DrawingBackend, X>(self, root: &DrawingArea<B, Shift>, time: X) -> Result<(), DrawingError<B>>
     where
         X: AsRangedCoord<Value = f64>,
         X::CoordDescType: ValueFormatter<f64>,
     {
-        let size = (900, 600);
-        let root = SVGBackend::with_string(svg, size).into_drawing_area();
-        root.fill(&WHITE)?;
         let (above, below) = root
+            .margin(8, 0, 0, 0)
             .titled(&self.title, ("sans-serif", 20))?
             .titled(&self.details, ("sans-serif", 14))?
-            .split_vertically(size.1 - KEY - 48);
+            .split_vertically(SIZE.1 - KEY - 56);
         let mut chart = ChartBuilder::on(&above)
             .margin(16)
             .margin_right(32)
@@ -105,6 +110,6 @@ impl Plot {
             }
             below.draw(&Text::new(says, (left + 36, 14), ("sans-serif", 14)))?;
         }
-        root.present()
+        Ok(())
     }
 }

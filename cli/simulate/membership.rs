@@ -51,7 +51,7 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
         trace.write(&lines)?;
     }
     if let Some(plot) = plot {
-        plot.write(&draw(&report.figures, &removals).map_err(SimulateError::Failed)?)?;
+        plot.draw(plot_of(&report.figures, &removals))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -157,11 +157,8 @@ fn steps(times: impl Iterator<Item = Duration>, kills: usize, longest: f64) -> L
     line
 }
 
-/// A plot of how soon the victims were removed, as SVG.
-///
-/// # Errors
-/// The error of the drawing library.
-fn draw(figures: &Figures, removals: &[Removal]) -> Result<String, String> {
+/// A plot of how soon the victims were removed.
+fn plot_of(figures: &Figures, removals: &[Removal]) -> Plot {
     let last = removals.iter().flat_map(|removal| [removal.first, removal.last]).flatten().max();
     let longest = last.map_or(1.0, |last| last.as_secs_f64().max(0.1)) * 1.05;
     let title = format!(
@@ -182,9 +179,10 @@ fn draw(figures: &Figures, removals: &[Removal]) -> Result<String, String> {
     let last = steps(removals.iter().filter_map(|removal| removal.last), removals.len(), longest);
     let thick = BLACK.stroke_width(2);
     let (solid, dashed) = (Stroke::Solid(thick), Stroke::Dashed(8, 5, thick));
-    let plot = Plot {
+    Plot {
         title,
         details,
+        span: (0.0..longest, false),
         times: "seconds since the kill".to_owned(),
         precision: 100.0,
         shares: "share of kills",
@@ -193,6 +191,5 @@ fn draw(figures: &Figures, removals: &[Removal]) -> Result<String, String> {
             (72, "the first node has removed the victim".to_owned(), solid),
             (392, "the last living node has removed it".to_owned(), dashed),
         ],
-    };
-    plot.draw(0.0..longest)
+    }
 }

@@ -11,6 +11,7 @@ mod membership;
 mod output;
 mod page;
 mod parallel;
+mod picture;
 mod plot;
 mod rumor;
 mod scenarios;

@@ -8,6 +8,8 @@ use std::{
 
 use chinwag_simulation::SimulationError;
 
+use super::picture::{self, Picture};
+
 /// Why nothing was simulated, or why its results could not be written.
 pub(super) enum SimulateError {
     /// The arguments contradict each other, or no simulation has them.
@@ -37,9 +39,15 @@ impl OutputFile<'_> {
         }
     }
 
-    pub(super) fn write(mut self, text: &str) -> Result<(), SimulateError> {
-        let written = self.file.write_all(text.as_bytes());
+    pub(super) fn write(mut self, content: impl AsRef<[u8]>) -> Result<(), SimulateError> {
+        let written = self.file.write_all(content.as_ref());
         written.map_err(|why| SimulateError::Failed(format!("cannot write {}: {why}", self.path.display())))
+    }
+
+    /// Writes a plot, as PNG if the file's extension says so, and otherwise as SVG.
+    pub(super) fn draw(self, plot: impl Picture) -> Result<(), SimulateError> {
+        let is_png = self.path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("png"));
+        self.write(if is_png { picture::png(plot) } else { picture::svg(plot) }.map_err(SimulateError::Failed)?)
     }
 }
 

@@ -23,11 +23,7 @@ const LINEAR: f64 = 60.0;
 /// Where a logarithmic axis begins, in latencies: before the first delivery.
 const SOONEST: f64 = 0.5;
 
-/// The plot as SVG.
-///
-/// # Errors
-/// The error of the drawing library.
-pub(super) fn draw(spread: &Spread, runs: &[Run], report: &Report) -> Result<String, String> {
+pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
     let fanout = spread.fanout.count(spread.nodes);
     let mut theory: Line =
         (0..).map(f64::from).zip(theory::epidemic(spread.nodes, fanout as f64, spread.loss)).collect();
@@ -70,9 +66,10 @@ pub(super) fn draw(spread: &Spread, runs: &[Run], report: &Report) -> Result<Str
     } else {
         "measured, each run".to_owned()
     };
-    let plot = Plot {
+    Plot {
         title,
         details,
+        span: (soonest..longest, logarithmic),
         times: format!("one-way latencies since the send{axis}"),
         precision: 10.0,
         shares: "share of nodes that have the message",
@@ -86,8 +83,7 @@ pub(super) fn draw(spread: &Spread, runs: &[Run], report: &Report) -> Result<Str
             (282, "theory: a clique, passed on once by each".to_owned(), dashed),
             (592, format!("the fan-out's limit: {:.2}%", limit * 100.0), dotted),
         ],
-    };
-    if logarithmic { plot.draw((soonest..longest).log_scale()) } else { plot.draw(soonest..longest) }
+    }
 }
 
 /// The curve as steps, because nothing happens between two deliveries.

@@ -60,7 +60,7 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
         trace.write(&page::written(args, &title, &first.trace))?;
     }
     if let Some(plot) = plot {
-        plot.write(&plot::draw(&spread, &runs, &report).map_err(SimulateError::Failed)?)?;
+        plot.draw(plot::of_runs(&spread, &runs, &report))?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -204,7 +204,7 @@ fn invalid_arguments_print_one_line() {
         (&["--membership", "--protocol-period", "9ms"], "9ms"),
         (&["--membership", "--protocol-period", "-1s"], "not negative"),
         (&["--membership", "--protocol-period", "soon"], "'soon'"),
-        (&["--plot", "x.PNG"], "--plot cannot write .png"),
+        (&["--plot", "x.PDF"], "--plot cannot write .pdf; name a file that ends in .svg or .png"),
         (&["--html", "x.pdf"], "--html cannot write .pdf"),
         (&["--loss", "10"], "did you mean 10%?"),
         (&["--trace", "same.out", "--plot", "same.out"], "a file each"),
@@ -355,6 +355,16 @@ fn a_sweep_prints_each_case_writes_each_run_and_plots_each_protocol() {
 
     let (_, table, _) = simulate(&compare);
     assert!(table.contains("push-pull") && table.contains("3 of 3") && polygons() == 4, "{table}");
+    let pixels = file("sweep.PNG");
+    assert_eq!(
+        simulate(&["--nodes", "20", "--runs", "3", "--protocol", "push", "--plot", pixels.to_str().unwrap()]).0,
+        Some(0)
+    );
+    let mut picture = png::Decoder::new(std::io::Cursor::new(std::fs::read(pixels).unwrap())).read_info().unwrap();
+    let mut colours = vec![0; picture.output_buffer_size().unwrap()];
+    assert_eq!(picture.next_frame(&mut colours).unwrap().width, 900);
+    assert!(colours.chunks(3).filter(|colour| colour == &[0, 114, 178]).count() > 900, "the median is drawn");
+
     let (code, _, error) = simulate(&["--sweep", "loss=0.5..1"]);
     assert!(code == Some(2) && error.contains("less than 1"), "{error}");
 }
