@@ -137,3 +137,11 @@ pub use peer_id::PeerId;
 pub mod stream {
     pub use crate::deprecated::stream::*;
 }
+
+/// Frees the memory of a map without entries, which would keep room for eleven. That matters in a process with many nodes.
+#[doc(hidden)]
+pub fn release_if_empty<K, V>(map: &mut std::collections::BTreeMap<K, V>) {
+    if map.is_empty() {
+        map.clear();
+    }
+}

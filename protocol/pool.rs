@@ -141,6 +141,7 @@ impl Pool {
                 *share.get_mut() -= place.1;
                 if *share.get() == 0 {
                     share.remove();
+                    crate::release_if_empty(&mut self.shares);
                 }
             }
             *place = (Client::NODE, 0);

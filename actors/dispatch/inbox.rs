@@ -25,6 +25,7 @@ use chinwag_protocol::{
     identity::Gid,
     link::posts::Letter,
     packed::Packed,
+    release_if_empty,
     value::{Text, Value, memory_bytes},
 };
 use futures_util::{
@@ -277,6 +278,8 @@ impl Inbox {
             }
         }
         self.lines.borrow_mut().remove(&line);
+        release_if_empty(&mut self.lines.borrow_mut());
+        release_if_empty(&mut self.unfinished.borrow_mut());
     }
 
     /// Puts the messages into the pipeline, and leaves those that take a while to a task.
@@ -286,7 +289,9 @@ impl Inbox {
         while next < message.count() {
             let (handing_over, began) = (self.handing_over.lock().await, Instant::now());
             let indices = next..message.count().min(next + *at_once);
-            let started: Vec<Started> = indices.clone().map(|index| self.start(&message, index)).collect();
+            let names = self.names_of(&message);
+            let started: Vec<Started> =
+                indices.clone().map(|index| self.start(&message, names.clone(), index)).collect();
             yield_now().await;
             drop(handing_over);
             (next, *at_once) = (indices.end, if began.elapsed() < QUICK { MOST_AT_ONCE.min(2 * *at_once) } else { 1 });
@@ -329,8 +334,9 @@ impl Inbox {
         }
     }
 
-    fn start(&self, message: &Accepted, index: usize) -> Started {
-        let (pipeline, mut call) = (self.pipeline.clone(), self.names_of(message));
+    /// `call` has the [names](Self::names_of) of the message.
+    fn start(&self, message: &Accepted, mut call: Call, index: usize) -> Started {
+        let pipeline = self.pipeline.clone();
         (call.arguments, call.context) = (message.call.arguments.clone(), message.call.context.clone());
         match message.letter(index) {
             None => Started::Call(pipeline.run(Source::Inbox, Request::one_way(call, self.pipeline.state.clock))),
@@ -349,7 +355,7 @@ impl Inbox {
         {
             debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             clock.sleep(RETRY_PAUSE).await;
-            reply = match self.start(message, index).now() {
+            reply = match self.start(message, self.names_of(message), index).now() {
                 Ok(reply) => reply,
                 Err(reply) => reply.await,
             };

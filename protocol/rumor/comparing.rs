@@ -23,12 +23,16 @@ const REFERENCE_YOUNGEST: usize = 5;
 /// each of them about once per tick.
 const REFERENCE_TICKS: u32 = 10;
 
+/// The ticks between two comparisons during a stream. Each would find rumors that are under way, and cost three requests. A guess.
+const STREAM_TICKS: u32 = 8;
+
 impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn tick(&mut self, turn: &mut Turn<'_, P, M>) {
         let members = turn.view.len();
         let stretch = self.pace.stretch(members, &self.config);
         let ticks = self.pace.ticks(members, &self.config).saturating_mul(stretch);
-        let after = (self.tick_length() * ticks).mul_f64(turn.chance.random_range(0.9..1.1));
+        let interval = (self.tick_length() * ticks).max(self.pace.relief(micros(turn.now), members, &self.config));
+        let after = interval.mul_f64(turn.chance.random_range(0.9..1.1));
         self.set_tick(turn, after);
         self.expire(turn.now);
         if let Some(doubts) = self.doubts() {
@@ -39,7 +43,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Stage::Entering(_) => return,
             Stage::Inside => {}
         }
-        if stretch > 1 || !self.has_entered() {
+        let is_recent = micros(turn.now).saturating_sub(self.pace.compared) < micros(self.tick_length() * STREAM_TICKS);
+        if stretch > 1 || !self.has_entered() || is_recent && self.is_streaming(turn.now) {
             return;
         }
         // Usually one peer is drawn. A reference node cannot compare: it is sent what it may have missed, and another

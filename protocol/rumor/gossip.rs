@@ -1,23 +1,24 @@
 //! The state machine: one per node and group.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use rand::RngExt;
 
-use super::config::GossipConfig;
-use super::doubts::Doubts;
-use super::former::Former;
-use super::message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency};
-use super::pace::Pace;
-use super::seen::{Birth, Seen};
-use super::stage::{Earlier, Stage};
-use super::store::{Held, Source, Store};
-use super::traffic::{Queue, QueuedRumor, Traffic};
-use super::turn::Turn;
-use super::{BroadcastError, Context, Input, Load, Manner, Output, Timer, View, micros};
-use crate::life::MOST;
-use crate::peer_id::PeerId;
+use super::{
+    BroadcastError, Context, Input, Load, Manner, Output, Timer, View,
+    config::GossipConfig,
+    doubts::Doubts,
+    former::Former,
+    message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency},
+    micros,
+    pace::Pace,
+    seen::{Birth, Seen},
+    stage::{Earlier, Stage},
+    store::{Held, Source, Store},
+    traffic::{Queue, QueuedRumor, Traffic},
+    turn::Turn,
+};
+use crate::{life::MOST, peer_id::PeerId};
 
 /// How many rumors of one life a node can miss at once. A guess: more than a node starts in weeks, and few enough that no false
 /// number comes near the last one that can be sent.
@@ -53,6 +54,7 @@ pub struct Gossip<P, M> {
     pub(super) pace: Pace,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
+
     /// Whether the driver has as much to perform as it takes.
     pub(super) is_full: bool,
 }
@@ -103,6 +105,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             former: None,
             pace: Pace::default(),
             calm_due: Birth::MIN,
+
             is_full: false,
         }
     }

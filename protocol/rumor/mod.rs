@@ -30,6 +30,10 @@
 //! *Under load, relays only offer, and several rumors at once.* A relay that has requests under way pushes nothing, and offers to its
 //! neighbours and [`GossipConfig::pushes`] random peers. What arrives until these have answered makes its next offer.
 //!
+//! *A stream is offered in periods.* If the rumors of a busy relay are larger than [`GossipConfig::eager_bytes`], it pauses between two
+//! offers for a multiple of the time that the peers took to answer, at most for a tick, and it compares less often. A request costs as much
+//! as dozens of messages, so this trades some latency for the rate.
+//!
 //! *Calm rumors are sent together.* A rumor that [can wait](Urgency::Calm) is passed on at once after a silence. Those
 //! that come soon after it wait for [`GossipConfig::calm_interval`], and are then offered together. A node therefore
 //! sends no more than a few requests a second for calm rumors, however many there are.
@@ -49,7 +53,7 @@
 //! [`GossipConfig::idle_ticks`] ticks. Anything new (a rumor that is not calm and was sent, received or found missing at
 //! a peer; a pull that failed) resets it to one tick at once, even if a long timer is running. Any other difference, found
 //! or [reported](Input::Differs), costs one more comparison within a tick. A node that enters a group without a history
-//! begins at rest. If peers exchange their hashes with other requests, such as the probes of a failure detector
+//! begins at rest, and one whose timer is late waits longer. If peers exchange their hashes with other requests, such as the probes of a failure detector
 //! ([`Gossip::same`]), a node at rest makes no comparisons of its own.
 //!
 //! *A newcomer performs rumors that are started after it has entered.* Before it compares, a node that may be new in
@@ -382,7 +386,7 @@ pub enum Timer {
     Tick,
     /// It is time to ask again for the history.
     Entry,
-    /// It is time to spread the calm rumors that wait.
+    /// It is time to spread the rumors that wait: calm ones, or those of a stream.
     Calm,
 }
 

@@ -19,6 +19,9 @@ use crate::life::MOST;
 /// holds it.
 const DENIALS: u8 = 8;
 
+/// How many messages an origin can be ahead of its first peers. A guess: what a stream brings while one rumor spreads.
+const AHEAD: u64 = 8_192;
+
 /// Where a rumor stands among those of its origin in its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place {
@@ -178,6 +181,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 (self.count, self.bytes, held.since, held.denials) = (self.count - 1, self.bytes - bytes, now, 0);
                 if held.rumors.is_empty() {
                     self.held.remove(&origin);
+                    crate::release_if_empty(&mut self.held);
                 }
                 if is_late {
                     step = rumor.map(Step::Skip);
@@ -227,6 +231,13 @@ impl<P: Copy + Ord, T> Order<P, T> {
         is_beyond(1)
             && (self.holds_up_to(id)
                 || (is_beyond(2) && id.origin().is_some_and(|origin| !self.held.contains_key(&origin))))
+    }
+
+    /// Returns whether a rumor waits for earlier ones that are probably just under way, so that its origin need not wait with it.
+    pub fn is_slightly_ahead(&self, id: &Id<P>) -> bool {
+        let Id::Numbered { origin, incarnation, sequence } = *id else { return false };
+        let waiting = self.held.get(&origin).and_then(|held| held.rumors.get(&(incarnation, sequence)));
+        waiting.is_some_and(|arrival| arrival.place.number.saturating_sub(self.progress(origin)) < AHEAD)
     }
 
     /// Returns a number that changes whenever a rumor of an origin is passed on. Arrivals do not count: a member whose actor is stuck has

@@ -1,7 +1,8 @@
 //! How often a node compares: once per tick while something is new, and less often otherwise.
 
-use super::config::GossipConfig;
-use super::seen::Birth;
+use std::time::Duration;
+
+use super::{config::GossipConfig, seen::Birth};
 
 /// The weights of a comparison without a difference and of one that failed. Failures count, so that a group of dead
 /// nodes does not keep this node busy, but less, because loss is no reason to slow down.
@@ -18,6 +19,9 @@ const TICKS_PER_PEER: usize = 4;
 /// Guessed: the maximum is the delay with which it notices that they no longer do.
 const STRETCH: u8 = 4;
 const LONGEST_STRETCH: u8 = 16;
+
+/// How many times as long as its timer was late a node waits for the next comparison. Guessed.
+const RELIEF: u32 = 16;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pace {
@@ -59,6 +63,14 @@ impl Pace {
         let enough = std::mem::take(&mut self.stated) >= self.stretch;
         self.stretch = if at_rest && enough { self.stretch.saturating_mul(STRETCH).min(LONGEST_STRETCH) } else { 1 };
         self.stretch.into()
+    }
+
+    /// Returns the least time until the next comparison, if a tick ends now. A late timer shows an overloaded machine, which comparisons at
+    /// their usual pace would keep so. The time is at most that of a node at rest.
+    pub(super) fn relief(&self, now: Birth, members: usize, config: &GossipConfig) -> Duration {
+        let late = if self.due == Birth::MIN { 0 } else { now.saturating_sub(self.due).max(0) };
+        let late = Duration::from_micros(late.unsigned_abs());
+        late.saturating_mul(RELIEF).min(config.tick * most_ticks(members, config))
     }
 
     /// Sets the end of the present tick.
@@ -104,4 +116,17 @@ fn most_ticks(members: usize, config: &GossipConfig) -> u32 {
         }
     };
     most.max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_timer_delays_the_next_comparison_up_to_the_interval_at_rest() {
+        let (mut pace, config) = (Pace::default(), GossipConfig::default());
+        pace.set(1_000_000);
+        let relief = [900, 1_000, 1_100, 60_000].map(|ms| pace.relief(1_000 * ms, 100, &config).as_millis());
+        assert_eq!(relief, [0, 0, 1_600, 3_200]);
+    }
 }

@@ -291,6 +291,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Sending::Push { id, first: true } = &sent.what {
             traffic.settle(id, out);
         }
+        self.stream_answered(now);
         Some(sent)
     }
 

@@ -1,24 +1,29 @@
 //! Sending pulls, pushes and offers.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use super::choice::{choose_around, push_depth};
-use super::gossip::Gossip;
-use super::message::{Content, Id, Request, Rumor, Size};
-use super::seen::Birth;
-use super::store::{Held, Source};
-use super::traffic::{QueuedRumor, Sending, Sent, Traffic};
-use super::turn::Turn;
-use super::{Output, Timer, Token, micros};
-use crate::pause;
-use crate::peer_id::PeerId;
+use super::{
+    Output, Token,
+    choice::{choose_around, push_depth},
+    gossip::Gossip,
+    message::{Content, Id, Request, Rumor, Size},
+    micros,
+    seen::Birth,
+    store::{Held, Source},
+    traffic::{QueuedRumor, Sending, Sent, Traffic},
+    turn::Turn,
+};
+use crate::{pause, peer_id::PeerId};
 
 /// How many times a push or an offer that failed is replaced by an offer to another peer.
 ///
 /// Simulated at n = 10,000 and 30% loss, convergence at the median in latencies: 240 with 0, 62 with 1, 64 with 2, for
 /// 15.0, 21.6 and 25.0 requests a node. Without loss it costs nothing.
 pub(super) const REPLACEMENTS: u8 = 1;
+
+/// The time between two offers of a stream, in multiples of the time that peers took to answer the first. Measured with 100 processes on
+/// two cores: 4 gives less than half the rate, and 32 no more.
+const STREAM_PERIOD: u32 = 16;
 
 /// The number of neighbours on the ring of all members.
 pub(super) const AROUND: usize = 2;
@@ -27,6 +32,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Starts as many of the waiting requests as the bounds allow. Pulls come first, because other nodes wait for what
     /// they bring.
     pub(super) fn work(&mut self, turn: &mut Turn<'_, P, M>) {
+        let now = micros(turn.now);
         loop {
             let limit = self.config.requests.max(1);
             let room = self.has_room(Size::default());
@@ -44,7 +50,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.send(to, Sending::Pull(ids.into()), turn.out);
                 continue;
             }
-            if let Some(waiting) = traffic.next_to_spread(self.me) {
+            if let Some(waiting) = traffic.next_to_spread(self.me, now) {
                 self.spread(turn, waiting);
                 // rumors are held beyond the bounds only while they wait
                 self.store.trim(&self.config);
@@ -52,8 +58,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 break;
             }
         }
+        if let Some(traffic) =
+            self.traffic.as_deref_mut().filter(|traffic| !traffic.queue.is_empty() && now < traffic.stream.start)
+        {
+            traffic.wake_at(now, traffic.stream.start, turn.out);
+        }
         self.spread_calm(turn);
-        if self.traffic.as_deref().is_some_and(Traffic::is_empty) {
+        if self.traffic.as_deref().is_some_and(Traffic::is_empty) && !self.is_streaming(turn.now) {
             self.traffic = None;
         }
     }
@@ -66,10 +77,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && traffic.sent.len() < self.config.requests.max(1)
         {
             if now < self.calm_due {
-                if !std::mem::replace(&mut traffic.calm_timer, true) {
-                    let after = Duration::from_micros((self.calm_due - now).unsigned_abs());
-                    turn.out.push(Output::Timer { after, timer: Timer::Calm });
-                }
+                traffic.wake_at(now, self.calm_due, turn.out);
                 return;
             }
             let first = self.number + 1;
@@ -116,12 +124,25 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn calm_answered(&mut self, now: Duration, number: u64) {
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
         let Some((_, began)) = traffic.calm_turn.take_if(|(requests, _)| requests.contains(&number)) else { return };
-        let due = micros(pause::due(began, now, self.config.calm_interval));
-        if due < self.calm_due {
-            self.calm_due = due;
-            // the timer has to be set again for the earlier time
-            traffic.calm_timer = false;
+        self.calm_due = self.calm_due.min(micros(pause::due(began, now, self.config.calm_interval)));
+    }
+
+    /// Begins the pause of a stream once its last offers have been answered.
+    pub(super) fn stream_answered(&mut self, now: Duration) {
+        let Some(traffic) =
+            self.traffic.as_deref_mut().filter(|traffic| traffic.streaming.is_some() && !traffic.is_offering())
+        else {
+            return;
+        };
+        if let Some(began) = traffic.streaming.take() {
+            let period = now.saturating_sub(began).saturating_mul(STREAM_PERIOD).min(self.config.tick);
+            traffic.stream = micros(began + period)..micros(now + 2 * period);
         }
+    }
+
+    /// Returns whether large rumors come faster than this node offers them, or did so a moment ago.
+    pub(super) fn is_streaming(&self, now: Duration) -> bool {
+        self.traffic.as_deref().is_some_and(|traffic| traffic.streaming.is_some() || micros(now) < traffic.stream.end)
     }
 
     /// Returns the number of peers for a calm rumor.
@@ -129,10 +150,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         fanout.min(self.config.calm_fanout).max(1)
     }
 
-    /// Notes that the timer for calm rumors has expired or was lost.
+    /// Notes that the timer for the rumors that wait has expired or was lost.
     pub(super) fn forget_calm_timer(&mut self) {
         if let Some(traffic) = self.traffic.as_deref_mut() {
-            traffic.calm_timer = false;
+            traffic.timer = None;
         }
     }
 
@@ -150,7 +171,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let members = turn.view.len();
         let depth = push_depth(members, turn.fanout);
         // Pushes and many offers buy latency. A relay that is still busy with other rumors needs the throughput more.
-        let is_busy = self.is_busy();
+        let is_busy = self.is_busy() || self.is_streaming(turn.now);
         let Some(held) = self.store.get_mut(&id) else {
             // It became too old while it waited, or was reissued.
             if id.origin() == Some(self.me) {
@@ -180,7 +201,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.offer(turn, peer, &ids, REPLACEMENTS);
             }
             if !calm {
-                self.traffic_mut().offering = first..self.number + 1;
+                let (offering, is_stream) = (first..self.number + 1, is_busy && size.wire > self.config.eager_bytes);
+                let traffic = self.traffic_mut();
+                (traffic.offering, traffic.streaming) = (offering, is_stream.then_some(turn.now));
             }
             return;
         }

@@ -8,9 +8,10 @@ use std::{
 };
 
 use super::{
-    Output,
+    Output, Timer,
     doubts::Doubts,
     message::{Id, Size},
+    seen::Birth,
     wants::Wants,
 };
 
@@ -25,13 +26,17 @@ pub(super) struct Traffic<P> {
     pub(super) calm: VecDeque<QueuedRumor<P>>,
     /// The memory that the messages in both queues take.
     pub(super) queue_bytes: usize,
-    /// Whether the timer for the calm rumors is running.
-    pub(super) calm_timer: bool,
+    /// When the timer for the rumors that wait expires, if it is running.
+    pub(super) timer: Option<Birth>,
     /// The requests that last sent calm rumors, while none of them has been answered, and the time at which they were
     /// sent.
     pub(super) calm_turn: Option<(RangeInclusive<u64>, Duration)>,
     /// The numbers of the requests that have last offered the rumors of others.
     pub(super) offering: Range<u64>,
+    /// When these were sent, if they offer a stream and are under way.
+    pub(super) streaming: Option<Duration>,
+    /// From the time at which a stream may be offered again, until it counts as ended.
+    pub(super) stream: Range<Birth>,
     /// The requests under way. There are at most about [`GossipConfig::requests`](super::GossipConfig::requests), so
     /// that a search through them is short.
     pub(super) sent: Vec<(u64, Sent<P>)>,
@@ -89,9 +94,11 @@ impl<P> Default for Traffic<P> {
             queue: VecDeque::new(),
             calm: VecDeque::new(),
             queue_bytes: 0,
-            calm_timer: false,
+            timer: None,
             calm_turn: None,
             offering: 0..0,
+            streaming: None,
+            stream: Birth::MIN..Birth::MIN,
             sent: Vec::new(),
             own: BTreeMap::new(),
         }
@@ -122,10 +129,23 @@ impl<P: Copy + Ord> Traffic<P> {
         self.sent.iter().filter(|(_, sent)| matches!(sent.what, Sending::Pull(_))).count()
     }
 
-    /// Returns the next rumor to spread. Those of other origins gather while the last offers are under way, except for one to a peer that
-    /// may be dead. The more load there is, the more rumors therefore share an offer, and a lone one waits for nothing.
-    pub(super) fn next_to_spread(&mut self, me: P) -> Option<QueuedRumor<P>> {
-        if self.queue.is_empty() || self.sent.iter().filter(|(number, _)| self.offering.contains(number)).count() <= 1 {
+    /// Returns whether the last offers are under way, except for one to a peer that may be dead.
+    pub(super) fn is_offering(&self) -> bool {
+        self.sent.iter().filter(|(number, _)| self.offering.contains(number)).count() > 1
+    }
+
+    /// Sets the timer for the rumors that wait, unless it expires by then.
+    pub(super) fn wake_at<M>(&mut self, now: Birth, due: Birth, out: &mut Vec<Output<P, M>>) {
+        if self.timer.is_none_or(|timer| due < timer) {
+            self.timer = Some(due);
+            out.push(Output::Timer { after: Duration::from_micros((due - now).unsigned_abs()), timer: Timer::Calm });
+        }
+    }
+
+    /// Returns the next rumor to spread. Those of other origins gather while the last offers are under way, and in the pause after
+    /// these. The more load there is, the more rumors therefore share an offer, and a lone one waits for nothing.
+    pub(super) fn next_to_spread(&mut self, me: P, now: Birth) -> Option<QueuedRumor<P>> {
+        if self.queue.is_empty() || (now >= self.stream.start && !self.is_offering()) {
             return self.next_waiting();
         }
         let own = self

@@ -151,6 +151,24 @@ fn rumors_under_load_travel_together_and_each_payload_arrives_about_once() {
 }
 
 #[test]
+fn a_stream_takes_one_round_trip_for_each_bundle_and_few_requests() {
+    const ROUNDS: usize = 60;
+    for nodes in [10, 30] {
+        with_sinks(Simulation::new(8).latency(Latency::Constant(2)), nodes, async |net, sinks| {
+            let (all, began, before) = (all(&net), net.now(), net.counts().requests);
+            for round in 0..ROUNDS {
+                join_all((0..16).map(|index| all.gossip(Note(16 * round + index, vec![0; 100])))).await;
+            }
+            let took = net.now() - began;
+            assert!(took < Duration::from_millis(6) * ROUNDS as u32, "{took:?} with {nodes} nodes");
+            assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.has_all(16 * ROUNDS))).await);
+            let requests = (net.counts().requests - before) as usize;
+            assert!(2 * requests < 3 * ROUNDS * nodes, "{requests} requests of {nodes} nodes");
+        });
+    }
+}
+
+#[test]
 fn a_slow_member_misses_no_rumor_because_the_origin_waits() {
     with_sinks(retaining(16), 3, async |net, sinks| {
         sinks[2].pause(2);

@@ -110,6 +110,8 @@ impl Heard {
             Some(known) => known.again = known.again.saturating_add(1),
             None if way != Way::Repeated => {
                 self.last.truncate(MOST - 1);
+                // most nodes of a large simulation hear one
+                self.last.reserve_exact(1);
                 self.last.push_front(hearing);
             }
             None => {}

@@ -49,6 +49,10 @@ impl Gossip {
             rumor::Request::Push(rumor) => Hearing::of(&gid, rumor, nid, self.state.now()),
             _ => None,
         };
+        let bundle = match &request {
+            rumor::Request::Push(rumor) if rumor.message.is_bundle() => Some(rumor.id.clone()),
+            _ => None,
+        };
         let (answer, mut performed) = self.drive(&gid, context, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
@@ -64,6 +68,10 @@ impl Gossip {
             self.shared.heard.borrow_mut().note(hearing, way);
         }
         let now = self.state.now();
+        // Otherwise each bundle would wait until the one before it has spread.
+        let is_ahead =
+            |id| self.shared.groups.borrow().get(&gid).is_some_and(|group| group.flow.order.is_slightly_ahead(id));
+        let quiet = quiet || bundle.as_ref().is_some_and(is_ahead);
         // The second case: a relay brought the message before its own sender did.
         let (own, kept) = match (&answer, opaque_id) {
             (rumor::Answer::Fresh, _) if !quiet => (performed.pop(), None),
