@@ -3,10 +3,9 @@
 #![cfg(unix)]
 
 use std::{
-    io::{BufRead, BufReader, Lines},
     net::TcpStream,
     os::unix::process::ExitStatusExt,
-    process::{ChildStdout, Command, Stdio},
+    process::{Command, Stdio},
 };
 
 use actix_web::{App, HttpResponse, HttpServer, rt::System, web};
@@ -14,40 +13,10 @@ use chinwag::{Node, NodeAddr, Remote, membership::Event};
 use futures_util::FutureExt as _;
 
 use crate::support::{
-    process::{OwnedChild, PROGRAM, Process, children, send},
+    formed::Up,
+    process::{PROGRAM, Process, children, send},
     *,
 };
-
-/// `chinwag up`, killed when dropped.
-struct Up {
-    child: OwnedChild,
-    lines: Lines<BufReader<ChildStdout>>,
-    /// The addresses of its nodes.
-    nodes: Vec<NodeAddr>,
-}
-
-impl Up {
-    fn start(nodes: &str) -> Up {
-        let mut child = Command::new(PROGRAM).args(["up", nodes]).stdout(Stdio::piped()).spawn().unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut up = Up { child: child.into(), lines, nodes: Vec::new() };
-        let shown = up.reads_until("Ctrl-C");
-        let seen = shown.iter().filter(|line| line.contains("members of"));
-        up.nodes = seen.map(|line| line.split_whitespace().nth(1).unwrap().parse().unwrap()).collect();
-        assert_eq!(up.nodes.len().to_string(), nodes, "{shown:#?}");
-        up
-    }
-
-    /// Reads the output up to the line that contains this text.
-    fn reads_until(&mut self, text: &str) -> Vec<String> {
-        let mut shown = Vec::new();
-        while !shown.last().is_some_and(|line: &String| line.contains(text)) {
-            let line = self.lines.next().unwrap_or_else(|| panic!("{text:?} was never shown: {shown:#?}"));
-            shown.push(line.unwrap());
-        }
-        shown
-    }
-}
 
 fn listens(node: &NodeAddr) -> bool {
     TcpStream::connect(node.authority()).is_ok()
@@ -56,7 +25,7 @@ fn listens(node: &NodeAddr) -> bool {
 #[test]
 fn up_stops_its_nodes_and_dies_by_the_signal() {
     for (signal, number) in [("-INT", 2), ("-TERM", 15), ("-HUP", 1)] {
-        let mut up = Up::start("2");
+        let mut up = Up::for_people(2);
         assert!(up.nodes.iter().all(listens));
         send(up.child.id(), signal);
         assert_eq!(up.child.wait().unwrap().signal(), Some(number));
@@ -66,7 +35,7 @@ fn up_stops_its_nodes_and_dies_by_the_signal() {
 
 #[tokio::test]
 async fn killing_up_ends_its_nodes_and_the_nodes_that_they_spawned() {
-    let mut up = Up::start("3");
+    let mut up = Up::for_people(3);
     let asking = node().await;
     let spawn = Remote::new("status", "spawn").on(up.nodes[0].clone());
     let patient = asking.with_deadline(PATIENCE);
@@ -80,7 +49,7 @@ async fn killing_up_ends_its_nodes_and_the_nodes_that_they_spawned() {
 
 #[test]
 fn up_reports_which_node_died_and_how() {
-    let mut up = Up::start("3");
+    let mut up = Up::for_people(3);
     let (killed, _) = children(up.child.id()).into_iter().find(|(_, name)| name == "chinwag").unwrap();
     send(killed, "-KILL");
     let shown = up.reads_until("has ended").pop().unwrap();

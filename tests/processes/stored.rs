@@ -59,9 +59,9 @@ struct Successor {
 }
 
 impl Successor {
-    fn start(option: &str, name: &str) -> Successor {
+    fn start(option: &str, stored: &Path) -> Successor {
         let folder = Folder::new("stored");
-        copy(&released(name), &folder.0);
+        copy(stored, &folder.0);
         let port = free().port();
         let mut command = node_command(&["--port", &port.to_string(), "--advertise", WRITER, option, folder.path()]);
         // the other member does not run, and must not be removed during the test
@@ -168,7 +168,7 @@ fn the_state_file_of_36db9e5_is_read_whole() {
 
 #[test]
 fn a_node_continues_with_the_data_directory_of_36db9e5() {
-    let mut node = Successor::start("--data-dir", "data");
+    let mut node = Successor::start("--data-dir", &released("data"));
     node.log.shows("ended while it performed 1 messages");
     for gid in ["all", "pair", "town"] {
         assert_eq!(node.call(&["local", "groups", "get", gid]), json!({"c657d": at(1), "dff38": at(2)}), "{gid}");
@@ -235,7 +235,7 @@ fn a_node_has_every_value_in_the_store_of_36db9e5() {
         },
     });
 
-    let node = Successor::start("--store", "store");
+    let node = Successor::start("--store", &released("store"));
     for (gid, values) in groups.as_object().unwrap() {
         let values = values.as_object().unwrap();
         let mut keys: Vec<&String> = values.keys().collect();
@@ -246,4 +246,11 @@ fn a_node_has_every_value_in_the_store_of_36db9e5() {
         }
     }
     assert_eq!(node.call(&["local", "status", "get", "load"])["store.values"]["held"], 22);
+}
+
+#[test]
+fn a_node_has_the_maps_and_counters_of_a_stored_data_directory() {
+    let node = Successor::start("--data-dir", &released("../values"));
+    assert_eq!(node.call(&["town", "maps", "entries", "flags"]), json!({"dark": true, "größe": {"sizes": [1, 2.5]}}));
+    assert_eq!(node.call(&["town", "counters", "get", "visits"]), 5);
 }

@@ -3,8 +3,8 @@
 
 use std::{
     collections::BTreeMap,
-    io::{BufRead, BufReader},
-    process::{Child, Command, Stdio},
+    io::{BufRead, BufReader, Lines},
+    process::{Child, ChildStdout, Command, Stdio},
     time::{Duration, Instant},
 };
 
@@ -19,20 +19,46 @@ const FORMING: Duration = Duration::from_secs(120);
 
 /// `chinwag up`, after its rumor. It ends with its nodes when this is dropped.
 pub struct Up {
-    child: Child,
+    pub child: Child,
+    /// The rest of its output.
+    pub lines: Lines<BufReader<ChildStdout>>,
     pub nodes: Vec<NodeAddr>,
 }
 
 impl Up {
     pub fn start(nodes: usize) -> Up {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_chinwag"));
-        let mut child = command.args(["up", &nodes.to_string(), "--json"]).stdout(Stdio::piped()).spawn().unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines().take(nodes + 1);
-        let lines: Vec<serde_json::Value> = lines.map(|line| serde_json::from_str(&line.unwrap()).unwrap()).collect();
-        let addresses = lines.iter().filter_map(|line| line["address"].as_str()?.parse().ok());
-        let up = Up { child, nodes: addresses.collect() };
+        let mut up = Up::spawn(nodes, &["--json"]);
+        let lines = up.reads_until("heard").into_iter().map(|line| serde_json::from_str(&line).unwrap());
+        let lines: Vec<serde_json::Value> = lines.collect();
+        up.nodes = lines.iter().filter_map(|line| line["address"].as_str()?.parse().ok()).collect();
         assert_eq!(lines.last().map(|last| &last["heard"]), Some(&nodes.into()));
         up
+    }
+
+    /// Does the same with the output for people, which lists ten nodes at the most.
+    pub fn for_people(nodes: usize) -> Up {
+        let mut up = Up::spawn(nodes, &[]);
+        let shown = up.reads_until("Ctrl-C");
+        let seen = shown.iter().filter(|line| line.contains("members of"));
+        up.nodes = seen.map(|line| line.split_whitespace().nth(1).unwrap().parse().unwrap()).collect();
+        assert_eq!(up.nodes.len(), nodes, "{shown:#?}");
+        up
+    }
+
+    fn spawn(nodes: usize, options: &[&str]) -> Up {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_chinwag"));
+        let mut child = command.args(["up", &nodes.to_string()]).args(options).stdout(Stdio::piped()).spawn().unwrap();
+        Up { lines: BufReader::new(child.stdout.take().unwrap()).lines(), child, nodes: Vec::new() }
+    }
+
+    /// Reads the output up to the line that contains this text.
+    pub fn reads_until(&mut self, text: &str) -> Vec<String> {
+        let mut shown = Vec::new();
+        while !shown.last().is_some_and(|line: &String| line.contains(text)) {
+            let line = self.lines.next().unwrap_or_else(|| panic!("{text:?} was never shown: {shown:#?}"));
+            shown.push(line.unwrap());
+        }
+        shown
     }
 
     /// The ID of the process of the command.
@@ -79,7 +105,9 @@ impl Up {
 impl Drop for Up {
     fn drop(&mut self) {
         // the command then waits for its nodes
-        let _ = Command::new("kill").arg(self.child.id().to_string()).status();
-        let _ = self.child.wait();
+        if matches!(self.child.try_wait(), Ok(None)) {
+            let _ = Command::new("kill").arg(self.child.id().to_string()).status();
+            let _ = self.child.wait();
+        }
     }
 }

@@ -2,6 +2,7 @@
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 pub mod folder;
+pub mod formed;
 pub mod hostile;
 pub mod logged;
 #[cfg(unix)]
