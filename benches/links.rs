@@ -17,7 +17,7 @@ use support::{
 struct Only(Option<String>);
 
 impl OwnOptions for Only {
-    const USAGE: &'static str = "[--only PART-OF-A-ROW|topics]";
+    const USAGE: &'static str = "[--only PART-OF-A-ROW|topics|latency|protected|minute]";
 
     fn take(&mut self, option: &str, arguments: &mut Arguments<'_>) -> Result<bool, String> {
         if option == "--only" {
@@ -31,18 +31,21 @@ fn main() -> ExitCode {
     support::main_with("Everyday work over links.", |Common { quick, .. }, Only(only)| {
         actix_web::rt::System::new().block_on(async {
             let mut report = Report::new("links");
-            let rows: Vec<_> = work::ROWS
-                .into_iter()
-                .filter(|row| only.as_ref().is_none_or(|only| row.to_string().contains(only)))
-                .collect();
-            if only.as_deref() == Some("topics") {
-                work::sharing::compare(&mut report, quick).await;
-                return report;
-            }
-            work::compare(&mut report, &rows, quick).await;
-            if only.is_none() {
-                protected(&mut report, quick).await;
-                sustained(&mut report, Duration::from_secs(if quick { 6 } else { 60 })).await;
+            let minute = Duration::from_secs(if quick { 6 } else { 60 });
+            match only.as_deref() {
+                Some("topics") => work::sharing::compare(&mut report, quick).await,
+                Some("latency") => work::sharing::latency(&mut report, quick).await,
+                Some("protected") => protected(&mut report, quick).await,
+                Some("minute") => sustained(&mut report, minute).await,
+                Some(part) => {
+                    let rows = Vec::from_iter(work::ROWS.into_iter().filter(|row| row.to_string().contains(part)));
+                    work::compare(&mut report, &rows, quick).await;
+                }
+                None => {
+                    work::compare(&mut report, &work::ROWS, quick).await;
+                    protected(&mut report, quick).await;
+                    sustained(&mut report, minute).await;
+                }
             }
             report
         })
@@ -52,6 +55,7 @@ fn main() -> ExitCode {
 async fn protected(report: &mut Report, quick: bool) {
     let mut rows = Vec::new();
     for row in work::ROWS {
+        eprintln!("with a secret and with TLS: {row}");
         let mut cells = vec![words(row.to_string())];
         for protection in [Protection::Secret, Protection::Tls] {
             cells.push(figure(chinwag::measure(row, protection, work::time(quick)).await.0, row.decimals()));

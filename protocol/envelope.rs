@@ -14,7 +14,7 @@ use crate::{
 /// Packs a request of a member of a group.
 pub fn seal<T: Serialize>(gid: &Gid, from: &Nid, request: &T) -> Packed {
     // serializing into memory fails only for types without a length
-    Packed::blob(|bytes| postcard::to_extend(&(gid.as_str(), from.to_string(), request), bytes).unwrap_or_default())
+    Packed::blob(|bytes| postcard::to_extend(&(gid.as_str(), from.as_bytes(), request), bytes).unwrap_or_default())
 }
 
 /// Reads the bytes of a request.
@@ -22,8 +22,8 @@ pub fn seal<T: Serialize>(gid: &Gid, from: &Nid, request: &T) -> Packed {
 /// # Errors
 /// [`ErrorKind::BadArgument`] if they are malformed.
 pub fn open<T: DeserializeOwned>(blob: &[u8]) -> Result<(Gid, Nid, T), CallError> {
-    let read = postcard::from_bytes::<(&str, &str, T)>(blob).ok();
-    read.and_then(|(gid, from, request)| Some((Gid::new(gid).ok()?, from.parse().ok()?, request)))
+    let read = postcard::from_bytes::<(&str, [u8; 32], T)>(blob).ok();
+    read.and_then(|(gid, from, request)| Some((Gid::new(gid).ok()?, Nid::from_bytes(from), request)))
         .ok_or_else(|| CallError::new(ErrorKind::BadArgument, "the request of a member is malformed"))
 }
 

@@ -379,6 +379,10 @@ impl Nid {
         Nid::of(json.as_bytes())
     }
 
+    pub(crate) const fn from_bytes(bytes: [u8; 32]) -> Nid {
+        Nid(bytes)
+    }
+
     fn of(json: &[u8]) -> Nid {
         Nid(Sha256::digest(json).into())
     }

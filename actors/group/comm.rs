@@ -12,19 +12,20 @@ use std::sync::Arc;
 
 use chinwag_protocol::{
     PeerId as _,
-    call::{Answer, CallError, Client, GroupReply, Remote, Reply, reply_bytes},
+    call::{Answer, CallError, Client, GroupReply, MAX_DEADLINE, Remote, Reply, reply_bytes},
     group::Group,
-    identity::Nid,
+    identity::{Nid, Sid},
     tree::Reduce,
     value::{Text, Value},
 };
-use futures_util::StreamExt as _;
+use futures_util::{Stream, StreamExt as _};
 
 use crate::{
     cluster::providers::has_tags,
     outbound::fan_out::{LARGE_ANSWER, call_all_members, reduce_members},
     request::{arguments::message_and_remote, options},
     service::{AnyService, Scope, Service},
+    wiring::caller::Caller,
 };
 
 /// Returns the definition of the service.
@@ -37,7 +38,7 @@ pub(crate) fn service() -> AnyService {
                     let members = tagged(&scope, members(&scope).await?, &with);
                     match reduce {
                         Some(reduce) => {
-                            reduce_members(scope.caller(), (scope.gid(), &members), &remote, message, reduce)
+                            reduce_members(&patient(&scope), (scope.gid(), &members), &remote, message, reduce)
                                 .await
                                 .map(Answer::from)
                         }
@@ -72,6 +73,11 @@ impl Options {
     }
 }
 
+/// Returns a caller that gives members the time that the call on the group has left, also if that is more than the default.
+pub(super) fn patient(scope: &Scope) -> Caller {
+    scope.caller().with_deadline(MAX_DEADLINE)
+}
+
 /// Returns the members that have these tags.
 fn tagged(scope: &Scope, members: Arc<Group>, with: &[(Text, Value)]) -> Arc<Group> {
     if with.is_empty() {
@@ -83,7 +89,7 @@ fn tagged(scope: &Scope, members: Arc<Group>, with: &[(Text, Value)]) -> Arc<Gro
 }
 
 /// Returns the members of the scope's group, or an error if there are none.
-async fn members(scope: &Scope) -> Result<Arc<Group>, CallError> {
+pub(super) async fn members(scope: &Scope) -> Result<Arc<Group>, CallError> {
     let members = scope.caller().members(scope.gid()).await?;
     match members.is_empty() {
         false => Ok(members),
@@ -115,7 +121,17 @@ async fn call_all(
     remote: &Remote,
     arguments: Vec<Value>,
 ) -> Result<GroupReply, CallError> {
-    let mut replies = each_node(scope, members, remote, arguments).await?;
+    let answers = call_all_members(&patient(scope), (scope.gid(), members), remote, arguments).await?;
+    Ok(record_all(scope, members, answers).await)
+}
+
+/// Records each answer under every SID of its member.
+pub(super) async fn record_all(
+    scope: &Scope,
+    members: &Group,
+    answers: impl Stream<Item = (Sid, Reply)> + Unpin,
+) -> GroupReply {
+    let mut replies = each_node(scope, members, answers).await;
     for (sid, member) in members.iter() {
         let Some(first) = members.sid_of(&member.nid).filter(|first| *first != sid) else { continue };
         if let Some(error) = replies.errors.get(first).cloned() {
@@ -125,22 +141,20 @@ async fn call_all(
             replies.values.insert(sid.clone(), value);
         }
     }
-    Ok(replies)
+    replies
 }
 
 /// Calls `remote` on each member of the scope's group, and adds up the answers.
 pub(crate) async fn sum(scope: &Scope, remote: &Remote, arguments: Vec<Value>) -> Reply {
     let members = members(scope).await?;
-    Ok(reduce_members(scope.caller(), (scope.gid(), &members), remote, arguments, Reduce::Sum).await?.into())
+    Ok(reduce_members(&patient(scope), (scope.gid(), &members), remote, arguments, Reduce::Sum).await?.into())
 }
 
 async fn each_node(
     scope: &Scope,
-    members: &Arc<Group>,
-    remote: &Remote,
-    arguments: Vec<Value>,
-) -> Result<GroupReply, CallError> {
-    let mut answers = call_all_members(scope.caller(), (scope.gid(), members), remote, arguments).await?;
+    members: &Group,
+    mut answers: impl Stream<Item = (Sid, Reply)> + Unpin,
+) -> GroupReply {
     let mut replies = GroupReply::default();
     let (mut held, mut last_large) = (Vec::new(), None);
     while let Some((sid, mut reply)) = answers.next().await {
@@ -166,7 +180,7 @@ async fn each_node(
         }
         replies.record(sid, reply);
     }
-    Ok(replies)
+    replies
 }
 
 /// Returns whether two values are equal, with the keys of their objects in the same order.

@@ -1,20 +1,23 @@
 //! A group's `groups`: calls the same method of `local.groups` on every member. Members that are away get a change when they return.
 
 use chinwag_protocol::{
-    call::{Answer, Remote},
-    value::Value,
+    call::{Answer, Call, CallError, GroupReply, Remote},
+    group::{Group, GroupConfig},
+    identity::Gid,
+    value::{Text, Value},
 };
 
-use super::comm::every_member;
+use super::comm::{every_member, members, patient, record_all};
 use crate::{
-    local::groups::METHODS,
-    service::{AnyService, Service},
+    local::groups::{BRIEF, METHODS},
+    outbound::fan_out::{call_all_members, or_else_directly},
+    service::{AnyService, Scope, Service},
 };
 
 /// Returns the definition of the service.
 pub(crate) fn service() -> AnyService {
     let mut service = Service::new("groups", |_| ());
-    for method in METHODS {
+    for method in METHODS.into_iter().filter(|method| !BRIEF.contains(method)) {
         service = service.raw(method, move |(), scope, arguments, _| {
             Box::pin(async move {
                 if method != "get" && scope.caller().doors().membership.is_some() {
@@ -27,9 +30,45 @@ pub(crate) fn service() -> AnyService {
                         .call_local("membership", "defer", named.into_iter().chain(change).collect())
                         .await;
                 }
-                every_member(&scope, &Remote::new("groups", method), arguments).await.map(Answer::from)
+                match large_set(method, &arguments) {
+                    Some(set) => put_large(&scope, arguments, set).await,
+                    None => every_member(&scope, &Remote::new("groups", method), arguments).await,
+                }
+                .map(Answer::from)
             })
         });
     }
     service.into()
+}
+
+/// The most members of a set that travels as a value. Each member of a larger group would spend milliseconds on reading it and on writing
+/// it back.
+const MOST_AS_VALUE: usize = 128;
+
+/// Returns the set of a `put` as the members will have it, and its text, if it is large and has one.
+fn large_set(method: &str, arguments: &[Value]) -> Option<(Value, Text)> {
+    let (config, set) =
+        (GroupConfig::from_value(arguments.first()?).ok()?, arguments.get(1).filter(|_| method == "put")?);
+    let set = Group::from_value(set).ok().filter(|set| set.len() > MOST_AS_VALUE)?.in_written_order();
+    // each member adds itself to `all`, so that the answers may differ
+    (!config.gid.is_all()).then(|| Some((set.to_value(), set.to_text()?)))?
+}
+
+async fn put_large(scope: &Scope, arguments: Vec<Value>, (set, text): (Value, Text)) -> Result<GroupReply, CallError> {
+    let (members, caller) = (members(scope).await?, patient(scope));
+    let brief = arguments.iter().take(1).cloned().chain([text.into()]).collect();
+    let replies = call_all_members(&caller, (scope.gid(), &members), &Remote::new("groups", "take"), brief).await?;
+    let replies = or_else_directly(
+        replies,
+        &members,
+        |answer| answer,
+        move |member| {
+            let (caller, put) = (caller.clone(), Call::new(Gid::local(), "groups", "put", arguments.clone()));
+            async move { caller.call_on(&member.node, put).await.map(|_| Value::Null.into()) }
+        },
+    );
+    let mut replies = record_all(scope, &members, replies).await;
+    // clones of an object share its memory
+    replies.values.values_mut().for_each(|answer| answer.clone_from(&set));
+    Ok(replies)
 }

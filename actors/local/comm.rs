@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `send(args, {node, service, method[, gid]})` | the answer of the called method | its error |
 //! | `post(letters)` | used between chinwag nodes, see [`posts`](chinwag_protocol::link::posts) | |
-//! | `relay` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
+//! | `relay`, `deliver` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
 //! | `feed`, `merge`, `compare` | used between chinwag nodes, see [`topics`](chinwag_protocol::topics) and [`values`](chinwag_protocol::values) | |
 
 use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
@@ -18,10 +18,13 @@ use chinwag_protocol::{
     value::Value,
 };
 use rand::RngExt as _;
-use tokio::time::{Instant, timeout_at};
+use tokio::{
+    task::yield_now,
+    time::{Instant, timeout_at},
+};
 
 use super::{
-    relay::Relay,
+    relay::{self, Relay},
     sharing::{self, Sharing},
 };
 use crate::{
@@ -33,7 +36,7 @@ use crate::{
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 6] = ["compare", "feed", "merge", "post", "relay", "send"];
+pub(crate) const METHODS: [&str; 7] = ["compare", "deliver", "feed", "merge", "post", "relay", "send"];
 
 /// How often a post looks for room in the inbox.
 const ROOM_PAUSE: Duration = Duration::from_millis(5);
@@ -69,10 +72,13 @@ impl Invoke for Comm {
             let blob = request.call.arguments.first().and_then(Packed::blob_of_value).unwrap_or_default();
             return Response::Now(self.sharing.answer(&request.call.method, &blob).and_then(value));
         }
-        if request.call.method == "relay" {
+        if matches!(request.call.method.as_str(), "relay" | "deliver") {
             let caller =
                 Caller::new(self.sharing.doors.clone()).with_deadline(MAX_DEADLINE).on_behalf_of(request.origin());
-            return Response::Later(Box::pin(self.relay.clone().answer(caller, request.call.arguments)));
+            return Response::Later(match request.call.method.as_str() {
+                "relay" => Box::pin(self.relay.clone().answer(caller, request.call.arguments)),
+                _ => Box::pin(relay::deliver(caller, request.call.arguments)),
+            });
         }
         if request.call.method == "post" {
             let blob = request.call.arguments.first().and_then(Packed::blob_of_value);
@@ -87,7 +93,15 @@ impl Invoke for Comm {
     fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
         if sharing::METHODS.contains(&request.call.method.as_str()) {
             let answer = self.sharing.answer(&request.call.method, &message.as_blob().unwrap_or_default());
-            return Response::Now(answer.and_then(|answer| Packed::of_result(&answer)));
+            let answer = answer.and_then(|answer| Packed::of_result(&answer));
+            if request.call.method != "feed" {
+                return Response::Now(answer);
+            }
+            // the subscribers on this thread get their messages before the answer is written
+            return Response::Later(Box::pin(async move {
+                yield_now().await;
+                answer
+            }));
         }
         if request.call.method != "post" {
             return request.with_value(&message, |request| self.invoke(request));

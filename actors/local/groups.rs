@@ -7,6 +7,7 @@
 //! | `add(gid, node)` | the changed set | unknown group |
 //! | `rem(gid, sid)` | the changed set, or the unchanged set if no member has this SID | unknown group |
 //! | `del(gid)` | the deleted set | unknown group |
+//! | `enroll(gid, node)`, `take(gid, text)` | used by chinwag nodes: `add`, and `put` with the set as one text; the number of members | |
 //!
 //! The map itself is [`chinwag_protocol::group::Groups`]. `put` and `del` answer once the group's services run or have ended.
 //! A node that such a call adds to a group has also entered the group's gossip when the call is answered, so it performs every
@@ -61,7 +62,7 @@ impl Groups {
         }
         let mut groups = self.state.groups.borrow_mut();
         match call.method.as_str() {
-            "put" => {
+            method @ ("put" | "take") => {
                 let rejected =
                     |position, name| move |why: CallError| CallError::argument("groups.put", position, name, why);
                 let mut config = GroupConfig::from_value(argument(0)).map_err(rejected(1, "gid"))?;
@@ -71,11 +72,14 @@ impl Groups {
                     }
                 }
                 Options::read(&config).map_err(rejected(1, "gid"))?;
-                let members = Group::from_value(argument(1)).map_err(rejected(2, "nodes"))?;
                 let gid = config.gid.clone();
-                Ok((groups.put(config, members)?, Some(gid)))
+                let set = match (method, argument(1)) {
+                    ("take", Value::String(text)) => groups.put_text(config, text)?,
+                    (_, set) => groups.put(config, Group::from_value(set).map_err(rejected(2, "nodes"))?)?,
+                };
+                Ok((set, Some(gid)))
             }
-            "add" => {
+            "add" | "enroll" => {
                 let node = NodeAddr::from_value(argument(1));
                 let node = node.map_err(|why| CallError::argument("groups.add", 2, "node", why))?;
                 Ok((groups.add(&gid("add", argument(0))?, node)?, None))
@@ -96,8 +100,8 @@ fn changed(request: &Request, set: &Arc<Group>, before: usize) -> Option<GroupCh
     let gid = GroupConfig::from_value(argument(0)).ok()?.gid;
     let resized = set.len() != before;
     let change = match request.call.method.as_str() {
-        "put" => Change::Put(set.clone()),
-        "add" => Change::Added(resized),
+        "put" | "take" => Change::Put(set.clone()),
+        "add" | "enroll" => Change::Added(resized),
         "rem" => Change::Removed(key(argument(1)).into_owned(), resized),
         _ => Change::Deleted,
     };
@@ -139,7 +143,10 @@ impl Actor for Groups {
 }
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 5] = ["add", "del", "get", "put", "rem"];
+pub(crate) const METHODS: [&str; 7] = ["add", "del", "enroll", "get", "put", "rem", "take"];
+
+/// Those that do not answer with the set, which as a value takes more memory than the group.
+pub(crate) const BRIEF: [&str; 2] = ["enroll", "take"];
 
 impl Handler<Request> for Groups {
     type Result = Response;
@@ -150,7 +157,7 @@ impl Handler<Request> for Groups {
             Err(error) => Response::Now(Err(error)),
             Ok((set, _)) if request.call.method == "get" => Response::Now(value(set.to_value())),
             Ok((set, reconcile)) => {
-                let caller = self.caller.clone();
+                let (caller, is_brief) = (self.caller.clone(), BRIEF.contains(&request.call.method.as_str()));
                 let changed = changed(&request, &set, before);
                 let entered = changed.as_ref().filter(|changed| match &changed.change {
                     Change::Put(_) | Change::Added(_) => set.contains(&self.state.nid),
@@ -165,7 +172,7 @@ impl Handler<Request> for Groups {
                     if let Some(gid) = entered {
                         enter_gossip(&caller, gid, None).await;
                     }
-                    Reply::Ok(set.to_value().into())
+                    Reply::Ok(if is_brief { Value::from(set.len() as u64) } else { set.to_value() }.into())
                 }))
             }
         }
@@ -197,7 +204,7 @@ impl Handler<OwnGroups> for Groups {
 }
 
 impl Handler<Merge> for Groups {
-    type Result = ResponseFuture<Result<(Arc<Group>, Arc<GroupConfig>), CallError>>;
+    type Result = ResponseFuture<Result<(Arc<Group>, Entry), CallError>>;
 
     fn handle(&mut self, Merge { mut config, mut members, through }: Merge, _: &mut Context<Groups>) -> Self::Result {
         if !self.state.settings.rumors.has(Rights::CODE) {
@@ -220,7 +227,7 @@ impl Handler<Merge> for Groups {
             if member {
                 enter_gossip(&caller, gid, through).await;
             }
-            Ok((before, config))
+            Ok((before, Entry { members: put, config }))
         })
     }
 }

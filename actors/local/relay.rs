@@ -3,8 +3,9 @@
 use std::{cell::RefCell, collections::BTreeMap, pin::pin, rc::Rc, time::Duration};
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, Reply, Rights},
-    identity::NodeAddr,
+    call::{Call, CallError, ErrorKind, FromArguments as _, Reply, Rights},
+    identity::{Gid, NodeAddr},
+    packed::Packed,
     tree::{Answer, Gathered, Members, Reduce, Request, Task, Work},
     value::Value,
 };
@@ -15,8 +16,12 @@ use futures_util::{
 };
 
 use crate::{
-    cluster::providers::OwnNames, outbound::tree::Branches, request::value, runtime::task::spawn, settings::defaults,
-    wiring::caller::Caller,
+    cluster::providers::OwnNames,
+    outbound::tree::Branches,
+    request::{Source, value},
+    runtime::task::spawn,
+    settings::defaults,
+    wiring::{caller::Caller, messages::DispatchPacked},
 };
 
 /// The memory that the answers of a part may take, in bytes. More would not fit into an answer, and the caller asks for smaller parts.
@@ -139,4 +144,15 @@ async fn call_here(caller: &Caller, task: &Task, method: &str, arguments: Vec<Va
         false => remote.service.clone(),
     };
     caller.call(remote.gid.clone(), &service, method, arguments).await
+}
+
+/// Performs `comm.deliver(gid, actor, method, message)`, the task of a typed call on a large group. The message and the result are
+/// packed, so that they are the same as on a link.
+pub(super) async fn deliver(caller: Caller, arguments: Vec<Value>) -> Reply {
+    let (gid, actor, method, message) = <(Gid, String, String, Value)>::from_arguments("comm.deliver", arguments)?;
+    let (doors, message) = (caller.doors(), Packed::from_text(&message)?);
+    let service = OwnNames::new(&doors.facts.known(), &gid, &actor.into()).on(&doors.me.key()).clone();
+    let call = Call::new(Gid::local(), service, method, Vec::new()).within(caller.context()?);
+    let dispatch = DispatchPacked(Source::Nested, crate::request::Request::new(call, doors.clock), message);
+    value(doors.routes.deliver(dispatch).await??.to_text())
 }

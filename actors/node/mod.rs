@@ -138,6 +138,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         nid: state.me.nid(),
         clock,
         fanout_rights: state.settings.rumors.and(Rights::TOOL),
+        most_direct: state.settings.most_direct,
         routes: routes_door,
         pipeline: OnceLock::new(),
         comm: Arc::new(comm.clone()),

@@ -1,12 +1,19 @@
 //! [`AllMembers`]: every member that offers an actor, at once.
 
-#[cfg(doc)]
-use chinwag_protocol::call::ErrorKind;
-use chinwag_protocol::call::{CallError, GroupReply};
-use futures_util::{StreamExt as _, stream};
+use std::{collections::BTreeMap, sync::Arc};
+
+use chinwag_protocol::{
+    call::{CallError, GroupReply, Remote, Reply},
+    group::Member,
+    identity::Sid,
+    packed::{Packed, read_result},
+    value::Value,
+};
+use futures_util::{StreamExt as _, future::join_all, stream};
+use tokio::{sync::oneshot, time::timeout};
 
 use super::{
-    address::RemoteRecipient,
+    address::{RemoteRecipient, reading},
     group::{GroupActor, pack},
     receiver::RemoteMessage,
 };
@@ -15,8 +22,13 @@ use crate::{
     outbound::{
         arguments::MAX_CONCURRENT_CALLS,
         choice::{Offerer, without_membership},
+        fan_out::{call_all_members, or_else_directly},
+        typed::under_way,
     },
 };
+
+#[cfg(doc)]
+use chinwag_protocol::call::ErrorKind;
 
 /// All members that offer an actor. Returned by [`GroupActor::all`].
 ///
@@ -52,7 +64,8 @@ impl<M: RemoteMessage> GroupActor<M> {
 
 impl<M: RemoteMessage> AllMembers<M> {
     /// Sends a message to every member that offers the actor, at once. Returns the result or the error of each. A node
-    /// that takes no part in membership cannot know what others offer, and returns an error for every other member.
+    /// that takes no part in membership cannot know what others offer, and returns an error for every other member. In a large group,
+    /// the message travels down a tree. Await it then before the next one, which could overtake it.
     ///
     /// # Errors
     /// [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownGroup`], and [`ErrorKind::BadArgument`] if the message
@@ -71,7 +84,34 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn send(&self, message: M) -> Result<GroupReply<M::Result>, CallError> {
-        Ok(self.ask(message).await?.all().await)
+        let (GroupActor(actor), offering) = (&self.0, self.0.0.offering().await?);
+        if offering.members.len() <= actor.caller.doors().most_direct {
+            return Ok(self.ask(message).await?.all().await);
+        }
+        let (caller, gid, message) = (&actor.caller, actor.gid()?, pack(&message)?);
+        let addresses: BTreeMap<&Sid, _> =
+            offering.members.iter().map(|member| (&member.provider.sid, &member.address)).collect();
+        // the relays must not overtake what is under way to a member
+        let marks = join_all(addresses.values().flat_map(|address| under_way(caller.doors(), &address.to.target)));
+        let (clock, patience, (tell, told)) = (caller.doors().clock, caller.deadline() / 4, oneshot::channel::<()>());
+        // A member that is silent does not hold up the others. This thread may have no timers.
+        caller.doors().post(Box::pin(async move { drop((timeout(clock.to_real(patience), marks).await, tell)) }))?;
+        let _ = told.await;
+        let members = Arc::new(caller.members(gid).await?.among(addresses.keys().copied()));
+        let arguments =
+            [gid.as_str(), &actor.name, &actor.method].map(Value::from).into_iter().chain([message.to_text()]);
+        let replies =
+            call_all_members(caller, (gid, &members), &Remote::new("comm", "deliver"), arguments.collect()).await?;
+        let read = |reply: Reply| {
+            reading(caller, || read_result(reply.and_then(|answer| Packed::from_text(&answer.into_value()))))
+        };
+        let directly = |member: Member| self.0.on(&member.node).send_packed(message.clone());
+        let mut results = GroupReply::default();
+        let mut replies = or_else_directly(replies, &members, read, directly);
+        while let Some((sid, result)) = replies.next().await {
+            results.insert(sid, result);
+        }
+        Ok(results)
     }
 
     /// Sends a message to every member that offers the actor, at once. Returns the results as they arrive, so that the slowest member

@@ -4,13 +4,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{Aggregate, Call, CallError, Remote, Reply},
-    group::Group,
+    group::{Group, Member},
     identity::{Gid, Sid},
-    tree::{Gathered, MOST_DIRECT, Reduce, Task},
+    tree::{MOST_DIRECT, Reduce, Task},
     value::Value,
 };
 use futures_util::{
     FutureExt as _, Stream, StreamExt as _,
+    future::Either,
     stream::{self, BoxStream},
 };
 
@@ -78,6 +79,28 @@ pub(crate) async fn call_all_members(
     }))
 }
 
+/// Reads the replies to a method that only this release has. A member that lacks it is called `directly` in another way.
+pub(crate) fn or_else_directly<T, F: Future<Output = T> + Send>(
+    replies: impl Stream<Item = (Sid, Reply)> + Send + Unpin,
+    members: &Group,
+    read: impl Fn(Reply) -> T + Send,
+    directly: impl Fn(Member) -> F + Send,
+) -> impl Stream<Item = (Sid, T)> + Send + Unpin
+where
+    T: Send,
+{
+    /// A guess: few enough that their arguments take little memory.
+    const AT_ONCE: usize = 64;
+    let settle = move |(sid, reply): (Sid, Reply)| {
+        let settled = match members.get(sid.as_str()).filter(|_| reply.as_ref().is_err_and(CallError::lacks_method)) {
+            Some(member) => Either::Left(directly(member.clone())),
+            None => Either::Right(std::future::ready(read(reply))),
+        };
+        settled.map(move |result| (sid, result))
+    };
+    replies.map(settle).buffer_unordered(AT_ONCE)
+}
+
 /// Calls every member, and reduces the answers. A node that is in the group under several SIDs counts once.
 pub(crate) async fn reduce_members(
     caller: &Caller,
@@ -90,14 +113,10 @@ pub(crate) async fn reduce_members(
     let (mut errors, mut values, mut held) = (BTreeMap::new(), Vec::new(), Vec::new());
     while let Some(next) = brought.next().await {
         let reduced = match next {
-            Brought::Reduced(value) => vec![value],
-            Brought::Reply(sid, reply) => {
-                let Gathered { replies, reduced, .. } = Gathered::of_one(0, reply, Some(reduce));
-                errors.extend(replies.into_iter().filter_map(|(_, reply)| Some((sid.clone(), reply.err()?))));
-                reduced
-            }
+            Brought::Reduced(value) => Some(value),
+            Brought::Reply(sid, reply) => reduce.lift_reply(reply).map_err(|why| errors.insert(sid, why)).ok(),
         };
-        for value in reduced {
+        if let Some(value) = reduced {
             let bytes = value.memory_bytes();
             if bytes > LARGE_ANSWER {
                 let room = caller.doors().budgets.answers.take(caller.client(), bytes);
@@ -117,7 +136,7 @@ async fn bring(
     reduce: Option<Reduce>,
 ) -> Result<BoxStream<'static, Brought>, CallError> {
     let as_brought = |(sid, reply)| Brought::Reply(sid, reply);
-    if group.len() <= MOST_DIRECT {
+    if group.len() <= caller.doors().most_direct {
         return Ok(call_members(caller, (gid, group), remote, arguments).await.0.map(as_brought).boxed());
     }
     caller.refuse_new_work()?;

@@ -86,6 +86,11 @@ pub(super) fn send_after(
     })
 }
 
+/// Returns what passes once an actor has the messages that are under way to it from this thread, of either kind.
+pub(crate) fn under_way(doors: &Arc<Doors>, target: &Arc<Target>) -> impl Iterator<Item = Mark> + use<> {
+    doors.outboxes.mark(&target.key).into_iter().chain(flush(doors, target))
+}
+
 /// Returns what passes once the calls that this thread has under way to an actor have reached it, or `None` if there are none.
 pub(super) fn flush(doors: &Arc<Doors>, target: &Arc<Target>) -> Option<Mark> {
     match egress(doors, target) {

@@ -5,10 +5,11 @@ mod membership;
 
 use std::time::Duration;
 
-use chinwag_protocol::{call::Rights, rumor::GossipConfig};
+use chinwag_protocol::{call::Rights, rumor::GossipConfig, tree::MOST_DIRECT};
+
+use crate::scripts::ScriptSettings;
 
 pub use self::membership::{MembershipSettings, Seed};
-use crate::scripts::ScriptSettings;
 
 /// The bounds of one node, and how it runs shipped functions and takes part in membership. Past a bound the node refuses with
 /// `Busy`, so that no queue grows without limit.
@@ -45,6 +46,9 @@ pub struct Settings {
     /// How long the rumors of this node wait for a member that makes no progress. The member is then left behind, and reports a gap if it
     /// misses some. Default 10 s.
     pub stall_time: Duration,
+    /// The largest group whose members this node calls itself. A call on a larger one travels down a tree, which takes more round trips
+    /// and fewer requests of this node. Default 512.
+    pub most_direct: usize,
     /// The longest time that a caller from outside can set for a call; a longer one is shortened. A call that waits for something
     /// that never happens keeps its place among the calls under way for this long. Range: up to 10 minutes. Default: 60 s, a
     /// guess.
@@ -138,6 +142,7 @@ impl Default for Settings {
             retained_bytes: gossip.retained_bytes,
             retained_age: gossip.retained_age,
             stall_time: defaults::STALL_TIME,
+            most_direct: MOST_DIRECT,
             longest_deadline: Duration::from_secs(60),
             children: defaults::CHILDREN,
             connections: defaults::CONNECTIONS,

@@ -131,6 +131,8 @@ pub(crate) struct Doors {
     pub clock: Clock,
     /// What the fan-out functions of groups may do. Any tool may have put them, on any member.
     pub fanout_rights: Rights,
+    /// The largest group whose members the node calls itself.
+    pub most_direct: usize,
     pub routes: Arc<dyn RoutesDoor>,
     /// Set once the actor of the route table has started.
     pub pipeline: OnceLock<ThreadBound<dyn Ingress>>,

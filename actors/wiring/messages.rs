@@ -138,7 +138,7 @@ pub(crate) struct Configuration(pub Gid);
 /// Puts a group, together with the members that it already has here. The result is all of its members and the configuration
 /// that the group now has, which changes if an operator puts the group later.
 #[derive(Debug, Message)]
-#[rtype(result = "Result<(Arc<Group>, Arc<GroupConfig>), CallError>")]
+#[rtype(result = "Result<(Arc<Group>, Entry), CallError>")]
 pub(crate) struct Merge {
     pub config: GroupConfig,
     pub members: Group,

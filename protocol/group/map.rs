@@ -1,14 +1,17 @@
 //! [`Groups`]: a node's map from names to groups.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
-use std::sync::Arc;
+use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
-use super::config::GroupConfig;
-use super::members::{Group, MAX_MEMBERS, is_sid_of};
-use super::sharing::{Change, Sharing};
-use crate::call::{CallError, ErrorKind};
-use crate::identity::{Gid, Nid, NodeAddr, SID_DIGITS, Sid};
+use super::{
+    config::GroupConfig,
+    members::{Group, MAX_MEMBERS, is_sid_of},
+    sharing::{Change, Sharing},
+};
+use crate::{
+    call::{CallError, ErrorKind},
+    identity::{Gid, Nid, NodeAddr, SID_DIGITS, Sid},
+    value::Text,
+};
 
 /// The most groups of a node. A guess: enough for one group per user, and few enough to hold.
 pub const MAX_GROUPS: usize = 4_096;
@@ -116,12 +119,46 @@ impl Groups {
     /// [`ErrorKind::Reserved`] for `local`, `node` and `util`, [`ErrorKind::BadArgument`] past [`MAX_OPTION_BYTES`], and
     /// [`ErrorKind::Busy`] past [`MAX_GROUPS`], [`MAX_TOTAL_MEMBERS`] or [`MAX_TOTAL_OPTION_BYTES`]. Nothing has changed then.
     pub fn put(&mut self, config: GroupConfig, mut members: Group) -> Result<Arc<Group>, CallError> {
-        let gid = config.gid.clone();
-        self.nameable(&gid)?;
-        if !self.entries.contains_key(&gid) && self.entries.len() >= MAX_GROUPS {
+        self.check_put(&config, &members)?;
+        if config.gid.is_all() {
+            members.add(self.me.clone());
+        } else {
+            self.meet(members.iter().map(|(_, member)| member.node.clone()));
+        }
+        Ok(self.replace(config, Arc::new(members)))
+    }
+
+    /// Does the same with the [text](Group::to_text) of a set. Nodes that share their sets read it once.
+    ///
+    /// # Errors
+    /// As [`put`](Groups::put), and [`ErrorKind::BadArgument`] if the text is no set.
+    #[doc(hidden)]
+    pub fn put_text(&mut self, config: GroupConfig, text: &Text) -> Result<Arc<Group>, CallError> {
+        let Some(sharing) = self.sharing.clone() else { return self.put(config, Group::from_text(text)?) };
+        let (members, known) = (sharing.read(text)?, self.get(&Gid::all())?.len());
+        if config.gid.is_all() || members.extra_bytes() > 0 || known + members.len() > MAX_MEMBERS {
+            return self.put(config, Group::clone(&members));
+        }
+        self.check_put(&config, &members)?;
+        if let Some(all) = self.entries.get_mut("all") {
+            let meet = |all: &mut Group| members.iter().for_each(|(_, member)| drop(all.add(member.node.clone())));
+            sharing.change(&mut all.members, Change::Meet(text.clone()), meet);
+        }
+        Ok(self.replace(config, members))
+    }
+
+    fn replace(&mut self, config: GroupConfig, members: Arc<Group>) -> Arc<Group> {
+        self.entries.insert(config.gid.clone(), Entry { members: members.clone(), config: Arc::new(config) });
+        members
+    }
+
+    fn check_put(&self, config: &GroupConfig, members: &Group) -> Result<(), CallError> {
+        let gid = &config.gid;
+        self.nameable(gid)?;
+        if !self.entries.contains_key(gid) && self.entries.len() >= MAX_GROUPS {
             return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {MAX_GROUPS} groups")));
         }
-        let options = option_bytes(&config);
+        let options = option_bytes(config);
         let bytes = options + members.extra_bytes();
         if bytes > MAX_OPTION_BYTES {
             let message = format!(
@@ -130,17 +167,9 @@ impl Groups {
             );
             return Err(CallError::new(ErrorKind::BadArgument, message));
         }
-        let replaced = self.entries.get(&gid).map_or(0, Entry::option_bytes);
-        self.check_room(&gid, replaced, options, members.extra_bytes())?;
-        self.check_members(&gid, members.len())?;
-        if gid.is_all() {
-            members.add(self.me.clone());
-        } else {
-            self.meet(members.iter().map(|(_, member)| member.node.clone()));
-        }
-        let members = Arc::new(members);
-        self.entries.insert(gid, Entry { members: members.clone(), config: Arc::new(config) });
-        Ok(members)
+        let replaced = self.entries.get(gid).map_or(0, Entry::option_bytes);
+        self.check_room(gid, replaced, options, members.extra_bytes())?;
+        self.check_members(gid, members.len())
     }
 
     /// Like [`put`](Groups::put), but a group with an equal configuration counts as the same group as before. Use it

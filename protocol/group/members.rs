@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use indexmap::IndexMap;
 
-use crate::call::{CallError, ErrorKind};
-use crate::identity::{NameError, Nid, NodeAddr, SID_DIGITS, Sid};
-use crate::value::number::array_index;
-use crate::value::{Segment, Value};
+use crate::{
+    call::{CallError, ErrorKind},
+    identity::{NameError, Nid, NodeAddr, SID_DIGITS, Sid},
+    value::{Limits, Segment, Text, Value, number::array_index},
+    wire,
+};
 
 /// The most members of a group: ten times the size of the largest simulation.
 pub const MAX_MEMBERS: usize = 1_000_000;
@@ -308,6 +310,18 @@ impl Group {
             group.hold(sid, key, node);
         }
         Ok(group)
+    }
+
+    /// Returns the set as plain JSON, which takes a third of the bytes of its form on the wire. Returns `None` if that would change it.
+    #[doc(hidden)]
+    pub fn to_text(&self) -> Option<Text> {
+        let text = wire::encode_plain_within(&self.to_value(), Limits::default().written).ok()?;
+        Group::from_text(&text).is_ok_and(|read| read == *self).then(|| text.into())
+    }
+
+    pub(super) fn from_text(text: &str) -> Result<Group, CallError> {
+        let set = wire::decode_plain(text.as_bytes(), &Limits::default());
+        Group::from_value(&set.map_err(|why| CallError::new(ErrorKind::BadArgument, why.to_string()))?)
     }
 
     /// Reads a set of nodes from a peer, which may have other rules: invalid entries are skipped, and of two entries

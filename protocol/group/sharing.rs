@@ -1,12 +1,13 @@
 //! Sharing sets between the nodes of one program, even after changes.
 
-use std::cell::RefCell;
-use std::collections::VecDeque;
-use std::rc::Rc;
-use std::sync::Arc;
+use std::{cell::RefCell, collections::VecDeque, rc::Rc, sync::Arc};
 
 use super::members::Group;
-use crate::identity::{Nid, NodeAddr, Sid};
+use crate::{
+    call::CallError,
+    identity::{Nid, NodeAddr, Sid},
+    value::Text,
+};
 
 /// The number of changes that are remembered. A guess: those that the nodes make at about the same time.
 const REMEMBERED: usize = 16;
@@ -33,7 +34,14 @@ const REMEMBERED: usize = 16;
 /// assert!(mine.len() == 2 && Arc::ptr_eq(&mine, &theirs));
 /// ```
 #[derive(Clone, Debug, Default)]
-pub struct Sharing(Rc<RefCell<VecDeque<Changed>>>);
+pub struct Sharing(Rc<RefCell<Shared>>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    changes: VecDeque<Changed>,
+    /// The set that was last read from a text.
+    read: Option<(Text, Arc<Group>)>,
+}
 
 /// A set before and after a change.
 #[derive(Debug)]
@@ -49,15 +57,27 @@ pub(super) enum Change {
     Add(NodeAddr),
     Forget(Nid),
     Restore(Sid, NodeAddr),
+    /// Adds the members of the set with this text.
+    Meet(Text),
 }
 
 impl Sharing {
+    /// Reads a set, unless another node has just done so.
+    pub(super) fn read(&self, text: &Text) -> Result<Arc<Group>, CallError> {
+        let last = &mut self.0.borrow_mut().read;
+        let set = match last {
+            Some((known, set)) if known == text => set,
+            _ => &last.insert((text.clone(), Arc::new(Group::from_text(text)?))).1,
+        };
+        Ok(set.clone())
+    }
+
     /// Changes a set, in place if nobody else holds it.
     pub(super) fn change(&self, members: &mut Arc<Group>, change: Change, make: impl FnOnce(&mut Group)) {
         if let Some(own) = Arc::get_mut(members) {
             return make(own);
         }
-        let mut remembered = self.0.borrow_mut();
+        let remembered = &mut self.0.borrow_mut().changes;
         let same = |known: &&Changed| Arc::ptr_eq(&known.before, members) && known.change == change;
         if let Some(known) = remembered.iter().rev().find(same) {
             *members = known.after.clone();

@@ -366,6 +366,9 @@ impl MemberList {
                 changed.push(Gid::all());
             }
         });
+        if self.all.as_ref().is_some_and(|all| all.contains(nid)) {
+            self.addresses.remove(nid);
+        }
         debug_assert!(
             self.removed.get(nid).is_none_or(|removed| removed.groups.iter().all(|of| !of.gid.is_all())),
             "a member is not also removed from `all`"

@@ -118,6 +118,21 @@ impl Packed {
         BASE64_STANDARD.decode(value.as_str()?).ok().map(Bytes::from)
     }
 
+    /// Returns the bytes as Base64, for relays that pass on values.
+    pub fn to_text(&self) -> Value {
+        BASE64_STANDARD.encode(&self.0).into()
+    }
+
+    /// Reads the result of [`to_text`](Packed::to_text).
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`] if the value is no Base64.
+    pub fn from_text(text: &Value) -> Result<Packed, CallError> {
+        Packed::blob_of_value(text)
+            .map(Packed)
+            .ok_or_else(|| CallError::new(ErrorKind::BadArgument, "a typed message is malformed"))
+    }
+
     /// The result of a handler that returns nothing.
     pub const NOTHING: Packed = Packed(Bytes::from_static(b"\xa1\x62Ok\xf6"));
 

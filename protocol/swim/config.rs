@@ -93,7 +93,7 @@ pub struct SwimConfig {
     /// How many peers that were put and never heard from a node asks at a time. A peer that does not answer counts for the
     /// rest of the period. Count, 1 to 1,024, default 64 (a guess).
     pub asks: u32,
-    /// How many peers are kept, removed ones included. Count, 1 to 1,000,000, default 65,536 (a guess; some 64 bytes
+    /// How many peers are kept, removed ones included. Count, 1 to 1,000,000, default 262,144 (half of what the pages of a comparison carry; some 64 bytes
     /// each with a 32-byte id).
     ///
     /// Further members are ignored, no matter which node announces them.
@@ -129,7 +129,7 @@ impl Default for SwimConfig {
             reconnect_interval: Duration::from_secs(5),
             neighbours: 3,
             asks: 64,
-            members: 65_536,
+            members: 262_144,
             news_interval: Duration::from_millis(200),
             remembered: 1_024,
         }

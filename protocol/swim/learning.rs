@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use super::interface::{MemberEvent, Output};
-use super::machine::{Swim, second};
-use super::standing::{Claim, Incarnation, Member, Status, Update};
-use super::statement::Statement;
-use super::sync::entry_hash;
-use crate::Chance;
-use crate::peer_id::PeerId;
+use super::{
+    interface::{MemberEvent, Output},
+    machine::{Swim, second},
+    standing::{Claim, Incarnation, Member, Status, Update},
+    statement::Statement,
+    sync::entry_hash,
+};
+use crate::{Chance, peer_id::PeerId, tree::MOST_DIRECT};
 
 /// How many turns of a peer this node believes from others, since it last heard from the peer itself. A guess: more than a
 /// peer takes in that time, and few enough that no claim comes near the last turn, which a peer could not contradict.
@@ -395,6 +396,8 @@ impl<P: PeerId> Swim<P> {
     /// Handles an answer without a statement.
     pub(super) fn answered(&mut self, now: Duration, peer: P, chance: &mut Chance) {
         match self.status(&peer) {
+            // The put has come down a tree. If each relay introduced those that answer it, every member would get hundreds of rumors.
+            Some(Status::Pending) if self.asking.most > MOST_DIRECT => {}
             // A probe shows whether the peer is passive.
             Some(Status::Pending | Status::Unreachable) => self.ask_soon(now, peer, chance),
             Some(_) => self.heard_behind(now, peer, true),

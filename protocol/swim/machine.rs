@@ -482,7 +482,7 @@ impl<P: PeerId> Swim<P> {
     /// Forgets removed peers past the bound: those that matter least, and of those the longest removed.
     pub(super) fn forget_some(&mut self) {
         let bound = self.config.remembered as usize;
-        while self.members.iter().filter(|member| !member.status().is_present()).count() > bound {
+        while self.members.len() - self.known - self.unheard > bound {
             let rank = |member: &Member<P>| match member.status() {
                 Status::Left => Some((0, member.second)),
                 Status::Failed => Some((1, member.second)),

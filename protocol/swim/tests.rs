@@ -192,3 +192,20 @@ fn a_setting_out_of_range_is_rejected_with_its_value() {
         refused(SwimConfig { probe_interval: Duration::ZERO, ..SwimConfig::default() }).starts_with("probe_interval")
     );
 }
+
+#[test]
+fn an_answer_makes_a_node_ask_at_once_unless_the_put_has_come_down_a_tree() {
+    for (peers, asks) in [(400, true), (600, false)] {
+        let (mut swim, chance) = (Swim::new(0_u32, 1, SwimConfig::default()).unwrap(), &mut Chance::new(1));
+        for input in [Input::Start].into_iter().chain((1..=peers).map(Input::Add)) {
+            drop(swim.handle(Duration::ZERO, input, chance));
+        }
+        let soon = Duration::from_secs(1);
+        drop(swim.handle(soon / 2, Input::Timer(Timer::Ask), chance));
+        let outputs = swim.handle(soon / 2, Input::Answered(7), chance);
+        assert_eq!(
+            outputs.iter().any(|output| matches!(output, Output::Timer { at, timer: Timer::Ask } if *at < soon)),
+            asks
+        );
+    }
+}

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap, fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    call::{CallError, ErrorKind},
+    call::{CallError, ErrorKind, Reply},
     value::Value,
     wire::{Limits, encode_plain_within},
 };
@@ -67,6 +67,14 @@ impl Reduce {
             _ => Err(format!("expected a number, got {}", answer.type_name())),
         };
         lifted.map_err(|why| CallError::new(ErrorKind::BadAnswer, format!("the answer has no {self}: {why}")))
+    }
+
+    /// Does the same with a reply.
+    ///
+    /// # Errors
+    /// As [`lift`](Reduce::lift), and the error of the reply.
+    pub fn lift_reply(self, reply: Reply) -> Result<Value, CallError> {
+        self.lift(reply?.into_complete()?)
     }
 
     /// Makes one reduced value of several. For [`Own`](Reduce::Own), it is their array.

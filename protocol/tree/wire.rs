@@ -150,7 +150,7 @@ impl Gathered {
     pub fn of_one(place: usize, reply: Reply, reduce: Option<Reduce>) -> Gathered {
         let mut gathered = Gathered::default();
         match (reduce, reply) {
-            (Some(reduce), Ok(answer)) => match answer.into_complete().and_then(|value| reduce.lift(value)) {
+            (Some(reduce), reply) => match reduce.lift_reply(reply) {
                 Ok(value) => gathered.reduced.push(value),
                 Err(why) => gathered.replies.push((place, Err(why))),
             },

@@ -6,6 +6,7 @@ mod chaos;
 mod chat;
 mod console;
 mod course;
+mod crowd;
 mod dashboard;
 mod deploy;
 mod doctor;

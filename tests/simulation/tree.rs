@@ -9,8 +9,11 @@ use std::{
     time::Duration,
 };
 
-use actix::{Actor, Context, Handler, Message};
-use chinwag::{Answer, CallError, ErrorKind, GroupReply, Offer, Reducible, Remote, Service, Sid, Value};
+use actix::{Actor, Context, Handler, Message, MessageResult};
+use chinwag::{
+    Answer, CallError, ErrorKind, GroupReply, Offer, Reducible, Remote, Service, Settings, Sid, Value,
+    protocol::group::Group,
+};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +38,11 @@ fn run(nodes: usize, test: impl AsyncFnOnce(Net, Arc<AtomicUsize>)) {
 
 /// Returns the sum of `job.run(ms)`, the members that have failed, and how long that took.
 async fn sum(net: &Net, ms: u32) -> (usize, BTreeSet<String>, Duration) {
-    let (began, town) = (net.now(), net.node(0).with_deadline(Duration::from_secs(3)).group(GROUP));
+    sum_within(net, ms, Duration::from_secs(3)).await
+}
+
+async fn sum_within(net: &Net, ms: u32, deadline: Duration) -> (usize, BTreeSet<String>, Duration) {
+    let (began, town) = (net.now(), net.node(0).with_deadline(deadline).group(GROUP));
     let arguments = ([ms], Remote::new("job", "run").to_value(), serde_json::json!({"reduce": "sum"}));
     let Answer::Group { errors, value } = town.call_untyped("comm", "send", arguments).await.unwrap() else { panic!() };
     (value.as_f64().unwrap() as usize, errors.keys().map(Sid::to_string).collect(), net.now() - began)
@@ -149,4 +156,87 @@ fn an_application_reduces_with_its_own_function_in_small_and_large_groups() {
             assert_eq!(Vec::from_iter(range.errors.into_values().map(|why| why.kind)), [ErrorKind::ActorError]);
         });
     }
+}
+
+#[test]
+fn members_have_the_time_of_a_deadline_that_is_longer_than_the_default() {
+    for nodes in [3, NODES] {
+        run(nodes, async |net, _| {
+            let (sum, failed, _) = sum_within(&net, 12_000, Duration::from_secs(30)).await;
+            assert_eq!((sum, failed), (nodes, BTreeSet::new()));
+        });
+    }
+}
+
+#[test]
+fn large_arguments_make_the_tree_narrower_and_reach_every_member() {
+    run(NODES, async |net, performed| {
+        let arguments = (0, "x".repeat(2 << 20));
+        let replies = net.node(0).group(GROUP).comm().send(arguments, &Remote::new("job", "run")).await.unwrap();
+        assert_eq!((replies.values.len(), performed.load(Ordering::Relaxed)), (NODES, NODES), "{:?}", replies.errors);
+        assert!(requests_of_the_caller(&net) < 64);
+    });
+}
+
+fn requests_of_the_caller(net: &Net) -> usize {
+    net.trace().lines().filter(|line| line.contains("comm.relay") && line.contains(" 0>")).count()
+}
+
+#[test]
+fn a_large_group_is_put_on_all_its_members_as_one_text() {
+    run(NODES, async |net, _| {
+        let mut set = Group::clone(&net.node(0).group(GROUP).members().await.unwrap()).in_written_order();
+        let left_out = set.member(7).unwrap().0.clone();
+        set.remove(left_out.as_str());
+        let replies = net.node(0).group(GROUP).groups().put("most", set.clone()).await.unwrap();
+        assert_eq!((replies.values.len(), replies.errors.len()), (NODES, 0));
+        assert_eq!(replies.values[&left_out], set.to_value());
+        assert!(!net.trace().contains("groups.put"));
+
+        let first = net.node(1).group("most").members().await.unwrap();
+        assert_eq!(*first, set);
+        for node in 0..NODES {
+            assert!(Arc::ptr_eq(&net.node(node).group("most").members().await.unwrap(), &first), "{node} has a copy");
+        }
+        let sids = net.node(1).group("most").call_each::<String>("status", "get", ("sid",)).await.unwrap();
+        assert_eq!(sids.values.len(), NODES - 1);
+    });
+}
+
+/// Adds its number to that of the actor. The answer has the sum and the other two fields.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "(u32, u128, f64)")]
+struct Add(u32, u128, f64);
+
+impl Handler<Add> for Gauge {
+    type Result = MessageResult<Add>;
+
+    fn handle(&mut self, Add(number, large, zero): Add, _: &mut Context<Gauge>) -> Self::Result {
+        self.0 += number;
+        MessageResult((self.0, large, zero))
+    }
+}
+
+#[test]
+fn a_typed_message_to_all_passes_relays_unchanged_and_after_earlier_ones() {
+    const NODES: usize = 12;
+    let mut settings = Settings::default();
+    settings.most_direct = 4;
+    let simulation =
+        Simulation::new(1).settings(settings).nodes(NODES).with_membership().bandwidth(10_000_000).traced();
+    let run = simulation.run(async |net| {
+        for node in 0..NODES {
+            net.node(node).offer(Offer::new("gauge", Gauge(0).start()).handles::<Add>("add")).await.unwrap();
+        }
+        net.advance(Duration::from_secs(3)).await;
+        let add = net.node(0).group(GROUP).actor::<Add>("gauge", "add");
+        add.on(&net.addr(5)).do_send(Add(10, 0, 0.0)).unwrap();
+        net.crash(9);
+        let replies = add.all().send(Add(1, u128::MAX, -0.0)).await.unwrap();
+        assert_eq!(replies.errors.keys().map(Sid::to_string).collect::<BTreeSet<_>>(), sids(&net, &[9]).await);
+        assert!(replies.values.values().all(|(_, large, zero)| *large == u128::MAX && zero.is_sign_negative()));
+        assert_eq!(replies.values.values().map(|(sum, ..)| *sum as usize).sum::<usize>(), 10 + NODES - 1);
+        assert!(requests_of_the_caller(&net) >= NODES - 1, "no relay was asked");
+    });
+    run.unwrap();
 }

@@ -74,7 +74,7 @@ impl ActorHandle {
     /// Adds a node to a group on this node.
     pub(super) async fn add_to_group(&self, gid: &Gid, node: &NodeAddr) -> Result<(), CallError> {
         let arguments = vec![Value::from(gid.as_str()), node.to_value()];
-        self.caller.call_local("groups", "add", arguments).await.map(drop)
+        self.caller.call_local("groups", "enroll", arguments).await.map(drop)
     }
 
     /// Puts a group with one member on this node.

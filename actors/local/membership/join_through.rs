@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use actix::{Context, Handler, Message, MessageResult};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
-    group::{Group, GroupConfig},
+    group::{Entry, Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
     join::{MAX_CANDIDATES, Reason},
     peer::{Answer, Body, Listed, Listing, Outgoing, Part, Place},
@@ -174,18 +174,19 @@ fn other_node_count(state: &NodeState) -> usize {
 async fn merge_group(state: &NodeState, handle: &ActorHandle, part: Part, seed: &NodeAddr) -> Result<(), CallError> {
     let Part { config, members: seed_members, gone, left } = handle.ask(SortOut(part)).await?;
     let gid = config.gid.clone();
-    let message = Merge { config, members: seed_members.clone(), through: Some(seed.clone()) };
-    let (own_members, config) = handle.caller.doors().groups.deliver(message).await??;
+    let (of_seed, message) = (seed_members.len(), Merge { config, members: seed_members, through: Some(seed.clone()) });
+    let (own_members, Entry { members, config }) = handle.caller.doors().groups.deliver(message).await??;
     if !gone.is_empty() || !left.is_empty() {
         handle.ask(NoteRemoved { config, removed: [gone, left] }).await?;
     }
-    let missing_from = |other: &Group, group: &Group| -> Vec<NodeAddr> {
-        let missing = group.iter().filter(|(_, member)| member.nid != state.nid && !other.contains(&member.nid));
-        missing.map(|(_, member)| member.node.clone()).collect()
-    };
-    let only_here = missing_from(&seed_members, &own_members);
+    // the members of the seed come first
+    let others = || members.iter().map(|(_, member)| member).enumerate().filter(|(_, member)| member.nid != state.nid);
+    let only_here: Vec<NodeAddr> =
+        others().filter(|(place, _)| *place >= of_seed).map(|(_, member)| member.node.clone()).collect();
     if !gid.is_all() && !only_here.is_empty() {
-        let nodes = only_here.into_iter().chain(missing_from(&own_members, &seed_members)).collect();
+        let only_there =
+            others().filter(|(_, member)| !own_members.contains(&member.nid)).map(|(_, member)| member.node.clone());
+        let nodes = only_here.into_iter().chain(only_there).collect();
         handle.ask(Announce { gid, nodes }).await?;
     }
     Ok(())

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
+    PeerId as _,
     call::{CallError, DEFAULT_DEADLINE},
     envelope,
     identity::{Gid, Nid},
@@ -42,11 +43,7 @@ pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid, saved: Saved) -> Arc<Hub<Values
 
 /// Nodes can be given the same seed, so the draw alone would not do.
 fn new_writer(doors: &Doors) -> u64 {
-    doors
-        .nid
-        .to_string()
-        .bytes()
-        .fold(mix(doors.hubs.epoch) ^ doors.offers.draw(), |writer, digit| mix(writer ^ u64::from(digit)))
+    mix(mix(doors.hubs.epoch) ^ doors.offers.draw()) ^ doors.nid.bits()
 }
 
 /// Makes a write, which gets the time since the node started and the time of day. Returns once it is on the disk, if the node has one, and

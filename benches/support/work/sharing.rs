@@ -14,6 +14,7 @@ use chinwag::{Call, Gid, NodeAddr, Value, actors::metrics::Metrics, protocol::ca
 use futures_util::{StreamExt as _, future::join_all, stream};
 
 use super::{
+    super::Cell,
     Protection,
     chinwag::{Cluster, node},
     nats,
@@ -119,11 +120,13 @@ async fn newcomer(entries: u32) -> f64 {
     took.as_secs_f64() * 1e3
 }
 
-/// Adds the table.
-pub async fn compare(report: &mut Report, quick: bool) {
+const COLUMNS: [&str; 5] = ["topics and values", "chinwag", "beside", "its figure", "ratio"];
+
+/// Returns rows beside NATS, each for a number of subscribers: their rate, or their latency if the messages are timed.
+async fn topics(report: &mut Report, cases: &[(usize, bool)], quick: bool) -> Vec<Vec<Cell>> {
     let has_nats = nats::check().inspect_err(|why| report.skipped("NATS", why)).is_ok();
     let mut rows = Vec::new();
-    for (subscribers, is_timed) in [(1, false), (5, false), (20, false), (1, true)] {
+    for &(subscribers, is_timed) in cases {
         let count = if is_timed { TIMED } else { 2_000_000 / (subscribers as u64 + 1) };
         let read = |(began, had): (u64, Vec<Had>)| if is_timed { had[0].latency() } else { rate(&had, began) };
         let (cluster, mut ours, mut theirs) =
@@ -139,9 +142,21 @@ pub async fn compare(report: &mut Report, quick: bool) {
         };
         rows.push(row(what, median(&ours), 0, has_nats.then(|| ("NATS", median(&theirs)))));
     }
+    rows
+}
+
+/// Adds a table with the latency alone.
+pub async fn latency(report: &mut Report, quick: bool) {
+    let rows = topics(report, &[(1, true)], quick).await;
+    report.table("sharing", &COLUMNS, &rows);
+}
+
+/// Adds the table.
+pub async fn compare(report: &mut Report, quick: bool) {
+    let mut rows = topics(report, &[(1, false), (5, false), (20, false), (1, true)], quick).await;
     rows.push(row("crossings of a message, 10,000 topics on 20 nodes".to_owned(), crossings().await, 2, None));
     let (write, rumor) = one_write(100, super::time(quick)).await;
     rows.push(row("a write to a map is on 100 processes, ms".to_owned(), write, 1, Some(("one rumor", rumor))));
     rows.push(row("a newcomer has 100,000 entries, ms".to_owned(), newcomer(100_000).await, 0, None));
-    report.table("sharing", &["topics and values", "chinwag", "beside", "its figure", "ratio"], &rows);
+    report.table("sharing", &COLUMNS, &rows);
 }
