@@ -61,6 +61,7 @@ async fn put_large(scope: &Scope, arguments: Vec<Value>, (set, text): (Value, Te
     let replies = or_else_directly(
         replies,
         &members,
+        CallError::lacks_method,
         |answer| answer,
         move |member| {
             let (caller, put) = (caller.clone(), Call::new(Gid::local(), "groups", "put", arguments.clone()));

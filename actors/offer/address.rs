@@ -540,7 +540,7 @@ impl Destination {
     }
 
     /// Returns the error of a call as the caller of the actor sees it.
-    fn explain(&self, error: CallError) -> CallError {
+    pub(super) fn explain(&self, error: CallError) -> CallError {
         match error.kind {
             ErrorKind::UnknownService if error.performed() == Performed::No => {
                 self.gone.store(true, Ordering::Relaxed);

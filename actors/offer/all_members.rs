@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use chinwag_protocol::{
-    call::{CallError, GroupReply, Remote, Reply},
+    call::{CallError, ErrorKind, GroupReply, Remote, Reply},
     group::Member,
     identity::Sid,
     packed::{Packed, read_result},
@@ -21,14 +21,14 @@ use crate::{
     handle::Answers,
     outbound::{
         arguments::MAX_CONCURRENT_CALLS,
-        choice::{Offerer, without_membership},
+        choice::{Offerer, Offering, without_membership},
         fan_out::{call_all_members, or_else_directly},
         typed::under_way,
     },
 };
 
-#[cfg(doc)]
-use chinwag_protocol::call::ErrorKind;
+/// The largest message that travels down a tree, in bytes. As Base64, it fits into a request beside a list of members.
+const MOST_RELAYED: usize = 4 << 20;
 
 /// All members that offer an actor. Returned by [`GroupActor::all`].
 ///
@@ -84,32 +84,46 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn send(&self, message: M) -> Result<GroupReply<M::Result>, CallError> {
-        let (GroupActor(actor), offering) = (&self.0, self.0.0.offering().await?);
-        if offering.members.len() <= actor.caller.doors().most_direct {
-            return Ok(self.ask(message).await?.all().await);
+        let (offering, message) = (self.0.0.offering().await?, pack(&message)?);
+        let is_large = offering.members.len() > self.0.0.caller.doors().most_direct && offering.unknown.is_empty();
+        match is_large && message.bytes().len() <= MOST_RELAYED {
+            true => self.send_down_a_tree(&offering, message).await,
+            false => Ok(Self::ask_each(&offering, &message)?.all().await),
         }
-        let (caller, gid, message) = (&actor.caller, actor.gid()?, pack(&message)?);
+    }
+
+    async fn send_down_a_tree(
+        &self,
+        offering: &Offering<RemoteRecipient<M>>,
+        message: Packed,
+    ) -> Result<GroupReply<M::Result>, CallError> {
+        let GroupActor(actor) = &self.0;
+        let (gid, doors, end) = (actor.gid()?, actor.caller.doors(), actor.caller.time_limit().instant());
         let addresses: BTreeMap<&Sid, _> =
             offering.members.iter().map(|member| (&member.provider.sid, &member.address)).collect();
-        // the relays must not overtake what is under way to a member
-        let marks = join_all(addresses.values().flat_map(|address| under_way(caller.doors(), &address.to.target)));
-        let (clock, patience, (tell, told)) = (caller.doors().clock, caller.deadline() / 4, oneshot::channel::<()>());
-        // A member that is silent does not hold up the others. This thread may have no timers.
-        caller.doors().post(Box::pin(async move { drop((timeout(clock.to_real(patience), marks).await, tell)) }))?;
+        // The relays must not overtake what is under way to a member, unless that is silent. This thread may have no timers.
+        let marks = join_all(addresses.values().flat_map(|address| under_way(doors, &address.to.target)));
+        let (patience, (tell, told)) = (doors.clock.to_real(doors.clock.until(end) / 4), oneshot::channel::<()>());
+        doors.post(Box::pin(async move { drop((timeout(patience, marks).await, tell)) }))?;
         let _ = told.await;
+
+        let caller = actor.caller.with_deadline(doors.clock.until(end));
         let members = Arc::new(caller.members(gid).await?.among(addresses.keys().copied()));
         let arguments =
             [gid.as_str(), &actor.name, &actor.method].map(Value::from).into_iter().chain([message.to_text()]);
         let replies =
-            call_all_members(caller, (gid, &members), &Remote::new("comm", "deliver"), arguments.collect()).await?;
+            call_all_members(&caller, (gid, &members), &Remote::new("comm", "deliver"), arguments.collect()).await?;
         let read = |reply: Reply| {
-            reading(caller, || read_result(reply.and_then(|answer| Packed::from_text(&answer.into_value()))))
+            reading(&caller, || read_result(reply.and_then(|answer| Packed::from_text(&answer.into_value()))))
         };
-        let directly = |member: Member| self.0.on(&member.node).send_packed(message.clone());
-        let mut results = GroupReply::default();
-        let mut replies = or_else_directly(replies, &members, read, directly);
+        let directly =
+            |member: Member| self.0.on(&member.node).with_deadline(doors.clock.until(end)).send_packed(message.clone());
+        let lacks = |why: &CallError| why.is_refused_as(&ErrorKind::UnknownMethod);
+        let (mut replies, mut results) =
+            (or_else_directly(replies, &members, lacks, read, directly), GroupReply::default());
         while let Some((sid, result)) = replies.next().await {
-            results.insert(sid, result);
+            let to = addresses.get(&sid).map(|address| &address.to);
+            results.insert(sid, result.map_err(|why| to.into_iter().fold(why, |why, to| to.explain(why))));
         }
         Ok(results)
     }
@@ -131,12 +145,15 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn ask(&self, message: M) -> Result<Answers<M::Result>, CallError> {
-        let GroupActor(actor) = &self.0;
-        let offering = actor.offering().await?;
+        let offering = self.0.0.offering().await?;
+        Self::ask_each(&offering, &pack(&message)?)
+    }
+
+    fn ask_each(offering: &Offering<RemoteRecipient<M>>, message: &Packed) -> Result<Answers<M::Result>, CallError> {
         if offering.members.is_empty() {
             return Err(offering.no_offer());
         }
-        let message = pack(&message)?;
+
         let send_to = |member: &Offerer<RemoteRecipient<M>>| {
             let (sid, address, message) = (member.provider.sid.clone(), member.address.clone(), message.clone());
             let under_way = member.count_call();

@@ -79,10 +79,11 @@ pub(crate) async fn call_all_members(
     }))
 }
 
-/// Reads the replies to a method that only this release has. A member that lacks it is called `directly` in another way.
+/// Reads the replies to a method that only this release has. A member that `lacks` it is called `directly` in another way.
 pub(crate) fn or_else_directly<T, F: Future<Output = T> + Send>(
     replies: impl Stream<Item = (Sid, Reply)> + Send + Unpin,
     members: &Group,
+    lacks: fn(&CallError) -> bool,
     read: impl Fn(Reply) -> T + Send,
     directly: impl Fn(Member) -> F + Send,
 ) -> impl Stream<Item = (Sid, T)> + Send + Unpin
@@ -92,7 +93,7 @@ where
     /// A guess: few enough that their arguments take little memory.
     const AT_ONCE: usize = 64;
     let settle = move |(sid, reply): (Sid, Reply)| {
-        let settled = match members.get(sid.as_str()).filter(|_| reply.as_ref().is_err_and(CallError::lacks_method)) {
+        let settled = match members.get(sid.as_str()).filter(|_| reply.as_ref().is_err_and(lacks)) {
             Some(member) => Either::Left(directly(member.clone())),
             None => Either::Right(std::future::ready(read(reply))),
         };

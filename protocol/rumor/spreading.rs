@@ -202,8 +202,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             if !calm {
                 let (offering, is_stream) = (first..self.number + 1, is_busy && size.wire > self.config.eager_bytes);
-                let traffic = self.traffic_mut();
-                (traffic.offering, traffic.streaming) = (offering, is_stream.then_some(turn.now));
+                let (is_sent, traffic) = (!offering.is_empty(), self.traffic_mut());
+                (traffic.offering, traffic.streaming) = (offering, is_stream.then_some(turn.now).filter(|_| is_sent));
             }
             return;
         }

@@ -194,7 +194,7 @@ fn a_setting_out_of_range_is_rejected_with_its_value() {
 }
 
 #[test]
-fn an_answer_makes_a_node_ask_at_once_unless_the_put_has_come_down_a_tree() {
+fn an_answer_makes_a_node_ask_at_once_unless_the_group_is_called_down_trees() {
     for (peers, asks) in [(400, true), (600, false)] {
         let (mut swim, chance) = (Swim::new(0_u32, 1, SwimConfig::default()).unwrap(), &mut Chance::new(1));
         for input in [Input::Start].into_iter().chain((1..=peers).map(Input::Add)) {

@@ -37,7 +37,7 @@ use crate::{
     identity::NodeAddr,
 };
 
-/// The largest group whose members the caller calls itself. Up to this size all calls are under way at once and take one round trip,
+/// The largest group whose members the caller calls itself by default. Up to this size all calls are under way at once and take one round trip,
 /// while a tree takes two.
 pub const MOST_DIRECT: usize = 512;
 

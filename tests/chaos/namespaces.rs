@@ -7,7 +7,12 @@
 //! Each node has a network namespace. All of them end with the test, which needs `unshare` and `ip`, and `tc` with netem for losses
 //! and delays, or `nft` for losses alone.
 
-use std::{collections::BTreeSet, fs, process::Command, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fs,
+    process::{Command, Stdio},
+    time::Duration,
+};
 
 use chinwag::NodeAddr;
 use tokio::time::sleep;
@@ -121,7 +126,10 @@ async fn on_a_network_of_its_own() {
             let mut command = tokio::process::Command::new("nsenter");
             command.args([&format!("--net=/run/netns/m{}", host(by) - 1), PROGRAM, "call", "town", "gossip", "send"]);
             command.args([&format!("[{number}]"), r#"{"service": "journal", "method": "write"}"#]);
-            command.args(["--connect", &by.authority(), "--secret-file", secret]);
+            // a few lost packets in a row take longer than the default deadline
+            command
+                .args(["--connect", &by.authority(), "--secret-file", secret, "--timeout", "30s"])
+                .stderr(Stdio::inherit());
             async move {
                 // it fails if one of the first peers does not answer, but prints what the others say
                 let output = command.output().await.unwrap();
