@@ -197,6 +197,11 @@ fn level(metadata: &Metadata<'_>) -> Level {
     if metadata.target().starts_with(HTTP) { metadata.level().max(Level::Debug) } else { metadata.level() }
 }
 
+/// Whether the server has dropped a connection that came just as the node stopped. A worker that has failed gets a line of its own.
+fn is_late_connection(record: &Record<'_>) -> bool {
+    record.target() == "actix_server::accept" && record.args().as_str() == Some("No workers")
+}
+
 impl log::Log for Log {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         let metadata = Metadata::builder().level(level(metadata)).target(metadata.target()).build();
@@ -206,7 +211,7 @@ impl log::Log for Log {
     fn log(&self, record: &Record<'_>) {
         let record = Record::builder()
             .args(*record.args())
-            .level(level(record.metadata()))
+            .level(if is_late_connection(record) { Level::Debug } else { level(record.metadata()) })
             .target(record.target())
             .module_path(record.module_path())
             .file(record.file())

@@ -14,7 +14,7 @@ use futures_util::{
     future::{join_all, try_join_all},
     stream::select_all,
 };
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, PKCS_ECDSA_P256_SHA256};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -149,12 +149,15 @@ pub fn member(arguments: &[String]) {
     });
 }
 
-/// Writes an authority, and one certificate for all nodes.
+/// Writes an authority, and one certificate for all nodes. The keys are of P-256, as in the manual.
 fn certificates() -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("links-tls");
     std::fs::create_dir_all(&folder).unwrap();
-    let (mut authority, authority_key, key) =
-        (CertificateParams::default(), KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let (mut authority, authority_key, key) = (
+        CertificateParams::default(),
+        KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap(),
+        KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap(),
+    );
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     authority.distinguished_name.push(DnType::CommonName, "authority");
     let authority_text = authority.self_signed(&authority_key).unwrap().pem();
@@ -315,7 +318,8 @@ impl Cluster {
         let (all, mut times) = (self.actor::<Work>("work").all(), Vec::new());
         for _ in 0..101 {
             let began = Instant::now();
-            assert!(all.send(Work { text: "x".repeat(100), ..Work::default() }).await.unwrap().errors.is_empty());
+            let errors = all.send(Work { text: "x".repeat(100), ..Work::default() }).await.unwrap().errors;
+            assert!(errors.is_empty(), "{errors:?}");
             times.push(began.elapsed().as_secs_f64() * 1e3);
         }
         median(&times)
