@@ -67,32 +67,18 @@ impl Meter {
     }
 }
 
-type Methods = BTreeMap<Text, Rc<Meter>>;
-
-/// The counts of all methods of a node.
+/// The counts of all methods of a node, by whether the service is one of a group, its name and the method.
 #[derive(Debug, Default)]
-pub(crate) struct Meters {
-    /// Those of the node's own services, and those of the services of groups.
-    services: RefCell<[BTreeMap<Text, Methods>; 2]>,
-    methods: Cell<usize>,
-}
+pub(crate) struct Meters(RefCell<BTreeMap<(bool, Text, Text), Rc<Meter>>>);
 
 impl Meters {
     /// The counts of a method, which must exist.
     pub(crate) fn of(&self, gid: &Gid, service: &str, method: &str) -> Rc<Meter> {
-        let mut services = self.services.borrow_mut();
-        let [own, groups] = &mut *services;
-        let services = if gid.is_local() { own } else { groups };
-        if let Some(meter) = services.get(service).and_then(|methods| methods.get(method)) {
-            return meter.clone();
+        let (mut meters, mut key) = (self.0.borrow_mut(), (!gid.is_local(), service.into(), method.into()));
+        if meters.len() >= MOST_METHODS && !meters.contains_key(&key) {
+            (key.1, key.2) = (OTHER.into(), OTHER.into());
         }
-        let (service, method) = if self.methods.get() < MOST_METHODS { (service, method) } else { (OTHER, OTHER) };
-        let methods = services.entry(service.into()).or_default();
-        let meter = methods.entry(method.into()).or_insert_with(|| {
-            self.methods.set(self.methods.get() + 1);
-            Rc::default()
-        });
-        meter.clone()
+        meters.entry(key).or_default().clone()
     }
 
     /// The counts of calls on what does not exist.
@@ -102,18 +88,12 @@ impl Meters {
 
     /// Reads the counts.
     pub(crate) fn read(&self) -> Metered {
-        let services = self.services.borrow();
-        let mut read = Vec::new();
-        for (services, group) in services.iter().zip([false, true]) {
-            for (service, methods) in services {
-                read.extend(methods.iter().map(|(method, meter)| {
-                    let Times { micros, classes } = meter.times.read();
-                    let (service, method, errors) = (service.to_string(), method.to_string(), meter.errors.get());
-                    MeteredMethod { service, method, group, calls: classes.iter().sum(), errors, micros, classes }
-                }));
-            }
-        }
-        Metered { bounds: BOUNDS.to_vec(), methods: read }
+        let read = |((group, service, method), meter): (&(bool, Text, Text), &Rc<Meter>)| {
+            let Times { micros, classes } = meter.times.read();
+            let (service, method, errors) = (service.to_string(), method.to_string(), meter.errors.get());
+            MeteredMethod { service, method, group: *group, calls: classes.iter().sum(), errors, micros, classes }
+        };
+        Metered { bounds: BOUNDS.to_vec(), methods: self.0.borrow().iter().map(read).collect() }
     }
 }
 
