@@ -272,7 +272,10 @@ impl Credentials {
         server.ticketer = crypto::ring::Ticketer::new().map_err(none)?;
         // a client that resumes a session gets the ticket for the next one
         server.send_tls13_tickets = 1;
-        let client = ClientConfig::builder_with_provider(provider)
+        // A server of rustls chooses P-384 whenever it is offered. That takes milliseconds for each connection, and gossip opens many.
+        let mut quick = crypto::CryptoProvider::clone(&provider);
+        quick.kx_groups.retain(|group| group.name() != rustls::NamedGroup::secp384r1);
+        let client = ClientConfig::builder_with_provider(Arc::new(quick))
             .with_protocol_versions(&[&TLS13])
             .map_err(none)?
             .dangerous()

@@ -19,7 +19,8 @@ use chinwag::{
 };
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
 use tokio_rustls::rustls::{
-    ClientConfig, ClientConnection, HandshakeKind, RootCertStore, ServerConfig, StreamOwned,
+    ClientConfig, ClientConnection, HandshakeKind, NamedGroup, RootCertStore, ServerConfig, ServerConnection,
+    StreamOwned,
     crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     server::WebPkiClientVerifier,
@@ -514,6 +515,21 @@ fn host(authority: &Authority, file: &str) -> ServerConfig {
         .with_client_cert_verifier(clients.allow_unauthenticated().build().unwrap())
         .with_single_cert(chain, key)
         .unwrap()
+}
+
+#[test]
+fn nodes_agree_on_the_quickest_key_exchange() {
+    let authority = Authority::new();
+    let files = authority.signs("node", &["127.0.0.1"]);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address: NodeAddr = listener.local_addr().unwrap().to_string().parse().unwrap();
+    let mut server = ServerConnection::new(Arc::new(host(&authority, "node"))).unwrap();
+    let agreed = std::thread::spawn(move || {
+        server.complete_io(&mut listener.accept().unwrap().0).unwrap();
+        server.negotiated_key_exchange_group().unwrap().name()
+    });
+    in_actix(async { drop(refused(&files, &address, sid()).await) });
+    assert_eq!(agreed.join().unwrap(), NamedGroup::X25519);
 }
 
 #[tokio::test]
