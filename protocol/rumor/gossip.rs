@@ -54,7 +54,6 @@ pub struct Gossip<P, M> {
     pub(super) pace: Pace,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
-
     /// Whether the driver has as much to perform as it takes.
     pub(super) is_full: bool,
 }
@@ -105,7 +104,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             former: None,
             pace: Pace::default(),
             calm_due: Birth::MIN,
-
             is_full: false,
         }
     }

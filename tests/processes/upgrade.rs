@@ -11,6 +11,7 @@ use std::{
 };
 
 use chinwag::NodeAddr;
+use serde_json::json;
 
 use crate::support::{
     folder::Folder,
@@ -43,6 +44,31 @@ fn work(through: &NodeAddr, sent: &AtomicUsize, is_over: &AtomicBool) {
         let key = format!("k{}", sent.load(SeqCst));
         ask(through, &["gossip", "send", "town", "store", "put", "1", &key]).expect("the rumor is accepted");
         sent.fetch_add(1, SeqCst);
+    }
+}
+
+#[test]
+#[ignore = "needs the program of the last release in CHINWAG_RELEASED"]
+fn a_large_group_is_put_on_members_of_the_last_release() {
+    let released = env::var("CHINWAG_RELEASED").expect("the path of the program of the last release");
+    let nodes = Vec::from_iter((0..NODES).map(|_| free()));
+    let start = |(index, node): (usize, &NodeAddr)| {
+        let mut command = Command::new(if index % 2 == 0 { PROGRAM } else { &released });
+        let port = node.port().to_string();
+        Process::up(command.args(["--json", "--port", &port, "--group", "town", "--join", &nodes[0].to_string()]))
+    };
+    let _processes = Vec::from_iter(nodes.iter().enumerate().map(start));
+    nodes.iter().for_each(wait_for_group);
+
+    let member = |host| {
+        let ip = format!("127.9.0.{host}");
+        (NodeAddr::new(&ip, 9).sid().to_string(), json!({"ip": ip, "port": 9}))
+    };
+    let set: serde_json::Value = (1..=200).map(member).collect();
+    ask(&nodes[0], &["call", "town", "groups", "put", "large", &set.to_string()]).unwrap();
+    for node in &nodes {
+        let view = ask(node, &["call", "local", "groups", "get", "large"]).unwrap();
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&view).unwrap(), set, "{node}");
     }
 }
 

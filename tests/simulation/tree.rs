@@ -11,8 +11,8 @@ use std::{
 
 use actix::{Actor, Context, Handler, Message, MessageResult};
 use chinwag::{
-    Answer, CallError, ErrorKind, GroupReply, Offer, Reducible, Remote, Service, Settings, Sid, Value,
-    protocol::group::Group,
+    Answer, Call, CallError, ErrorKind, Gid, GroupReply, Offer, Reducible, Remote, Service, Settings, Sid, Value,
+    protocol::{call::Rights, group::Group},
 };
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use serde::{Deserialize, Serialize};
@@ -166,6 +166,24 @@ fn members_have_the_time_of_a_deadline_that_is_longer_than_the_default() {
             assert_eq!((sum, failed), (nodes, BTreeSet::new()));
         });
     }
+}
+
+#[test]
+fn the_rights_of_the_caller_hold_on_every_member_of_a_tree() {
+    run(NODES, async |net, _| {
+        let ask = async |rights, service: &str, method: &str, arguments| {
+            let mut call = Call::new(Gid::new(GROUP).unwrap(), service, method, arguments);
+            call.context.rights = rights;
+            GroupReply::try_from(net.node(0).dispatch(call).await.unwrap()).unwrap()
+        };
+        let read = ask(Rights::READ, "status", "get", vec!["sid".into()]).await;
+        assert_eq!((read.values.len(), read.errors.len()), (NODES, 0));
+        assert!(requests_of_the_caller(&net) < 128);
+
+        let stop = vec![Vec::new().into(), Remote::new("status", "stop").to_value()];
+        let refused = ask(Rights::CALL, "comm", "send", stop).await;
+        assert_eq!(refused.errors.values().filter(|why| why.kind == ErrorKind::Forbidden).count(), NODES);
+    });
 }
 
 #[test]

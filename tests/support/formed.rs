@@ -55,8 +55,9 @@ impl Up {
     pub fn reads_until(&mut self, text: &str) -> Vec<String> {
         let mut shown = Vec::new();
         while !shown.last().is_some_and(|line: &String| line.contains(text)) {
-            let line = self.lines.next().unwrap_or_else(|| panic!("{text:?} was never shown: {shown:#?}"));
-            shown.push(line.unwrap());
+                        let line = self.lines.next();
+            assert!(line.is_some(), "{text:?} was never shown: {shown:#?}");
+            shown.extend(line.map(Result::unwrap));
         }
         shown
     }
