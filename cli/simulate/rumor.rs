@@ -57,7 +57,7 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
     print(&if args.json { json(&report)? } else { table::report(&report) })?;
     if let (Some(trace), Some(first)) = (trace, runs.first()) {
         let title = format!("{} nodes, latency {}, loss {}, seed {}", args.nodes, args.latency, args.loss, args.seed);
-        trace.write(&page::written(args, &title, &first.trace))?;
+        trace.write(page::written(args, &title, &first.trace))?;
     }
     if let Some(plot) = plot {
         plot.draw(plot::of_runs(&spread, &runs, &report))?;

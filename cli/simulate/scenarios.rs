@@ -25,7 +25,7 @@ pub(super) fn replay(args: &SimulateArgs, file: &Path) -> Result<ExitCode, Simul
     let (trace, _) = args.open_files()?;
     let outcome = swarm::run(&scenario, args.tracing())?;
     if let Some(trace) = trace {
-        trace.write(&page::written(args, &file.to_string_lossy(), &outcome.trace))?;
+        trace.write(page::written(args, &file.to_string_lossy(), &outcome.trace))?;
     }
     if outcome.violations.is_empty() {
         print(&if args.json { json(&outcome)? } else { table::holds(&outcome) })?;
@@ -54,7 +54,7 @@ pub(super) fn swarm(args: &SimulateArgs, seeds: u64) -> Result<ExitCode, Simulat
     let tried =
         each(seeds, "seeds", try_one, Result::is_err).into_iter().collect::<Result<Vec<_>, SimulationError>>()?;
     if let (Some(trace), Some((_, first))) = (trace, tried.first()) {
-        trace.write(&page::written(args, &format!("swarm, seed {}", args.seed), &first.trace))?;
+        trace.write(page::written(args, &format!("swarm, seed {}", args.seed), &first.trace))?;
     }
     for (scenario, outcome) in &tried {
         // shrinking a failure may take minutes

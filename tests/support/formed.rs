@@ -55,7 +55,7 @@ impl Up {
     pub fn reads_until(&mut self, text: &str) -> Vec<String> {
         let mut shown = Vec::new();
         while !shown.last().is_some_and(|line: &String| line.contains(text)) {
-                        let line = self.lines.next();
+            let line = self.lines.next();
             assert!(line.is_some(), "{text:?} was never shown: {shown:#?}");
             shown.extend(line.map(Result::unwrap));
         }
