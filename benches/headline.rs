@@ -86,18 +86,16 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
 
     let of_serf = |pick: fn(&Serf) -> f64| serf.as_ref().map(|serf| ("serf", pick(serf)));
     let (of_bare, up) = (|figure| Some(("bare actix-web", figure)), format!("up {nodes}"));
-    let mut rows = vec![
+    let rows = [
         row(format!("{up}: the group stands, ms"), launch.stands, 0, of_bare(median(&bare_starts))),
         row(format!("{up}: the first rumor is everywhere, ms"), launch.rumor, 0, of_serf(|serf| serf.event)),
         row(format!("{up}: requests of a node until all know all"), requests, 1, None),
         row(format!("{up} --once: the whole command, ms"), launch.whole, 0, None),
         row(format!("up {} --once: the whole command, ms", 3 * nodes), thrice.whole, 0, Some((&up, launch.whole))),
-    ];
-    rows.extend([
         row("an idle node: processor time, ms a second".to_owned(), ours.cpu, 2, of_serf(|serf| serf.idle.cpu)),
         row("an idle node: proportional memory, MB".to_owned(), ours.memory, 2, of_bare(bare.memory)),
         row("a killed node is out of all views, ms".to_owned(), median(&removals), 0, of_serf(|serf| serf.removal)),
-    ]);
+    ];
     report.table("rows", &["what", "chinwag", "beside", "its figure", "ratio"], &rows);
     work::compare(&mut report, &work::ROWS, quick).await;
     work::sharing::compare(&mut report, quick).await;

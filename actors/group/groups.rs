@@ -47,11 +47,14 @@ const MOST_AS_VALUE: usize = 128;
 
 /// Returns the set of a `put` as the members will have it, and its text, if it is large and has one.
 fn large_set(method: &str, arguments: &[Value]) -> Option<(Value, Text)> {
-    let (config, set) =
-        (GroupConfig::from_value(arguments.first()?).ok()?, arguments.get(1).filter(|_| method == "put")?);
-    let set = Group::from_value(set).ok().filter(|set| set.len() > MOST_AS_VALUE)?.in_written_order();
+    let ("put", [config, set, ..]) = (method, arguments) else { return None };
     // each member adds itself to `all`, so that the answers may differ
-    (!config.gid.is_all()).then(|| Some((set.to_value(), set.to_text()?)))?
+    if GroupConfig::from_value(config).ok()?.gid.is_all() {
+        return None;
+    }
+
+    let set = Group::from_value(set).ok().filter(|set| set.len() > MOST_AS_VALUE)?.in_written_order();
+    Some((set.to_value(), set.to_text()?))
 }
 
 async fn put_large(scope: &Scope, arguments: Vec<Value>, (set, text): (Value, Text)) -> Result<GroupReply, CallError> {
