@@ -10,6 +10,7 @@
 //! ```text
 //! runtime/       the node's clock, time limits, tasks, supervision, and the errors that they cause
 //! settings/      the settings of a node, and the table of defaults; those of shipped code are in scripts/settings.rs
+//! lifecycle/     Part: how whatever holds state takes part in the start and the end of a node
 //! limits/        Limiter and Permit; the limiters of calls and of messages; how full they are
 //! platform/      what the program gives a node: Transport, Storage, Launcher
 //! telemetry/     counts of calls, metrics, and reports of messages that have failed
@@ -27,7 +28,7 @@
 //! offer/         Offer, RemoteRecipient, GroupActor: the actors of an application, offered to every node
 //! sharing/       Topic, Map, Counter: what the members of a group share
 //! group/         the services of each group, written with Service
-//! node/          starts a node and the supervisors of its groups, and ends them
+//! node/          starts a node and the supervisors of its groups, drives its lifecycle, and ends them
 //! ```
 //!
 //! # Which actor sends which message to which
@@ -48,8 +49,9 @@
 //!                      Enter                                      gossip
 //!                      Subscribe, Farewell, Inputs                membership
 //!                      Install, AddOffer, RemoveOffer, Keep       lifecycle
-//!                      Drain, Stop, FinishSaving, Close           lifecycle
-//! status               AddCallback; Meet; Drain, Stop             routes; groups; lifecycle
+//!                      AddPart, Advance, Stop                     lifecycle
+//!                      FinishSaving, Close                        lifecycle
+//! status               AddCallback; Meet; Advance, Stop           routes; groups; lifecycle
 //! groups               Reconcile; GroupChanged, Inputs; Enter     lifecycle; membership; gossip
 //! comm                 Inputs                                     membership
 //! gossip               Inputs; Configuration; SetFanout           membership; groups; gossip
@@ -68,6 +70,7 @@ mod cluster;
 mod dispatch;
 mod group;
 pub mod handle;
+pub mod lifecycle;
 mod limits;
 pub mod link;
 pub mod local;

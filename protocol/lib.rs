@@ -105,6 +105,7 @@ pub mod host;
 pub mod identity;
 pub mod join;
 pub mod life;
+pub mod lifecycle;
 pub mod link;
 pub mod member_list;
 pub mod overlay;

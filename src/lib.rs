@@ -116,7 +116,7 @@ mod tls;
 /// The types of the actors that applications meet. The actors themselves are in the crate `chinwag-actors`.
 pub mod actors {
     pub use chinwag_actors::{
-        handle, load, meters, metrics, offer, scripts, service, settings, sharing, stub, transport,
+        handle, lifecycle, load, meters, metrics, offer, scripts, service, settings, sharing, stub, transport,
     };
 
     #[allow(deprecated, reason = "programs still use it")]

@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::{
     about::about,
-    clock::milliseconds,
+    clock::{microseconds, milliseconds},
     engine,
     faults::{Faults, FaultyTransport},
     heap::heap,
@@ -82,6 +82,7 @@ impl Plan {
         environment.transports = Some(Arc::new(move || transport()));
         environment.launcher = children.launcher(settings.grandchildren());
         environment.engines = engine::starter(settings.scripts.enabled);
+        environment.time_of_day = Some(Arc::new(microseconds));
         environment.heap = heap;
         environment.about = about;
         let stored = move || self.store.as_ref().map(|load| load.borrow().clone()).unwrap_or_default();

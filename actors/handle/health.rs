@@ -5,7 +5,7 @@ use std::time::Duration;
 use chinwag_protocol::{
     call::{Call, CallContext, CallError},
     identity::Gid,
-    routing::DRAINING,
+    lifecycle::Phase,
 };
 use tokio::time::timeout;
 
@@ -39,6 +39,8 @@ pub struct Health {
     /// Whether the node has joined through one of its seeds, or through another member, and has not left. A node without seeds
     /// has nothing to join.
     pub joined: bool,
+    /// Where the node is in its life.
+    pub phase: Phase,
     /// Whether the node has been told to stop or to drain.
     pub stopping: bool,
     /// The number of calls under way, as a share of the most that the node admits. At 1, it answers further calls with `Busy`.
@@ -46,7 +48,7 @@ pub struct Health {
 }
 
 impl Health {
-    /// Whether the node can be sent calls.
+    /// Whether the node can be sent calls: it is [ready](NodeHandle::ready), and has room.
     ///
     /// ```
     /// # use chinwag_actors::{environment::Environment, node};
@@ -58,7 +60,7 @@ impl Health {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn is_ready(&self) -> bool {
-        self.alive && self.joined && !self.stopping && self.fullness < 1.0
+        self.alive && self.phase == Phase::Ready && !self.stopping && self.fullness < 1.0
     }
 }
 
@@ -97,12 +99,13 @@ impl NodeHandle {
             Ok(Ok(load)) => load.into_value().deserialize::<Load>().ok(),
             _ => None,
         };
-        let drains = doors.facts.known().members.get(&doors.nid).is_some_and(|own| own.entries.contains_key(DRAINING));
+        let phase = doors.phase();
         let calls = load.iter().flat_map(|load| [load.get("calls"), load.get("relayedCalls")]);
         Health {
             alive: load.is_some(),
             joined: doors.has_joined(),
-            stopping: doors.is_stopping() || drains,
+            phase,
+            stopping: doors.is_stopping() || phase == Phase::Draining,
             fullness: calls.flatten().map(|fill: &Fill| fill.share()).fold(0.0, f64::max),
         }
     }

@@ -12,6 +12,7 @@ mod health;
 mod local;
 mod members;
 mod node;
+mod phases;
 mod running;
 
 pub use self::{

@@ -7,7 +7,7 @@ use std::time::Duration;
 use chinwag_protocol::{
     call::{Call, CallError, Client, Reply},
     identity::NodeAddr,
-    peer,
+    lifecycle, peer,
     swim::Input,
 };
 
@@ -17,7 +17,7 @@ use crate::{
     dispatch::rights::check_rights,
     outbound::hubs,
     request::{FromPeer, Origin, Source},
-    wiring::messages::{Close, Drain, Farewell, FinishSaving, Inputs, Stop, Subscribe},
+    wiring::messages::{Advance, Close, Farewell, FinishSaving, Inputs, Stop, Subscribe},
 };
 
 #[cfg(doc)]
@@ -192,7 +192,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn begin_drain(&self) -> Result<(), CallError> {
-        self.doors().lifecycle.deliver(Drain).await
+        self.doors().lifecycle.deliver(Advance(lifecycle::Input::Drain)).await
     }
 
     /// Says farewell to the other members, if the node takes part in membership. A node that stops does this first. Returns

@@ -4,6 +4,8 @@
 //! |---|---|---|
 //! | `get(key)` | `nid`, `sid`, `ip`, `port`, `counts`, `heapTotal`, `heapUsed`, `load`; `about` (the program), `metrics`, `calls`, `groups`, `services`, `offers` | unknown key |
 //! | `get("rumors"[, mid])` | how the last messages of gossip came to this node, or the one with this id | |
+//! | `get("lifecycle")` | `{phase, waitsFor}`: the phase of the node, and what each part waits for | |
+//! | `ready()` | the node's configuration; the node stops waiting for what it has not caught up with | |
 //! | `drain()` | the node's configuration; then it gets no more messages that others can take, finishes its work, and stops | |
 //! | `stop()` | the node's configuration; then it stops | |
 //! | `spawn(config)` | the new node's configuration, once it is up | no ip or port, port 0 from outside, too many spawned nodes run, or the new node did not start |
@@ -23,6 +25,7 @@ use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Reply},
     identity::NodeAddr,
+    lifecycle::Input,
     value::{Function, Object, Value},
 };
 use tokio::{
@@ -38,7 +41,7 @@ use crate::{
     runtime::errors::unknown_method,
     wiring::{
         caller::Caller,
-        messages::{AddCallback, CallbackFuture, Drain, Lasting, Meet, Stop},
+        messages::{AddCallback, Advance, CallbackFuture, Lasting, Meet, Stop},
         state::NodeState,
     },
 };
@@ -77,6 +80,7 @@ impl Status {
             Some("port") => value(state.me.port()),
             Some("counts") => value(state.counts.get()),
             Some("about") => value((state.about)()),
+            Some("lifecycle") => value(self.lifecycle()),
             Some("load") => value(self.load_sources.to_value(state)),
             Some("metrics") => overview::written(&overview::metrics(state, &self.load_sources)),
             Some("calls") => overview::written(&state.meters.read()),
@@ -102,6 +106,12 @@ impl Status {
                 Err(CallError::argument("status.get", 1, "key", why))
             }
         }
+    }
+
+    fn lifecycle(&self) -> Object {
+        let machine = self.caller.doors().phase.borrow();
+        let waits_for: Object = machine.waits_for().collect();
+        Object::from_iter([("phase", Value::from(machine.phase().to_string())), ("waitsFor", waits_for.into())])
     }
 
     fn spawn(&self, request: Request) -> ReplyFuture {
@@ -223,7 +233,7 @@ impl Actor for Status {
 }
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 4] = ["drain", "get", "spawn", "stop"];
+pub(crate) const METHODS: [&str; 5] = ["drain", "get", "ready", "spawn", "stop"];
 
 impl Handler<Request> for Status {
     type Result = Response;
@@ -235,16 +245,14 @@ impl Handler<Request> for Status {
                 Response::Now(self.get(arguments.first().unwrap_or(&Value::Undefined), arguments.get(1)))
             }
             "spawn" => Response::Later(self.spawn(request)),
-            end @ ("drain" | "stop") => {
-                let (me, drains) = (self.state.me.to_value(), end == "drain");
-                let doors = self.caller.doors().clone();
-                Response::Later(Box::pin(async move {
-                    match drains {
-                        true => doors.lifecycle.deliver(Drain).await?,
-                        false => doors.lifecycle.deliver(Stop).await?,
-                    }
-                    value(me)
-                }))
+            change @ ("drain" | "ready" | "stop") => {
+                let (me, lifecycle) = (self.state.me.to_value(), &self.caller.doors().lifecycle);
+                let delivery = match change {
+                    "drain" => lifecycle.deliver(Advance(Input::Drain)),
+                    "ready" => lifecycle.deliver(Advance(Input::Override)),
+                    _ => lifecycle.deliver(Stop),
+                };
+                Response::Later(Box::pin(async move { delivery.await.and_then(|()| value(me)) }))
             }
             other => Response::Now(Err(unknown_method("status", other))),
         }

@@ -5,19 +5,21 @@ use std::{fmt, rc::Rc, sync::Arc};
 use chinwag_protocol::{
     group::{Group, GroupConfig, Sharing},
     identity::NodeAddr,
-    value::Object,
+    value::{Object, Text},
 };
 use tokio::sync::watch;
 
 pub use crate::group::GroupServices;
 use crate::{
+    handle::NodeHandle,
+    lifecycle::{Part, part::AnyPart},
     limits::load::ReadLoad,
     platform::{
         durable::Durable,
         launcher::{EngineStarter, Heap, Launcher},
         transport::{MakeTransport, NoNetwork, Transport},
     },
-    runtime::clock::Clock,
+    runtime::clock::{Clock, TimeOfDay},
     service::AnyService,
     settings::Settings,
 };
@@ -64,6 +66,10 @@ pub struct Environment {
     pub founding: bool,
     /// The node's own clock.
     pub clock: Clock,
+    /// Reads the time of day, which can jump. With `None`, it is `incarnation` in milliseconds at the start, and follows `clock`.
+    pub time_of_day: Option<TimeOfDay>,
+    /// The parts that the application adds to the node's lifecycle.
+    pub parts: Vec<NewPart>,
     /// The node's bounds, and how it takes part in membership.
     pub settings: Settings,
     /// The node's own services.
@@ -94,6 +100,27 @@ pub struct Environment {
     pub on_lost: Option<OnLost>,
 }
 
+/// A [`Part`] that a node has from its start.
+pub struct NewPart {
+    pub(super) name: Text,
+    pub(super) make: MakePart,
+}
+
+type MakePart = Box<dyn FnOnce(NodeHandle) -> Rc<dyn AnyPart> + Send>;
+
+impl NewPart {
+    /// `make` is called on the node's thread when the node starts.
+    pub fn new<P: Part>(name: impl Into<Text>, make: impl FnOnce(NodeHandle) -> P + Send + 'static) -> NewPart {
+        NewPart { name: name.into(), make: Box::new(|node| Rc::new(make(node))) }
+    }
+}
+
+impl fmt::Debug for NewPart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "NewPart({})", self.name)
+    }
+}
+
 /// Takes the members that a node knew when its actors ended.
 pub type OnLost = Box<dyn FnOnce(Arc<Group>)>;
 
@@ -115,6 +142,8 @@ impl Environment {
             incarnation: 0,
             founding: true,
             clock: Clock::default(),
+            time_of_day: None,
+            parts: Vec::new(),
             settings: Settings::default(),
             services: Vec::new(),
             group_services: GroupServices::with([]),

@@ -1,20 +1,26 @@
 //! The actor that starts and ends what a node runs: the services of groups, the services that users install, and the
 //! node's own actors when the node ends.
 
-use std::{cell::RefCell, collections::BTreeMap, fmt, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, fmt, rc::Rc, sync::Arc};
 
 use actix::{Actor, Context, Handler, ResponseFuture};
-use chinwag_protocol::{call::CallError, identity::Gid, routing::DRAINING};
+use chinwag_protocol::{call::CallError, identity::Gid, lifecycle::Input};
 
 use crate::{
     dispatch::table::{Kind, Table},
     handle::NodeHandle,
-    node::supervisor::{Ready, Supervisor},
+    lifecycle::part::AnyPart,
+    node::{
+        phases::Phases,
+        supervisor::{Ready, Supervisor},
+    },
     offer::keep,
     runtime::supervise::{Deliver, Supervised},
     service::{AnyService, Scope},
     wiring::{
-        messages::{AddOffer, Close, Deleted, Drain, FinishSaving, Install, Keep, Reconcile, RemoveOffer, Save, Stop},
+        messages::{
+            AddOffer, AddPart, Advance, Close, Deleted, FinishSaving, Install, Keep, Reconcile, RemoveOffer, Save, Stop,
+        },
         state::NodeState,
     },
 };
@@ -27,6 +33,7 @@ pub(crate) struct Lifecycle {
     /// The services of every group, and its fallbacks.
     services: [Arc<[AnyService]>; 2],
     running: Rc<RefCell<Running>>,
+    phases: Rc<Phases>,
 }
 
 /// What runs. It is kept outside the actor, so that a panic loses none of it.
@@ -38,8 +45,6 @@ pub(crate) struct Running {
     on_stop: Option<Box<dyn FnOnce()>>,
     /// Each ends one of the node's own actors.
     closers: Vec<Box<dyn Fn()>>,
-    /// Whether the node has been told to drain.
-    draining: bool,
 }
 
 impl Running {
@@ -67,8 +72,9 @@ impl Lifecycle {
         table: Rc<RefCell<Table>>,
         services: [Arc<[AnyService]>; 2],
         running: Rc<RefCell<Running>>,
+        phases: Rc<Phases>,
     ) -> Lifecycle {
-        Lifecycle { state, node, table, services, running }
+        Lifecycle { state, node, table, services, running, phases }
     }
 
     /// Returns the supervisor of a group, and starts it unless it runs.
@@ -180,57 +186,19 @@ impl Handler<RemoveOffer> for Lifecycle {
     }
 }
 
-/// How long a node that drains still performs whatever it is sent. Meanwhile the other members hear that it drains. A guess: facts
-/// take less than half a second. Those that hear it later send their messages to another member when this one refuses them.
-const NOTICE: Duration = Duration::from_millis(500);
+impl Handler<AddPart> for Lifecycle {
+    type Result = Result<(), CallError>;
 
-/// How long the calls under way may take to finish: more than the default deadline of a call. With the notice, the farewell and the
-/// last changes of the state, a node ends within the ten seconds after which container runtimes kill a process.
-const WORK: Duration = Duration::from_secs(6);
-
-/// How often the node checks whether it has finished.
-const WORK_INTERVAL: Duration = Duration::from_millis(5);
-
-/// Takes a node out of the members that get messages for any member or by key, lets it finish its work, and stops it.
-async fn drain(state: Rc<NodeState>, node: NodeHandle) {
-    let doors = node.caller().doors().clone();
-    let facts = doors.facts.known();
-    let offers =
-        facts.members.get(&state.nid).is_some_and(|own| own.entries.keys().any(|key| key.starts_with("offer/")));
-    let has_company = state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1);
-    if offers && has_company {
-        if let Err(why) = doors.set_fact(DRAINING, Some(true.into())).await {
-            log::warn!(
-                target: "chinwag::node", cause:% = why;
-                "the other members do not hear that this node drains: {why}"
-            );
-        }
-        state.clock.sleep(NOTICE).await;
+    fn handle(&mut self, AddPart(name, part): AddPart, _: &mut Context<Lifecycle>) -> Self::Result {
+        self.phases.add(name, Rc::<dyn AnyPart + Send>::from(part))
     }
-    node.refuse_calls();
-    let end = state.clock.after(WORK);
-    let has_work =
-        || state.admission.under_way() != (0, 0) || state.budgets.has_messages() || doors.hubs.has_messages();
-    while has_work() && state.clock.until(end) > Duration::ZERO {
-        // what the calls under way change is still stored
-        if let Some(saving) = state.saving.as_ref().filter(|_| state.admission.under_way() == (0, 0)) {
-            saving.freeze();
-        }
-        state.clock.sleep(WORK_INTERVAL).await;
-    }
-    // an error means that the node has ended
-    let _ = node.begin_stop().await;
 }
 
-impl Handler<Drain> for Lifecycle {
+impl Handler<Advance> for Lifecycle {
     type Result = ();
 
-    fn handle(&mut self, _: Drain, _: &mut Context<Lifecycle>) {
-        let mut running = self.running.borrow_mut();
-        if !std::mem::replace(&mut running.draining, true) && !self.node.is_stopping() {
-            let draining = crate::runtime::task::spawn(drain(self.state.clone(), self.node.clone()));
-            running.close_with([Box::new(move || draining.abort()) as Box<dyn Fn()>]);
-        }
+    fn handle(&mut self, Advance(input): Advance, _: &mut Context<Lifecycle>) {
+        self.phases.give(input);
     }
 }
 
@@ -240,6 +208,7 @@ impl Handler<Stop> for Lifecycle {
     fn handle(&mut self, _: Stop, _: &mut Context<Lifecycle>) {
         // this happens before the answer, so that a node performs no call of a caller that has the answer
         self.node.refuse_calls();
+        self.phases.give(Input::Stop);
         let on_stop = self.running.borrow_mut().on_stop.take();
         if let Some(on_stop) = on_stop {
             on_stop();
@@ -282,6 +251,7 @@ impl Handler<Close> for Lifecycle {
         if loses && self.node.is_stopping() {
             log::warn!(target: "chinwag::messages", "this node ends while rumors or one-way messages wait, which are not performed");
         }
+        self.phases.give(Input::End);
         self.table.borrow_mut().clear();
         self.node.caller().doors().offers.close();
         // wakes the callers that wait for a change: there will be none

@@ -8,8 +8,10 @@
 //! status.stop, NodeHandle::begin_stop -> Stop: calls Environment::on_stop; the caller of start closes the node once calls are answered
 //! ```
 
+mod draining;
 pub mod environment;
 pub(crate) mod lifecycle;
+mod phases;
 pub(crate) mod supervisor;
 
 use std::{
@@ -27,12 +29,13 @@ use chinwag_protocol::{
     durable::{self, Recorder},
     group::{Group, GroupConfig, Groups, Sharing},
     identity::{Gid, NodeAddr},
+    lifecycle::{Input, Lifecycle as Machine},
     peer::MAX_GROUPS,
     value::{Object, Value},
     values::Saved,
 };
 use futures_util::future::OptionFuture;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::{
     cluster::{
@@ -48,16 +51,17 @@ use crate::{
     handle::NodeHandle,
     local::{
         comm,
-        gossip::{self, FormerGossip, Gossip, GossipState},
+        gossip::{self, FormerGossip, Gossip, GossipPart, GossipState},
         groups,
         load_sources::LoadSources,
-        membership::{self, LivenessObserver, Membership, SharedMembership},
+        membership::{self, LivenessObserver, Membership, MembershipPart, SharedMembership},
         routes::{self, Functions, RouteMethods, Routes, Starters},
         status::{self, Status},
     },
     node::{
-        environment::{Environment, OnLost},
+        environment::{Environment, NewPart, OnLost},
         lifecycle::{Lifecycle, Running},
+        phases::Phases,
     },
     outbound::{
         hubs,
@@ -110,6 +114,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         about: environment.about,
         load: environment.load,
         incarnation: environment.incarnation,
+        time_of_day: environment.time_of_day,
         acquainted: environment.acquainted,
         returning,
         permanent: own_services,
@@ -137,6 +142,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         me: state.me.clone(),
         nid: state.me.nid(),
         clock,
+        wall_clock: state.wall_clock.clone(),
         fanout_rights: state.settings.rumors.and(Rights::TOOL),
         most_direct: state.settings.most_direct,
         routes: routes_door,
@@ -164,6 +170,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         posted: OnceLock::new(),
         unheard: state.unheard.clone(),
         joined: state.joined.clone(),
+        phase: watch::Sender::new(Machine::new(Vec::new())),
         stopping: AtomicBool::new(false),
     });
     for (name, value) in tags.iter().chain(&state.settings.membership.tags) {
@@ -215,6 +222,21 @@ pub fn start(environment: Environment) -> NodeHandle {
     gossip_methods.extend(membership_state.iter().flat_map(|_| membership::wire::METHODS));
     add("gossip", &gossip_methods, through_mailbox(&gossip, Rc::new(|| {})));
 
+    let phases = Phases::new(
+        state.clone(),
+        doors.clone(),
+        Rc::new(MembershipPart { state: state.clone(), doors: doors.clone(), membership: membership_state.clone() }),
+        vec![(
+            "gossip".into(),
+            Rc::new(GossipPart {
+                state: state.clone(),
+                doors: doors.clone(),
+                gossip: gossip_state.clone(),
+                inbox: inbox.clone(),
+            }),
+        )],
+    );
+
     let owner = TableOwner(methods);
     routes.start(move || Routes::new(owner.methods(), starters.clone()));
     let keeping = keep_saving(&state, &gossip_state, &membership_state, &caller);
@@ -232,7 +254,8 @@ pub fn start(environment: Environment) -> NodeHandle {
     let running = Rc::new(RefCell::new(Running::new(on_stop)));
     let (s, n, t, r) = (state.clone(), node.clone(), table.clone(), running.clone());
     let definitions = [group_services.definitions, group_services.fallbacks];
-    let make = move || Lifecycle::new(s.clone(), n.clone(), t.clone(), definitions.clone(), r.clone());
+    let p = phases.clone();
+    let make = move || Lifecycle::new(s.clone(), n.clone(), t.clone(), definitions.clone(), r.clone(), p.clone());
     let installer = make();
     let closers: [Box<dyn Fn()>; 7] = [
         Box::new(move || routes.close()),
@@ -275,6 +298,12 @@ pub fn start(environment: Environment) -> NodeHandle {
         // a service with the name of a built-in one is not installed
         let _ = installer.install(service.prepare(Scope::new(node.clone(), Gid::local())));
     }
+    for NewPart { name, make } in environment.parts {
+        if let Err(why) = phases.add(name, make(node.clone())) {
+            log::error!(target: "chinwag::node", cause:% = why; "this node starts without a part: {why}");
+        }
+    }
+    phases.give(Input::Start);
     node
 }
 

@@ -4,9 +4,9 @@
 //! own clock. Real time is tokio's, which all nodes of a process share. Only this file converts between the two, so a
 //! simulated node whose clock runs fast both acts early and gives up early.
 //!
-//! What is absent: the time of day. Nodes do not tell each other what time it is.
+//! The time of day is another matter: it can be wrong, and it can jump. It numbers lives and stamps writes, and measures no duration.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
@@ -87,6 +87,29 @@ impl Clock {
     /// Waits until the clock has advanced by this much.
     pub(crate) async fn sleep(self, local: Duration) {
         sleep(self.to_real(local)).await;
+    }
+}
+
+/// Reads the time of day as it is now, in microseconds since 1970.
+pub type TimeOfDay = Arc<dyn Fn() -> u64 + Send + Sync>;
+
+/// The time of day of a node.
+#[derive(Clone)]
+pub(crate) enum WallClock {
+    Given(TimeOfDay),
+    /// It has shown so many milliseconds at this instant, and never jumps.
+    Steady(u64, Instant, Clock),
+}
+
+impl WallClock {
+    /// Returns the microseconds since 1970.
+    pub(crate) fn read(&self) -> u64 {
+        match self {
+            WallClock::Given(read) => read(),
+            WallClock::Steady(shown, at, clock) => {
+                shown.saturating_mul(1_000).saturating_add(clock.since(*at).as_micros() as u64)
+            }
+        }
     }
 }
 

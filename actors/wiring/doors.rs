@@ -14,6 +14,7 @@ use actix::{Message, Recipient};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, Rights},
     identity::{Nid, NodeAddr},
+    lifecycle::{Lifecycle, Phase},
     packed::Packed,
     peer,
     value::Value,
@@ -30,7 +31,7 @@ use crate::{
     platform::transport::{Replier, Typed},
     request::{FromPeer, Request, Response, Source},
     runtime::{
-        clock::Clock,
+        clock::{Clock, WallClock},
         errors::{stopping, unknown_method},
         supervise::{Deliver, Delivery},
         thread_bound::ThreadBound,
@@ -38,9 +39,9 @@ use crate::{
     telemetry::reports::Reports,
     wiring::{
         messages::{
-            AddCallback, AddOffer, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs, DispatchPacked,
-            Drain, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts, Keep,
-            Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, Save, ScriptsIdle,
+            AddCallback, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs,
+            DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts,
+            Keep, Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, Save, ScriptsIdle,
             SendCall, SetFanout, StartService, Stop, Subscribe, Unreachable,
         },
         outboxes::{Mark, Outboxes, Target},
@@ -78,7 +79,7 @@ door! {
 }
 door! {
     /// The actor that starts and ends what the node runs.
-    LifecycleDoor: Reconcile, Install, AddOffer, RemoveOffer, Keep, Drain, Stop, Save, FinishSaving, Close
+    LifecycleDoor: Reconcile, Install, AddOffer, RemoveOffer, Keep, AddPart, Advance, Stop, Save, FinishSaving, Close
 }
 
 /// The pipeline, as callers on the node's own thread reach it without a message.
@@ -129,6 +130,7 @@ pub(crate) struct Doors {
     pub me: NodeAddr,
     pub nid: Nid,
     pub clock: Clock,
+    pub wall_clock: WallClock,
     /// What the fan-out functions of groups may do. Any tool may have put them, on any member.
     pub fanout_rights: Rights,
     /// The largest group whose members the node calls itself.
@@ -167,7 +169,9 @@ pub(crate) struct Doors {
     pub unheard: Arc<AtomicBool>,
     /// Whether the node has joined, or has no seeds to join through.
     pub joined: Arc<AtomicBool>,
-    /// Set when the node is told to stop, and never cleared.
+    /// Where the node is in its life. Only `node/phases.rs` changes it.
+    pub phase: watch::Sender<Lifecycle>,
+    /// Set when the node refuses calls, and never cleared. Every call reads it, so it needs no lock.
     pub stopping: AtomicBool,
 }
 
@@ -218,6 +222,21 @@ impl Doors {
     /// Whether the node has been told to stop.
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Acquire)
+    }
+
+    /// The time of day as it is now, in microseconds since 1970.
+    pub(crate) fn time_of_day(&self) -> u64 {
+        self.wall_clock.read()
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        self.phase.borrow().phase()
+    }
+
+    /// Waits until something holds of the node's lifecycle.
+    pub(crate) async fn until(&self, holds: impl FnMut(&Lifecycle) -> bool) {
+        // this cannot fail, because `self` has the sender
+        let _ = self.phase.subscribe().wait_for(holds).await;
     }
 
     /// Whether the node has joined through a seed or a member, or has no seeds.

@@ -10,6 +10,7 @@ use chinwag_protocol::{
     call::{Call, CallError, Client, Remote, Reply},
     group::{Entry, Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
+    lifecycle,
     packed::Packed,
     peer,
     rumor::Urgency,
@@ -22,6 +23,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::{
     cluster::{events::Events, offered::Offered},
+    lifecycle::part::AnyPart,
     request::{Invoke, Origin, Request, Source, script::Script},
 };
 
@@ -321,11 +323,15 @@ pub(crate) struct RemoveOffer(pub Text);
 #[rtype(result = "()")]
 pub(crate) struct Stop;
 
-/// Begins to drain the node: it gets no more messages that others can take, finishes its work, and stops. Sending it again has no
-/// effect.
+/// Gives the node's lifecycle an input.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct Drain;
+pub(crate) struct Advance(pub lifecycle::Input);
+
+/// Adds a part to the node's lifecycle.
+#[derive(Message)]
+#[rtype(result = "Result<(), CallError>")]
+pub(crate) struct AddPart(pub Text, pub Box<dyn AnyPart + Send>);
 
 /// Waits until all that has changed so far is on the disk. The result is false if the disk takes no changes.
 #[derive(Debug, Message)]

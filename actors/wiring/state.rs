@@ -34,7 +34,7 @@ use crate::{
         transport::Transport,
     },
     request::ReplyFuture,
-    runtime::clock::Clock,
+    runtime::clock::{Clock, TimeOfDay, WallClock},
     scripts::Scripts,
     settings::Settings,
     telemetry::meters::Meters,
@@ -69,6 +69,7 @@ pub(crate) struct NodeState {
     /// The groups that the node has been in since their beginning.
     pub founded: RefCell<Vec<Gid>>,
     pub clock: Clock,
+    pub wall_clock: WallClock,
     /// The real time at which the node started.
     pub started: Instant,
     /// The number of calls served.
@@ -124,6 +125,9 @@ impl NodeState {
             life: Cell::new(incarnation),
             founded: RefCell::new(founded),
             clock,
+            wall_clock: given
+                .time_of_day
+                .map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given),
             started: Instant::now(),
             chance: RefCell::new(Chance::from_seed(seed)),
             settings,
@@ -170,6 +174,12 @@ impl NodeState {
     /// Time since the node started, by its clock.
     pub(crate) fn now(&self) -> Duration {
         self.clock.since(self.started)
+    }
+
+    /// The time of day as it is now, in microseconds since 1970.
+    #[allow(dead_code)]
+    pub(crate) fn time_of_day(&self) -> u64 {
+        self.wall_clock.read()
     }
 
     /// Makes a call past the lanes of `comm` and on behalf of no other call, as membership does on nodes that do not take part.
@@ -260,6 +270,7 @@ pub(crate) struct Given {
     pub about: fn() -> Object,
     pub load: Option<ReadLoad>,
     pub incarnation: u64,
+    pub time_of_day: Option<TimeOfDay>,
     pub acquainted: Option<u64>,
     pub returning: Option<Returning>,
     pub permanent: Vec<Service>,

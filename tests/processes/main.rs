@@ -4,6 +4,7 @@
 mod auth;
 mod chaos;
 mod chat;
+mod clocks;
 mod console;
 mod course;
 mod crowd;

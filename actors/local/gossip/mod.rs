@@ -45,6 +45,7 @@ mod options;
 mod ordering;
 mod outcomes;
 mod pacing;
+mod part;
 mod pending;
 mod performing;
 mod receiving;
@@ -57,6 +58,7 @@ pub(crate) use self::{
     fanout::compute_fanout,
     heard::Heard,
     options::Options,
+    part::GossipPart,
     receiving::METHODS,
     state::{FormerGossip, GossipState},
 };

@@ -70,6 +70,7 @@ mod listing;
 mod liveness;
 mod member_events;
 mod news;
+mod part;
 mod passive;
 mod seeds;
 mod state;
@@ -80,6 +81,7 @@ pub use self::{actor::FAREWELL, listing::Standing, state::MAX_SUBSCRIBERS};
 pub(crate) use self::{
     actor::{METHODS, Membership, create_state},
     liveness::{KnownLives, LivenessObserver},
+    part::MembershipPart,
     state::SharedMembership,
 };
 pub use crate::{

@@ -55,8 +55,7 @@ pub(crate) async fn write(
 ) -> Result<(), CallError> {
     require_member(caller, hub).await?;
     let (doors, now) = (caller.doors(), hub.now());
-    let time_of_day = doors.hubs.epoch.saturating_mul(1_000).saturating_add(now.as_micros() as u64);
-    let written = hub.with(|values| write(&mut values.replica, now, time_of_day))?;
+    let written = hub.with(|values| write(&mut values.replica, now, doors.time_of_day()))?;
     doors.hubs.touch();
     let spreading = async {
         // only nodes may call `comm.merge`, whoever has asked for the write

@@ -1,0 +1,104 @@
+//! A node's place in its lifecycle, and what ends with the node.
+
+use std::collections::BTreeMap;
+
+use chinwag_protocol::{
+    call::CallError,
+    lifecycle::{Input, Phase},
+    value::Text,
+};
+
+use super::NodeHandle;
+use crate::{
+    lifecycle::Part,
+    wiring::messages::{AddPart, Advance},
+};
+
+#[cfg(doc)]
+use chinwag_protocol::call::ErrorKind;
+
+impl NodeHandle {
+    /// Where the node is in its life.
+    pub fn phase(&self) -> Phase {
+        self.doors().phase()
+    }
+
+    /// Waits until the node has joined, and all its parts have caught up. It then has the shared values of its groups, knows the offers of
+    /// the members, and performs every rumor that is sent. There is no deadline: [`waits_for`](NodeHandle::waits_for) says what is missing.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Stopping`] if the node drains, leaves or ends first.
+    ///
+    /// ```
+    /// # use chinwag_actors::{environment::Environment, node, prelude as chinwag};
+    /// # actix::System::new().block_on(async {
+    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+    /// node.ready().await?;
+    /// assert_eq!(node.phase(), chinwag::Phase::Ready);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub async fn ready(&self) -> Result<(), CallError> {
+        self.doors().until(|machine| !matches!(machine.phase(), Phase::Starting | Phase::CatchingUp)).await;
+        match self.phase() {
+            Phase::Ready => Ok(()),
+            phase => Err(CallError::stopping(format!("the node does not become ready: its phase is \"{phase}\""))),
+        }
+    }
+
+    /// Returns the parts that keep the node in its phase, each with what it waits for. A node that is ready has none.
+    pub fn waits_for(&self) -> BTreeMap<String, String> {
+        self.doors().phase.borrow().waits_for().map(|(part, what)| (part.to_owned(), what.to_owned())).collect()
+    }
+
+    /// Returns what the node could not hand over when it drained, stopped or left, by part. It is empty after a clean end.
+    pub fn not_handed_over(&self) -> BTreeMap<String, String> {
+        self.doors().phase.borrow().kept().clone()
+    }
+
+    /// Declares the node ready although it has not caught up, because the seeds or members that it waits for are gone. Reads then take what
+    /// the node lacks for absent. `status.ready` does the same.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Crashed`] or [`ErrorKind::Stopping`] if the node has ended.
+    pub async fn declare_ready(&self) -> Result<(), CallError> {
+        self.doors().lifecycle.deliver(Advance(Input::Override)).await
+    }
+
+    /// Adds a [`Part`] to the node's lifecycle. A node that was ready catches up until the part has. `Builder::part` adds one before the
+    /// node can be ready.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Reserved`] if another part has the name, and [`ErrorKind::Crashed`] or [`ErrorKind::Stopping`] if the node has ended.
+    pub async fn add_part(&self, name: impl Into<Text>, part: impl Part + Send) -> Result<(), CallError> {
+        self.doors().lifecycle.deliver(AddPart(name.into(), Box::new(part))).await?
+    }
+
+    /// Runs a task on the node's thread, until it is done or the node ends. It must not block. In a simulation, the task also pauses and
+    /// crashes with its node, which one from `tokio::spawn` does not.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Stopping`] if the node has ended.
+    ///
+    /// ```
+    /// # use chinwag_actors::{environment::Environment, node};
+    /// # actix::System::new().block_on(async {
+    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+    /// let (say, heard) = tokio::sync::oneshot::channel();
+    /// node.spawn_task(async move { say.send("hello").unwrap() })?;
+    /// assert_eq!(heard.await?, "hello");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn spawn_task(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<(), CallError> {
+        let (doors, task) = (self.doors().clone(), Box::pin(task));
+        // a task of its own, so that its panic ends nothing else
+        self.doors().post(Box::pin(async move {
+            crate::runtime::task::spawn(async move {
+                tokio::select! {
+                    biased;
+                    () = doors.until(|machine| machine.phase() == Phase::Ended) => {}
+                    () = task => {}
+                }
+            });
+        }))
+    }
+}

@@ -1,0 +1,154 @@
+//! Drives the node's [`Lifecycle`]: runs its tasks, keeps its timer, and publishes its phase.
+
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    panic::AssertUnwindSafe,
+    rc::{Rc, Weak},
+    sync::Arc,
+};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    lifecycle::{Input, Lifecycle, Output, Phase, Task},
+    value::Text,
+};
+use futures_util::FutureExt as _;
+use tokio::task::AbortHandle;
+
+use super::draining;
+use crate::{
+    lifecycle::{Progress, part::AnyPart},
+    runtime::task::spawn,
+    wiring::{doors::Doors, messages::Stop, state::NodeState},
+};
+
+/// Drives the lifecycle of one node. It outlives a panic of any actor.
+pub(crate) struct Phases {
+    state: Rc<NodeState>,
+    doors: Arc<Doors>,
+    membership: Rc<dyn AnyPart>,
+    parts: RefCell<Vec<(Text, Rc<dyn AnyPart>)>>,
+    /// The key `None` is that of the timer.
+    tasks: RefCell<BTreeMap<Option<Task>, Running>>,
+}
+
+/// A task that ends when this is dropped.
+struct Running(AbortHandle);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Phases {
+    /// Returns the lifecycle of a node, which then needs [`Input::Start`].
+    pub(crate) fn new(
+        state: Rc<NodeState>,
+        doors: Arc<Doors>,
+        membership: Rc<dyn AnyPart>,
+        parts: Vec<(Text, Rc<dyn AnyPart>)>,
+    ) -> Rc<Phases> {
+        doors.phase.send_replace(Lifecycle::new(parts.iter().map(|(name, _)| name.clone()).collect()));
+        Rc::new(Phases { state, doors, membership, parts: RefCell::new(parts), tasks: RefCell::default() })
+    }
+
+    /// Adds a part.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Reserved`] if another part has the name.
+    pub(crate) fn add(self: &Rc<Phases>, name: Text, part: Rc<dyn AnyPart>) -> Result<(), CallError> {
+        if self.doors.phase.borrow().has_part(&name) {
+            return Err(CallError::new(ErrorKind::Reserved, format!("this node already has a part named {name:?}")));
+        }
+        self.parts.borrow_mut().push((name.clone(), part));
+        self.give(Input::Add(name));
+        Ok(())
+    }
+
+    /// Gives the machine an input, and carries out what it says.
+    pub(crate) fn give(self: &Rc<Phases>, input: Input) {
+        let (mut outputs, former) = (Vec::new(), self.doors.phase());
+        self.doors.phase.send_modify(|machine| outputs = machine.handle(self.state.now(), input));
+        if self.doors.phase() != former {
+            log::debug!(target: "chinwag::node", "{} is {}", self.state.me, self.doors.phase());
+        }
+        for output in outputs {
+            match output {
+                Output::Run(task) => self.start(Some(task.clone()), self.clone().run(task)),
+                Output::Cancel(task) => self.forget(Some(task)),
+                Output::Wake(time) => {
+                    let (clock, left) = (self.state.clock, time.saturating_sub(self.state.now()));
+                    self.start(None, async move { clock.sleep(left).map(|()| Input::Timer).await });
+                }
+                Output::Departed => self.departed(),
+                _ => {}
+            }
+        }
+    }
+
+    /// Runs a future, and gives the machine its result.
+    fn start(self: &Rc<Phases>, key: Option<Task>, work: impl Future<Output = Input> + 'static) {
+        let (phases, own) = (Rc::downgrade(self), key.clone());
+        let running = spawn(async move {
+            let input = work.await;
+            if let Some(phases) = phases.upgrade() {
+                phases.forget(own);
+                phases.give(input);
+            }
+        });
+        self.tasks.borrow_mut().insert(key, Running(running.abort_handle()));
+    }
+
+    fn forget(&self, key: Option<Task>) {
+        let mut tasks = self.tasks.borrow_mut();
+        tasks.remove(&key);
+        chinwag_protocol::release_if_empty(&mut tasks);
+    }
+
+    async fn run(self: Rc<Phases>, task: Task) -> Input {
+        let (phases, own): (Weak<Phases>, _) = (Rc::downgrade(&self), task.clone());
+        let progress = Progress::new(matches!(task, Task::HandOverLast(_)), move |text| {
+            phases.upgrade().inspect(|phases| phases.give(Input::WaitsFor(own.clone(), text)));
+        });
+        let failure = match AssertUnwindSafe(self.perform(&task, &progress)).catch_unwind().await {
+            Ok(outcome) => outcome.err().map(|why| why.message),
+            Err(_) => Some("an operator, because it has panicked".to_owned()),
+        };
+        Input::Done(task, failure)
+    }
+
+    async fn perform(&self, task: &Task, progress: &Progress) -> Result<(), CallError> {
+        let part = |name: &Text| self.parts.borrow().iter().find(|(own, _)| own == name).map(|(_, part)| part.clone());
+        match task {
+            Task::Join => self.membership.catch_up(progress).await,
+            Task::Announce => draining::announce(&self.state, &self.doors, progress).await,
+            Task::FinishCalls => draining::finish_calls(&self.state, &self.doors, progress).await,
+            Task::CatchUp(name) => {
+                if let Some(part) = part(name) {
+                    part.catch_up(progress).await;
+                }
+            }
+            Task::HandOver(name) | Task::HandOverLast(name) => {
+                if let Some(part) = part(name) {
+                    part.hand_over(progress).await?;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn departed(&self) {
+        self.forget(None);
+        for (part, kept) in self.doors.phase.borrow().kept() {
+            log::warn!(target: "chinwag::node", "this node goes without having handed over everything; {part}: {kept}");
+        }
+        if self.doors.phase() == Phase::Draining {
+            let stopping = self.doors.lifecycle.deliver(Stop);
+            // an error means that the node has ended
+            spawn(stopping.map(drop));
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! The life of one node: when it is ready, and when it may go.
+//!
+//! ```text
+//! starting -> catching up -> ready -> draining -> ended
+//!    ^                         |
+//!    '--------- left <---------'
+//! ```
+//!
+//! Each *part* of a node that holds state answers two questions: has it caught up, and has it handed over? [`Lifecycle`] asks by starting a
+//! [`Task`], and the part answers by ending it. The clock only limits a departure. What has not ended by then is reported as
+//! [kept](Lifecycle::kept), and never counts as done.
+//!
+//! | phase | tasks |
+//! |---|---|
+//! | starting | the node joins, and so learns who holds what came before it |
+//! | catching up | each part obtains that |
+//! | draining | the node announces its end until every member has acknowledged, refuses further calls, and finishes those under way. Each part hands over beside that, and again after the last call. |
+//! | left | each part hands over once; so it does at a stop without a drain |
+//!
+//! The models are Pekko's `CoordinatedShutdown` and the lifecycle of a silo in Orleans.
+//!
+//! # What is not here
+//! An order among the parts. A part that needs another one waits for it within its own task.
+
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeMap, fmt, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use crate::value::Text;
+
+/// How long a drain takes at most. With the farewell, the process then ends within the ten seconds after which container runtimes kill it.
+pub const DRAIN_TIME: Duration = Duration::from_millis(8_500);
+
+/// The part of it for members that do not acknowledge the announcement. A call that arrives at its end still has its default deadline.
+const ANNOUNCING: Duration = Duration::from_millis(2_500);
+
+/// When a drain stops waiting for calls, so that the parts have a second for what these have written.
+const FINISHING: Duration = Duration::from_millis(7_500);
+
+/// How long the parts may take to hand over when the node leaves. With the farewell, this fits into the default deadline of a call.
+pub const LEAVE_TIME: Duration = Duration::from_secs(3);
+
+/// The same when the node stops without a drain.
+pub const STOP_TIME: Duration = Duration::from_secs(1);
+
+/// Where a node is in its life.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Phase {
+    /// It does not know the members of its groups yet.
+    Starting,
+    /// It obtains what the members hold.
+    #[serde(rename = "catching up")]
+    CatchingUp,
+    /// It can be sent calls.
+    Ready,
+    /// It was told to drain or to stop.
+    Draining,
+    /// It has left the cluster, and still runs.
+    Left,
+    /// Its actors are gone.
+    Ended,
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Phase::Starting => "starting",
+            Phase::CatchingUp => "catching up",
+            Phase::Ready => "ready",
+            Phase::Draining => "draining",
+            Phase::Left => "left",
+            Phase::Ended => "ended",
+        })
+    }
+}
+
+/// Work for which the node waits. Its end is [`Input::Done`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Task {
+    /// Learns the members that hold what came before this node, or that there are none.
+    Join,
+    /// The part of this name catches up.
+    CatchUp(Text),
+    /// Tells the members that this node drains, until each has acknowledged.
+    Announce,
+    /// Refuses further calls, and finishes those under way.
+    FinishCalls,
+    /// The part of this name hands over while the node still takes calls.
+    HandOver(Text),
+    /// The part of this name hands over for the last time.
+    HandOverLast(Text),
+}
+
+impl Task {
+    /// The name under which the task is reported.
+    fn name(&self) -> &str {
+        match self {
+            Task::Join => "membership",
+            Task::Announce => "announcement",
+            Task::FinishCalls => "calls",
+            Task::CatchUp(part) | Task::HandOver(part) | Task::HandOverLast(part) => part,
+        }
+    }
+}
+
+/// What happens to a node.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Input {
+    /// The node starts, or takes part again after it has left.
+    Start,
+    /// The node has a further part, whose name is new.
+    Add(Text),
+    /// A task says what it waits for.
+    WaitsFor(Task, String),
+    /// A task has ended. A text says what it could not do.
+    Done(Task, Option<String>),
+    /// An operator declares the node ready, because what it waits for is gone.
+    Override,
+    /// The node is to leave the cluster.
+    Leave,
+    /// The node is to drain.
+    Drain,
+    /// The node is to stop without waiting for calls.
+    Stop,
+    /// The time of an [`Output::Wake`] may have come.
+    Timer,
+    /// The node's actors end.
+    End,
+}
+
+/// What the driver has to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Output {
+    /// Starts a task.
+    Run(Task),
+    /// Drops a task.
+    Cancel(Task),
+    /// Gives [`Input::Timer`] at this time. It replaces any earlier request.
+    Wake(Duration),
+    /// The node has handed over all but what it has [kept](Lifecycle::kept). It says farewell next.
+    Departed,
+}
+
+/// A drain, a stop or a leave that is under way.
+#[derive(Clone, Debug)]
+struct Departure {
+    began: Duration,
+    ends: Duration,
+}
+
+/// The phase of a node, and the tasks for which it waits.
+#[derive(Clone, Debug)]
+pub struct Lifecycle {
+    phase: Phase,
+    parts: Vec<Text>,
+    /// Each with what it waits for, which is empty until it says so.
+    running: BTreeMap<Task, String>,
+    departure: Option<Departure>,
+    kept: BTreeMap<String, String>,
+    is_overridden: bool,
+}
+
+impl Lifecycle {
+    /// Returns the lifecycle of a node with these parts, which then needs [`Input::Start`].
+    pub fn new(parts: Vec<Text>) -> Lifecycle {
+        let (running, kept) = Default::default();
+        Lifecycle { phase: Phase::Starting, parts, running, departure: None, kept, is_overridden: false }
+    }
+
+    /// Returns the phase.
+    pub fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    /// Returns whether the node has a part of this name.
+    pub fn has_part(&self, name: &str) -> bool {
+        self.parts.iter().any(|part| **part == *name)
+    }
+
+    /// Returns whether an operator has declared the node ready since its start.
+    pub fn is_overridden(&self) -> bool {
+        self.is_overridden
+    }
+
+    /// Returns whether the node has finished handing over, after it was told to leave, to drain or to stop.
+    pub fn has_departed(&self) -> bool {
+        matches!(self.phase, Phase::Draining | Phase::Left | Phase::Ended) && self.departure.is_none()
+    }
+
+    /// Iterates over the names of the parts that keep the node in its phase, each with what it waits for.
+    pub fn waits_for(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.running.iter().map(|(task, text)| (task.name(), if text.is_empty() { "its work" } else { text.as_str() }))
+    }
+
+    /// Returns what the last departure could not hand over, by part.
+    pub fn kept(&self) -> &BTreeMap<String, String> {
+        &self.kept
+    }
+
+    /// Takes an input at `now`, the time since the node started.
+    pub fn handle(&mut self, now: Duration, input: Input) -> Vec<Output> {
+        use Phase::{CatchingUp, Draining, Ended, Left, Ready, Starting};
+        let mut out = Vec::new();
+        match (self.phase, input) {
+            (Ended, _) => {}
+            (_, Input::End) => self.enter(Ended, &mut out),
+            (Starting | Left, Input::Start) => {
+                self.enter(Starting, &mut out);
+                self.is_overridden = false;
+                self.run(Task::Join, &mut out);
+            }
+            (phase, Input::Add(part)) => {
+                self.parts.push(part.clone());
+                if matches!(phase, CatchingUp | Ready) {
+                    self.phase = CatchingUp;
+                    self.run(Task::CatchUp(part), &mut out);
+                }
+            }
+            (_, Input::WaitsFor(task, text)) => {
+                drop(self.running.get_mut(&task).map(|said| std::mem::replace(said, text)))
+            }
+            (_, Input::Done(task, failure)) => self.done(task, failure, &mut out),
+            (Starting | CatchingUp, Input::Override) => {
+                self.enter(Ready, &mut out);
+                self.is_overridden = true;
+            }
+            (Starting | CatchingUp | Ready, Input::Leave) => {
+                self.depart(Left, now, LEAVE_TIME, &mut out);
+                self.run_parts(Task::HandOverLast, &mut out);
+            }
+            (Starting | CatchingUp | Ready | Left, Input::Drain) => {
+                self.depart(Draining, now, DRAIN_TIME, &mut out);
+                self.run(Task::Announce, &mut out);
+                self.run_parts(Task::HandOver, &mut out);
+            }
+            (phase, Input::Stop) if phase != Draining || self.is_serving() => {
+                self.depart(Draining, now, STOP_TIME, &mut out);
+                self.run_parts(Task::HandOverLast, &mut out);
+            }
+            (Draining, Input::Stop) => {
+                self.departure.iter_mut().for_each(|departure| departure.ends = departure.ends.min(now + STOP_TIME))
+            }
+            (_, Input::Timer) => self.expire(now, &mut out),
+            (_, Input::Start | Input::Override | Input::Leave | Input::Drain | Input::Stop) => {}
+        }
+        if self.running.is_empty() {
+            crate::release_if_empty(&mut self.running);
+            self.phase = if self.phase == CatchingUp { Ready } else { self.phase };
+            out.extend(self.departure.take().map(|_| Output::Departed));
+        }
+        out.extend(self.due().map(Output::Wake));
+        out
+    }
+
+    /// Changes the phase, and drops the tasks of the last one.
+    fn enter(&mut self, phase: Phase, out: &mut Vec<Output>) {
+        (self.phase, self.departure) = (phase, None);
+        out.extend(std::mem::take(&mut self.running).into_keys().map(Output::Cancel));
+    }
+
+    fn depart(&mut self, phase: Phase, now: Duration, time: Duration, out: &mut Vec<Output>) {
+        let ends =
+            self.departure.as_ref().filter(|_| self.phase == phase).map_or(Duration::MAX, |under_way| under_way.ends);
+        self.enter(phase, out);
+        self.kept.clear();
+        self.departure = Some(Departure { began: now, ends: ends.min(now + time) });
+    }
+
+    fn run(&mut self, task: Task, out: &mut Vec<Output>) {
+        self.running.insert(task.clone(), String::new());
+        out.push(Output::Run(task));
+    }
+
+    fn run_parts(&mut self, task: fn(Text) -> Task, out: &mut Vec<Output>) {
+        self.parts.clone().into_iter().for_each(|part| self.run(task(part), out));
+    }
+
+    /// Whether a drain has yet to see its last call.
+    fn is_serving(&self) -> bool {
+        self.running.contains_key(&Task::Announce) || self.running.contains_key(&Task::FinishCalls)
+    }
+
+    fn done(&mut self, task: Task, failure: Option<String>, out: &mut Vec<Output>) {
+        let Some(waits_for) = self.running.get_mut(&task) else { return };
+        match (&task, failure) {
+            // a part that cannot catch up has not caught up
+            (Task::Join | Task::CatchUp(_), Some(failure)) => return *waits_for = failure,
+            // the last attempt decides
+            (Task::HandOver(_), _) | (_, None) => {}
+            (_, Some(failure)) => drop(self.kept.insert(task.name().to_owned(), failure)),
+        }
+        self.running.remove(&task);
+        match task {
+            Task::Join => {
+                self.phase = Phase::CatchingUp;
+                self.run_parts(Task::CatchUp, out);
+            }
+            Task::Announce => self.run(Task::FinishCalls, out),
+            // a part never has two tasks at once
+            Task::FinishCalls => {
+                for part in self.parts.clone() {
+                    if !self.running.contains_key(&Task::HandOver(part.clone())) {
+                        self.run(Task::HandOverLast(part), out);
+                    }
+                }
+            }
+            Task::HandOver(part) if !self.is_serving() => self.run(Task::HandOverLast(part), out),
+            Task::CatchUp(_) | Task::HandOver(_) | Task::HandOverLast(_) => {}
+        }
+    }
+
+    /// Returns when a departure stops waiting for a task.
+    fn limit(&self, task: &Task) -> Option<Duration> {
+        let Departure { began, ends } = *self.departure.as_ref()?;
+        Some(ends.min(match task {
+            Task::Announce => began + ANNOUNCING,
+            Task::FinishCalls | Task::HandOver(_) => began + FINISHING,
+            _ => ends,
+        }))
+    }
+
+    fn due(&self) -> Option<Duration> {
+        self.running.keys().filter_map(|task| self.limit(task)).min()
+    }
+
+    fn expire(&mut self, now: Duration, out: &mut Vec<Output>) {
+        let is_over = |task: &Task| self.limit(task).is_some_and(|limit| limit <= now);
+        let over: Vec<_> = self.running.keys().zip(self.waits_for()).filter(|(task, _)| is_over(task)).collect();
+        let over: Vec<_> =
+            over.into_iter().map(|(task, (_, text))| (task.clone(), format!("still waited for {text}"))).collect();
+        for (task, failure) in over {
+            out.push(Output::Cancel(task.clone()));
+            self.done(task, Some(failure), out);
+        }
+    }
+}

@@ -1,0 +1,140 @@
+use super::*;
+
+fn ms(milliseconds: u64) -> Duration {
+    Duration::from_millis(milliseconds)
+}
+
+/// A node with the parts `a` and `b`, whose tasks end when the test says so.
+struct Node {
+    machine: Lifecycle,
+    now: Duration,
+    running: Vec<Task>,
+    wake: Option<Duration>,
+    departures: usize,
+}
+
+impl Node {
+    fn starting() -> Node {
+        let machine = Lifecycle::new(vec!["a".into(), "b".into()]);
+        let mut node = Node { machine, now: ms(0), running: Vec::new(), wake: None, departures: 0 };
+        node.give(Input::Start);
+        node
+    }
+
+    fn ready() -> Node {
+        let mut node = Node::starting();
+        node.finish_all();
+        node
+    }
+
+    fn give(&mut self, input: Input) {
+        for output in self.machine.handle(self.now, input) {
+            match output {
+                Output::Run(task) => self.running.push(task),
+                Output::Cancel(task) => self.running.retain(|running| *running != task),
+                Output::Wake(time) => self.wake = Some(time),
+                Output::Departed => self.departures += 1,
+            }
+        }
+    }
+
+    fn finish(&mut self, task: Task) {
+        assert!(self.running.contains(&task), "{task:?} is not among {:?}", self.running);
+        self.running.retain(|running| *running != task);
+        self.give(Input::Done(task, None));
+    }
+
+    fn finish_all(&mut self) {
+        while let Some(task) = self.running.first().cloned() {
+            self.finish(task);
+        }
+    }
+
+    fn wait(&mut self) {
+        self.now = self.wake.take().unwrap();
+        self.give(Input::Timer);
+    }
+}
+
+#[test]
+fn a_node_is_ready_once_it_has_joined_and_every_part_has_caught_up() {
+    let mut node = Node::starting();
+    assert_eq!((node.machine.phase(), &node.running), (Phase::Starting, &vec![Task::Join]));
+    node.finish(Task::Join);
+    node.finish(Task::CatchUp("a".into()));
+    node.give(Input::WaitsFor(Task::CatchUp("b".into()), "a member".to_owned()));
+    assert_eq!(node.machine.waits_for().collect::<Vec<_>>(), [("b", "a member")]);
+    assert_eq!((node.machine.phase(), node.wake), (Phase::CatchingUp, None), "no time makes a node ready");
+    node.finish(Task::CatchUp("b".into()));
+    assert_eq!(node.machine.phase(), Phase::Ready);
+
+    node.give(Input::Add("c".into()));
+    assert_eq!(node.machine.phase(), Phase::CatchingUp);
+    node.give(Input::Done(Task::CatchUp("c".into()), Some("a restart".to_owned())));
+    assert_eq!((node.machine.phase(), node.machine.is_overridden()), (Phase::CatchingUp, false));
+    node.give(Input::Override);
+    assert_eq!((node.machine.phase(), node.machine.is_overridden()), (Phase::Ready, true));
+}
+
+#[test]
+fn a_drain_whose_tasks_end_takes_no_time_and_hands_over_again_after_the_last_call() {
+    let mut node = Node::ready();
+    node.give(Input::Drain);
+    node.finish(Task::HandOver("a".into()));
+    node.finish(Task::Announce);
+    assert_eq!(node.running, [Task::HandOver("b".into()), Task::FinishCalls]);
+    node.finish(Task::FinishCalls);
+    assert_eq!(node.running, [Task::HandOver("b".into()), Task::HandOverLast("a".into())]);
+    node.finish(Task::HandOver("b".into()));
+    node.finish(Task::HandOverLast("a".into()));
+    assert_eq!((node.departures, node.machine.has_departed()), (0, false));
+    node.finish(Task::HandOverLast("b".into()));
+    assert_eq!((node.departures, node.machine.kept().len(), node.now), (1, 0, ms(0)));
+
+    node.give(Input::Stop);
+    node.give(Input::Drain);
+    assert_eq!((node.departures, node.running.len(), node.machine.phase()), (1, 0, Phase::Draining));
+}
+
+#[test]
+fn a_drain_whose_tasks_never_end_keeps_its_budget_and_reports_each() {
+    let mut node = Node::ready();
+    node.give(Input::Drain);
+    node.give(Input::WaitsFor(Task::Announce, "a silent member".to_owned()));
+    let mut times = Vec::new();
+    while node.departures == 0 {
+        node.wait();
+        times.push(node.now);
+    }
+    assert_eq!((times, node.running.len()), (vec![ANNOUNCING, FINISHING, DRAIN_TIME], 0));
+    assert_eq!(node.machine.kept().keys().collect::<Vec<_>>(), ["a", "announcement", "b", "calls"]);
+    assert_eq!(node.machine.kept()["announcement"], "still waited for a silent member");
+}
+
+#[test]
+fn a_stop_shortens_a_drain_and_still_hands_over() {
+    let mut node = Node::ready();
+    node.give(Input::Drain);
+    node.now = ms(100);
+    node.give(Input::Stop);
+    assert_eq!(node.running, [Task::HandOverLast("a".into()), Task::HandOverLast("b".into())]);
+    node.finish(Task::HandOverLast("a".into()));
+    node.wait();
+    assert_eq!((node.now, node.departures), (ms(100) + STOP_TIME, 1));
+    assert_eq!(node.machine.kept().keys().collect::<Vec<_>>(), ["b"]);
+}
+
+#[test]
+fn a_node_that_has_left_catches_up_again_when_it_returns() {
+    let mut node = Node::ready();
+    node.give(Input::Leave);
+    assert_eq!((node.machine.phase(), node.machine.has_departed()), (Phase::Left, false));
+    node.finish_all();
+    assert_eq!((node.departures, node.machine.has_departed()), (1, true));
+    node.give(Input::Start);
+    node.finish(Task::Join);
+    assert_eq!(node.running, [Task::CatchUp("a".into()), Task::CatchUp("b".into())]);
+    node.give(Input::End);
+    node.give(Input::Start);
+    assert_eq!((node.machine.phase(), node.running.len()), (Phase::Ended, 0));
+}

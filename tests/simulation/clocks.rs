@@ -1,0 +1,1 @@
+//! Wrong clocks, and clocks that are corrected.

@@ -1,0 +1,1 @@
+//! When a node is ready, and what it hands over when it goes.

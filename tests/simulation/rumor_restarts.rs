@@ -1,0 +1,1 @@
+//! Rumors across restarts, stops and cut links.
