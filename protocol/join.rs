@@ -16,12 +16,16 @@
 //! | has joined | the members that have welcomed it and know groups that it lacks |
 //!
 //! The exchange with one node is that of [`swim`](crate::swim): a comparison of views. Once a seed has answered, that machine
-//! [watches the seeds](crate::swim::Swim::seed_standing).
+//! [watches the seeds](crate::swim::Swim::seed_standing). A node may join through one that is as new as itself; [`Settling`] says
+//! when it knows the members that came before it.
+
+mod settling;
 
 use std::{collections::VecDeque, time::Duration};
 
 use rand::RngExt as _;
 
+pub use self::settling::{Finding, LINGER, LINGER_ALONE, Report, Settling, Stage};
 use crate::Chance;
 
 /// The pause after the first round. A guess.

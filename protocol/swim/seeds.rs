@@ -7,6 +7,9 @@
 //!   S is a peer that a verdict removed                                           it is told so, and returns
 //!   S is any other process                                                       A joins through it, which merges the clusters
 //! ```
+//!
+//! A seed that restarts while no other seed runs knows nothing of the members, and would [start a cluster](crate::join::Settling) of its
+//! own. Members that have lost all their seeds therefore look often for a while.
 
 use std::time::Duration;
 
@@ -24,6 +27,12 @@ const LONGEST_PAUSE: u32 = 2;
 
 /// How often the pause doubles until it is the longest. Nodes that start together are most likely to form separate clusters.
 const DOUBLINGS: u32 = 2;
+
+/// For how long a node looks often after it has lost its seeds. A guess: most restarts are over by then.
+const HURRY: Duration = Duration::from_secs(60);
+
+/// How many members of a cluster look in each tenth of a period meanwhile, on average. A guess.
+const HURRYING: usize = 4;
 
 /// What the process that answers at a seed's address is to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +52,23 @@ impl<P: PeerId> Swim<P> {
         let pause = self.config.reconnect_interval * LONGEST_PAUSE / (1 << DOUBLINGS.saturating_sub(looks));
         // random, so that one node finds a restarted seed and the others hear of it
         pause.mul_f64(chance.random_range(0.75..1.0))
+    }
+
+    /// Returns whether seeds of this node have ended, and none is left through which they would find the members again.
+    pub fn has_lost_seeds(&self, seeds: &[P]) -> bool {
+        let has_ended = |seed: &P| {
+            matches!(self.status(seed), Some(Status::Failed | Status::Left))
+                || self.suspicions.get(seed).is_some_and(|suspicion| suspicion.refused_since.is_some())
+        };
+        let runs = |seed: &P| *seed == self.me || self.is_member(seed) && !has_ended(seed);
+        seeds.iter().any(has_ended) && !seeds.iter().any(runs)
+    }
+
+    /// Returns the time until this node looks at its seeds again if it has lost them for this long, or `None` if it is in no hurry.
+    pub fn hurried_seed_pause(&self, lost_for: Duration) -> Option<Duration> {
+        let share = u32::try_from(self.known.div_ceil(HURRYING).max(1)).unwrap_or(u32::MAX);
+        let pause = (self.config.probe_interval / 10).saturating_mul(share);
+        (lost_for < HURRY && pause < self.config.reconnect_interval).then_some(pause)
     }
 
     /// Returns whether this node has to ask who answers at the address of a seed.

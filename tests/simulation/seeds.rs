@@ -2,9 +2,15 @@
 
 use std::time::Duration;
 
-use chinwag::{Gid, NodeAddr, actors::handle::NodeHandle, membership::Settings};
+use chinwag::{
+    Gid, NodeAddr,
+    actors::handle::NodeHandle,
+    membership::{Seed, Settings},
+};
+use chinwag_protocol::join::{LINGER, LINGER_ALONE};
 use chinwag_simulation::{Latency, Net, Simulation, Swarm, kinds::Kind};
-use tokio::time::sleep;
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     support::{until, until_within},
@@ -187,4 +193,110 @@ fn a_node_that_cannot_reach_its_seed_fails_the_check_of_seeds() {
     let outcome = serde_json::from_str::<chinwag_simulation::scenario::Scenario>(scenario).unwrap().run(false).unwrap();
     let checks: Vec<&str> = outcome.violations.iter().map(|violation| violation.check).collect();
     assert_eq!(checks, ["nodes that reach a common seed are one cluster within 30 s"]);
+}
+
+/// Starts the node at a port in the group `web`, with the nodes at these ports as its seeds.
+fn start_seeded(network: &Testbed, port: u16, life: u64, seeds: &[u16]) -> NodeHandle {
+    let mut settings = Settings::default();
+    settings.seeds.extend(seeds.iter().map(|seed| Seed::from(&at(*seed))));
+    settings.groups.push(Gid::new("web").unwrap());
+    network.start_life(&at(port), life, settings)
+}
+
+/// Returns how long a node takes to become ready.
+async fn time_to_ready(node: &NodeHandle) -> Duration {
+    let began = Instant::now();
+    timeout(BOUND, node.ready()).await.unwrap_or_else(|_| panic!("it waits for {:?}", node.waits_for())).unwrap();
+    began.elapsed()
+}
+
+/// Makes a node silent to newcomers.
+fn silence(network: &Testbed, port: u16) {
+    ["sync", "settled"].into_iter().for_each(|method| network.lose(&at(port), method));
+}
+
+#[test]
+fn silent_seeds_delay_a_newcomer_by_one_timeout_if_another_seed_is_settled() {
+    in_virtual_time(async |network| {
+        for port in 1..=4 {
+            let seeds: &[u16] = if port == 1 { &[] } else { &[1] };
+            assert!(time_to_ready(&start_seeded(&network, port, 1, seeds)).await < Duration::from_millis(50));
+        }
+        assert_eq!(network.receivers_of("settled"), vec![at(1); 3], "joining costs one question");
+        [1, 2].into_iter().for_each(|port| silence(&network, port));
+        let newcomer = start_seeded(&network, 5, 1, &[1, 2, 3]);
+        assert!(time_to_ready(&newcomer).await < Duration::from_millis(2_100));
+        assert!(sees(&newcomer, "web", at(3).nid()).await);
+    });
+}
+
+#[test]
+fn a_silent_seed_keeps_new_nodes_waiting_until_it_answers_or_an_operator_overrides() {
+    for overrides in [false, true] {
+        in_virtual_time(async |network| {
+            time_to_ready(&start_seeded(&network, 1, 1, &[])).await;
+            silence(&network, 1);
+            // the second knows of the silent seed only from the first
+            let waiting = [start_seeded(&network, 2, 1, &[1]), start_seeded(&network, 3, 1, &[2])];
+            sleep(4 * BOUND).await;
+            for node in &waiting {
+                let said = &node.waits_for()["membership"];
+                assert!(said.starts_with("the seed 10.0.0.1:1, which does not answer"), "{said}");
+            }
+            match overrides {
+                true => drop(waiting[0].call(Gid::local(), "status", "ready", Vec::new()).await.unwrap()),
+                false => network.heal(),
+            }
+            for node in &waiting {
+                time_to_ready(node).await;
+                assert!(overrides || sees(node, "web", at(1).nid()).await);
+            }
+        });
+    }
+}
+
+#[test]
+fn a_cluster_that_starts_from_nothing_becomes_ready_together_or_in_order() {
+    in_virtual_time(async |network| {
+        let together = [1, 2, 3].map(|port| start_seeded(&network, port, 1, &[1, 2, 3]));
+        assert!(join_all(together.iter().map(time_to_ready)).await.iter().all(|time| *time < 2 * LINGER));
+        assert!(time_to_ready(&start_seeded(&network, 4, 1, &[4])).await < LINGER, "it is its only seed");
+        assert!(time_to_ready(&start_seeded(&network, 5, 1, &[6])).await >= LINGER_ALONE, "its seed refuses");
+        // A headless service has no address at first, and then those of the pods that run.
+        network.set_name("seeds.example", []);
+        for port in 7..=9 {
+            let pod = start_named(&network, port);
+            assert!(time_to_ready(&pod).await < if port == 7 { LINGER_ALONE + LINGER } else { LINGER });
+            assert_eq!(pod.groups().get("all").await.unwrap().len(), usize::from(port) - 6);
+            network.set_name("seeds.example", (7..=port).map(at));
+        }
+    });
+}
+
+#[test]
+fn seeds_that_restart_together_are_ready_only_with_the_members_that_ran_on() {
+    for (away, restarted) in [(0, 1), (300, 2), (5_000, 1), (20_000, 2)] {
+        for says_farewell in [false, true] {
+            in_virtual_time(async |network| {
+                let nodes = [1, 2, 3].map(|port| start_seeded(&network, port, 1, &[1, 2]));
+                until_of_one_cluster(&nodes).await;
+                join_all(nodes.iter().map(time_to_ready)).await;
+                for (node, port) in nodes.iter().zip(1..=2) {
+                    if says_farewell {
+                        node.membership().leave().await.unwrap();
+                    }
+                    network.crash(&at(port));
+                }
+                sleep(Duration::from_millis(away)).await;
+                // this network closes no connections, so the member notices a crash only by its next probes
+                let restarted = if !says_farewell && away < 2_000 { 1 } else { restarted };
+                let seeds: Vec<_> = (1..=restarted).map(|port| start_seeded(&network, port, 60_000, &[1, 2])).collect();
+                let knows_member = async |seed| {
+                    time_to_ready(seed).await;
+                    sees(seed, "web", at(3).nid()).await
+                };
+                assert!(!join_all(seeds.iter().map(knows_member)).await.contains(&false), "{away} {says_farewell}");
+            });
+        }
+    }
 }

@@ -178,6 +178,7 @@ impl Membership {
             log::warn!(target: "chinwag::membership", "the member list is full: this node adds no member beyond {most}");
         }
         self.state.unheard.store(membership.swim.has_unheard(), Ordering::Relaxed);
+        membership.notice_lost_seeds(self.state.now());
         self.tend_facts(membership);
         self.publish(membership);
         membership.bursts.get_mut().log_due(self.state.now());
@@ -432,6 +433,8 @@ impl Actor for Membership {
         let joins = self.membership.borrow().join.is_active() || !self.state.settings.membership.groups.is_empty();
         if joins && !started {
             self.begin_joining();
+        } else if !joins {
+            self.membership.borrow_mut().advance(|membership| membership.has_attempted = true);
         }
     }
 }
@@ -451,6 +454,9 @@ impl Handler<Request> for Membership {
     type Result = Response;
 
     fn handle(&mut self, request: Request, context: &mut Context<Membership>) -> Response {
+        if request.call.is_protocol() && request.call.method == wire::SETTLED {
+            return Response::Now(self.report().and_then(value));
+        }
         if request.call.is_protocol() {
             return Response::Now(self.take_rumor(&request.call, context).and_then(|()| value(Value::Null)));
         }

@@ -218,6 +218,15 @@ impl Membership {
         Ok(())
     }
 
+    /// Answers whether this node is settled.
+    pub(super) fn report(&self) -> Result<Value, CallError> {
+        let (state, membership) = (&self.state, self.membership.borrow());
+        let seeds = state.settings.membership.seeds.iter().map(ToString::to_string).collect();
+        let (from, name) = (state.me.bare().to_string(), self.cluster_name().to_owned());
+        let report = membership.settling.report(state.now(), membership.swim.has_left(), from, name, seeds);
+        Ok(Value::from_serialize(&report)?)
+    }
+
     fn cluster_name(&self) -> &str {
         &self.state.settings.membership.cluster
     }

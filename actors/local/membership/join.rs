@@ -22,7 +22,7 @@ use std::{rc::Rc, time::Duration};
 use chinwag_protocol::{
     call::CallError,
     identity::{Gid, NodeAddr},
-    join::{Failure, Outcome, Reason, Step},
+    join::{Failure, Outcome, Reason, Stage, Step},
     value::Value,
 };
 
@@ -42,13 +42,17 @@ impl Membership {
             driver.create_groups().await;
             driver.run().await;
         });
+        self.begin_settling(false);
         self.watch_seeds();
     }
 
     /// Continues where joining was when the node left.
     pub(super) fn resume_joining(&self) {
-        self.state.set_joined(self.membership.borrow().join.has_joined());
+        let has_joined = self.membership.borrow().join.has_joined();
+        self.state.set_joined(has_joined);
+        self.membership.borrow_mut().joined_through = None;
         self.spawn_joining(self.join_driver().run());
+        self.begin_settling(has_joined);
         self.watch_seeds();
     }
 
@@ -59,6 +63,9 @@ impl Membership {
         let mut membership = self.membership.borrow_mut();
         if membership.swim.has_left() {
             return;
+        }
+        if membership.settling.stage() != Stage::Settled {
+            membership.welcomed_by = Some(by.clone());
         }
         membership.join.welcome(by, lacks_groups);
         if membership.join.is_active() && membership.joining.as_ref().is_none_or(|task| task.0.is_finished()) {
@@ -133,6 +140,9 @@ impl JoinDriver {
         state.set_joined(membership.join.has_joined());
         if !membership.join.waits_for_seeds() && membership.swim.expects_to_join() {
             membership.swim.expect_to_join(false);
+        }
+        if matches!(step, Step::Failed { .. } | Step::Done | Step::Groups(_)) {
+            membership.advance(|membership| membership.has_attempted = true);
         }
         step
     }

@@ -7,7 +7,7 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
     group::{Entry, Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
-    join::{MAX_CANDIDATES, Reason},
+    join::{MAX_CANDIDATES, Reason, Stage},
     peer::{Answer, Body, Listed, Listing, Outgoing, Part, Place},
     swim::Status,
     value::Value,
@@ -24,7 +24,7 @@ use crate::wiring::{
 };
 
 /// How long a seed may take to answer.
-const SEED_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const SEED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The kind of node that this node joins through.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +35,8 @@ pub(super) enum Through {
     SeedAgain,
     /// This node knows it as a member.
     Member(Reason),
+    /// The same, for a node that had left. The members put it back into its groups, so it only compares.
+    Rejoin,
 }
 
 impl Through {
@@ -42,7 +44,7 @@ impl Through {
     fn reason(self) -> Option<Reason> {
         match self {
             Through::Seed => Some(Reason::Join),
-            Through::SeedAgain => None,
+            Through::SeedAgain | Through::Rejoin => None,
             Through::Member(reason) => Some(reason),
         }
     }
@@ -51,7 +53,7 @@ impl Through {
         match self {
             Through::Seed | Through::SeedAgain => MergeMode::Join,
             // The member may have been restarted and may have joined another cluster since, which is no reason to merge.
-            Through::Member(_) => MergeMode::IfPut,
+            Through::Member(_) | Through::Rejoin => MergeMode::IfPut,
         }
     }
 }
@@ -76,8 +78,8 @@ pub(super) async fn join_through_member(
     seed: &NodeAddr,
     through: Through,
 ) -> Result<usize, CallError> {
-    let merge = through.merge_mode();
-    let SyncRequest { mut sync, mut request } = handle.ask(BeginJoining { seed: seed.key(), merge }).await?;
+    let (merge, began) = (through.merge_mode(), state.now());
+    let SyncRequest { mut sync, mut request } = handle.ask(BeginJoining { seed: seed.key(), through }).await?;
     let facts = loop {
         let answer = compared(state.ask(seed, request, SEED_TIMEOUT).await)?;
         let from = answer.from.as_ref().ok_or_else(|| CallError::other("the answer has no `from`"))?;
@@ -91,9 +93,9 @@ pub(super) async fn join_through_member(
         }
     };
     handle.ask(EndSync(seed.key())).await?;
-    if facts.is_some_and(|facts| handle.caller.doors().facts.differ(facts))
-        && let Err(why) = facts::compare(state, handle, seed).await
-    {
+    let differ = facts.is_some_and(|facts| handle.caller.doors().facts.differ(facts));
+    let compared = if differ { facts::compare(state, handle, seed).await } else { Ok(()) };
+    if let Err(why) = &compared {
         // the answers to the next probes show that facts are missing
         log::debug!(
             target: "chinwag::membership", peer:% = seed, cause:% = why;
@@ -106,6 +108,9 @@ pub(super) async fn join_through_member(
     // The pages of the view have been applied by now, so gossip knows the members of `all`.
     let enter = Enter { gid: Gid::all(), through: Some(seed.clone()) };
     handle.caller.doors().gossip.deliver(enter).await?;
+    if compared.is_ok() && !matches!(through, Through::SeedAgain) {
+        handle.ask(JoinedThrough(seed.clone(), began)).await?;
+    }
     Ok(other_node_count(state))
 }
 
@@ -234,7 +239,24 @@ async fn join_through_passive(state: &NodeState, handle: &ActorHandle, seed: &No
             }
         }
     }
+    handle.ask(JoinedThrough(seed.clone(), Duration::ZERO)).await?;
     Ok(other_node_count(state))
+}
+
+/// This node has taken the members and their facts from a node, in an exchange that began at this time.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+struct JoinedThrough(NodeAddr, Duration);
+
+impl Handler<JoinedThrough> for Membership {
+    type Result = ();
+
+    fn handle(&mut self, JoinedThrough(node, began): JoinedThrough, _: &mut Context<Membership>) {
+        let mut membership = self.membership.borrow_mut();
+        if membership.settling.stage() != Stage::Settled {
+            membership.joined_through = Some((node, began));
+        }
+    }
 }
 
 /// Creates the first request of a comparison with a seed.
@@ -242,18 +264,19 @@ async fn join_through_passive(state: &NodeState, handle: &ActorHandle, seed: &No
 #[rtype(result = "SyncRequest")]
 struct BeginJoining {
     seed: Nid,
-    merge: MergeMode,
+    through: Through,
 }
 
 impl Handler<BeginJoining> for Membership {
     type Result = MessageResult<BeginJoining>;
 
-    fn handle(&mut self, BeginJoining { seed, merge }: BeginJoining, _: &mut Context<Membership>) -> Self::Result {
+    fn handle(&mut self, BeginJoining { seed, through }: BeginJoining, _: &mut Context<Membership>) -> Self::Result {
         let mut membership = self.membership.borrow_mut();
         membership.seed = Some(seed);
         let sync = membership.swim.begin_joining(&seed);
-        let groups = Some(self.state.started_in(membership.swim.incarnation().life));
-        MessageResult(self.sync_request(&membership, sync, merge.of(&membership, &seed), groups))
+        let joins = !matches!(through, Through::Rejoin);
+        let groups = joins.then(|| self.state.started_in(membership.swim.incarnation().life));
+        MessageResult(self.sync_request(&membership, sync, through.merge_mode().of(&membership, &seed), groups))
     }
 }
 

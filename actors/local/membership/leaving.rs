@@ -10,6 +10,7 @@ impl Membership {
     /// Leaves. Completes when the first peers have the farewell, at the latest after [`FAREWELL`].
     pub(super) fn leave(&mut self, context: &mut Context<Membership>) -> ResponseFuture<()> {
         self.membership.borrow_mut().end_tasks();
+        self.membership.borrow_mut().settling.leave();
         self.state.set_joined(false);
         self.drive([Input::Leave], context);
         let farewell = self.membership.borrow_mut().farewell.take();

@@ -21,6 +21,7 @@
 //! ping, relay, sync, news                -> the state machine -> outputs: requests to peers, timers, events
 //! events of the state machine            -> the groups -> the subscribers
 //! --join                                 -> compares views with each seed in turn, until one answers; then watches the seeds
+//! gossip.settled                         -> asked of seeds and members, until this node knows who holds what came before it
 //! Node::stop, status.stop, Ctrl-C        -> Farewell: sent to the first peers, within half a second, before the server closes
 //! ```
 //!
@@ -73,6 +74,7 @@ mod news;
 mod part;
 mod passive;
 mod seeds;
+mod settling;
 mod state;
 mod subscribing;
 pub(crate) mod wire;

@@ -9,13 +9,13 @@ use chinwag_protocol::{
     peer::{self, Body, Ping, Stated},
     swim::{Input, SeedStanding, Statement},
 };
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use rand::seq::SliceRandom as _;
 
 use super::{
     actor::{ActorHandle, Membership},
     join_through::{Through, join_through_address},
-    state::{SharedMembership, Task},
+    state::{MembershipState, SharedMembership, Task, until},
 };
 use crate::{
     settings::Seed,
@@ -44,6 +44,10 @@ struct SeedWatch {
 
 impl SeedWatch {
     async fn run(self) {
+        join(self.look(), self.hurry()).await;
+    }
+
+    async fn look(&self) {
         let mut looks = 0_u32;
         loop {
             let pause = self.state.chance(|chance| self.membership.borrow().swim.seed_pause(looks, chance));
@@ -52,16 +56,44 @@ impl SeedWatch {
                 continue;
             }
             looks = looks.saturating_add(1);
-            let answers = join_all(self.state.settings.membership.seeds.iter().map(|seed| self.ask(seed))).await;
+            let answers = join_all(self.state.settings.membership.seeds.iter().map(|seed| self.ask(seed, false))).await;
             for (address, stated) in answers.into_iter().flatten() {
                 self.take_answer(&address, stated).await;
             }
         }
     }
 
-    /// Asks the addresses of a seed that are not those of members, in random order, until one answers.
-    async fn ask(&self, seed: &Seed) -> Option<(NodeAddr, Statement)> {
-        let is_open = |address: &NodeAddr| self.membership.borrow().swim.asks_seed(&address.key());
+    /// Looks often while this node has lost its seeds, and joins through those that have started without this cluster.
+    async fn hurry(&self) {
+        let pause = |membership: &MembershipState| {
+            membership.swim.hurried_seed_pause(self.state.now().saturating_sub(membership.seeds_lost?))
+        };
+        loop {
+            until(&self.membership, |membership| pause(membership).is_some()).await;
+            let pause = pause(&self.membership.borrow()).unwrap_or_default();
+            self.state.clock.sleep(pause).await;
+            // boxed, because the task would otherwise hold the memory of two joins all the time
+            Box::pin(self.look_for_lost()).await;
+        }
+    }
+
+    async fn look_for_lost(&self) {
+        if self.membership.borrow().seeds_lost.is_none() {
+            return;
+        }
+        let answers = join_all(self.state.settings.membership.seeds.iter().map(|seed| self.ask(seed, true))).await;
+        for (address, stated) in answers.into_iter().flatten() {
+            // a seed that states this cluster remembers it, and returns by itself
+            if stated.cluster.is_none() || stated.cluster != self.membership.borrow().swim.cluster() {
+                self.take_answer(&address, stated).await;
+            }
+        }
+    }
+
+    /// Asks the addresses of a seed that are not those of members, in random order, until one answers. A seed that `is_lost`
+    /// may still count as a member.
+    async fn ask(&self, seed: &Seed, is_lost: bool) -> Option<(NodeAddr, Statement)> {
+        let is_open = |address: &NodeAddr| is_lost || self.membership.borrow().swim.asks_seed(&address.key());
         // a member that states the name of the seed needs no lookup
         if !is_open(&NodeAddr::new(seed.host(), seed.port())) {
             return None;

@@ -15,13 +15,13 @@ use chinwag_protocol::{
     group::{Group, GroupConfig, Groups},
     host,
     identity::{Gid, Nid, NodeAddr, Sid},
-    join::{Join, Start},
+    join::{Join, Settling, Start},
     member_list::{Arrival, Handoff, MemberList, Removal, Removed},
     peer::Entry,
     swim::{self, Bulletin, ClusterId, Evidence, Input, Relation, Statement, Swim, Timer},
 };
 use tokio::{
-    sync::{broadcast, oneshot},
+    sync::{Notify, broadcast, oneshot},
     task::AbortHandle,
 };
 
@@ -53,6 +53,14 @@ const CHANGES: [(&str, &str); 9] = [
 
 /// The membership state, shared by all instances of the actor.
 pub(crate) type SharedMembership = Rc<RefCell<MembershipState>>;
+
+/// Waits until something holds that changes by [`MembershipState::advance`].
+pub(super) async fn until(membership: &SharedMembership, mut holds: impl FnMut(&MembershipState) -> bool) {
+    let advanced = membership.borrow().advanced.clone();
+    while !holds(&membership.borrow()) {
+        advanced.notified().await;
+    }
+}
 
 /// A task that is aborted when this is dropped.
 pub(crate) struct Task(pub AbortHandle);
@@ -96,6 +104,21 @@ pub(crate) struct MembershipState {
     pub seed: Option<Nid>,
     /// How far this node has come with joining.
     pub join: Join<NodeAddr>,
+    /// Whether the node has created its groups, and has joined or has tried once.
+    pub has_attempted: bool,
+    /// The node from which this one has last taken the members and their facts, and when that began, until it is settled.
+    pub joined_through: Option<(NodeAddr, Duration)>,
+    /// The member that has last welcomed this node, until it is settled.
+    pub welcomed_by: Option<NodeAddr>,
+    pub settling: Settling,
+    /// What keeps this node from being settled, for the operator.
+    pub waits_for: Option<String>,
+    /// The task that asks other nodes until this one is settled.
+    pub asking: Option<Task>,
+    /// The keys of the seeds, and since when none of them is a member any more.
+    seeds: Box<[Nid]>,
+    pub seeds_lost: Option<Duration>,
+    advanced: Rc<Notify>,
     /// Why this node has just declared a peer dead, until the event follows.
     pub verdict: Cell<Option<(Nid, Evidence<Nid>)>>,
     /// How often each event happened to members, by its name and its cause.
@@ -128,6 +151,7 @@ impl MembershipState {
         let settings = &state.settings.membership;
         // Gossip compares clusters with the sender of each request, even before the membership actor has started.
         swim.expect_to_join(!settings.seeds.is_empty());
+        let remembers = state.returning.as_ref().is_some_and(|returning| !returning.members.is_empty());
         MembershipState {
             swim,
             started: false,
@@ -140,6 +164,15 @@ impl MembershipState {
             saved: (0, None),
             seed: None,
             join: Join::new(start_of(state)),
+            has_attempted: false,
+            joined_through: None,
+            welcomed_by: None,
+            settling: Settling::new(!settings.seeds.is_empty(), remembers),
+            waits_for: None,
+            asking: None,
+            seeds: settings.seeds.iter().map(|seed| NodeAddr::new(seed.host(), seed.port()).key()).collect(),
+            seeds_lost: None,
+            advanced: Rc::default(),
             verdict: Cell::default(),
             changes: RefCell::default(),
             due: BTreeMap::new(),
@@ -155,6 +188,27 @@ impl MembershipState {
             delivering: None,
             relays: Limiter::new(defaults::RELAYS),
             farewell: None,
+        }
+    }
+
+    /// Makes a change that tasks [wait](until) for.
+    pub(super) fn advance(&mut self, change: impl FnOnce(&mut MembershipState)) {
+        change(self);
+        self.advanced.notify_waiters();
+    }
+
+    /// Notes that this node is settled.
+    pub(super) fn settle(&mut self, now: Duration) {
+        self.settling.settle(now);
+        (self.joined_through, self.welcomed_by, self.waits_for, self.asking) = (None, None, None, None);
+        self.advance(|membership| membership.has_attempted = true);
+    }
+
+    /// Notes whether this node has lost its seeds.
+    pub(super) fn notice_lost_seeds(&mut self, now: Duration) {
+        let has_lost = self.swim.has_lost_seeds(&self.seeds);
+        if has_lost != self.seeds_lost.is_some() {
+            self.advance(|membership| membership.seeds_lost = has_lost.then_some(now));
         }
     }
 
@@ -361,7 +415,7 @@ impl MembershipState {
 
     /// Ends the tasks that call other nodes.
     pub(crate) fn end_tasks(&mut self) {
-        (self.joining, self.watching, self.delivering) = (None, None, None);
+        (self.joining, self.asking, self.watching, self.delivering) = (None, None, None, None);
     }
 
     /// Ends all activity: the timers, the tasks and the subscriptions.

@@ -15,6 +15,9 @@ use chinwag_protocol::{
 /// The methods of membership, which `local.gossip` has in addition to its own.
 pub(crate) const METHODS: [&str; 7] = ["changes", "facts", "listing", "news", "ping", "relay", "sync"];
 
+/// The method of `local.gossip` that answers whether a node is settled. Its request and its answer are plain values.
+pub(super) const SETTLED: &str = "settled";
+
 /// Why a request without the sender's address is rejected, where the address is required.
 pub(super) const NO_FROM: &str = "the message has no `from`";
 
