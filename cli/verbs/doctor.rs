@@ -1,6 +1,9 @@
 //! `chinwag doctor`: looks for what commonly goes wrong in a cluster, and says what to do about it.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use chinwag::{
     CallError, ErrorKind, Gid, NodeAddr, Remote, Value,
@@ -11,6 +14,7 @@ use chinwag::{
     protocol::{group::Group, identity::Nid, value::Object},
 };
 use clap::Args;
+use futures_util::{StreamExt as _, stream};
 
 use crate::{
     client::{Client, ConnectArgs, Failure, named, print, print_styled},
@@ -38,6 +42,13 @@ const CALLERS: usize = 3;
 /// How many members that count as gone are called, and how long they may take. Guesses: one that runs refuses at once.
 const MOST_GONE: usize = 64;
 const GONE: Duration = Duration::from_secs(1);
+
+/// Up to how many members each is asked to call every other one. In a larger cluster, they call those that have answered their probes only
+/// through others, up to as many calls. A guess: one or two rounds of calls.
+const MOST_PAIRED: usize = 12;
+
+/// How long such a call may take, including the way to its caller. A guess: more than a probe has.
+const LINK: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -79,6 +90,8 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     let members = cluster::members(&client).await?;
     about(&client, &members, &mut findings).await?;
     reachable(&client, &me, &members, &mut findings).await;
+    links(&client, &me, &members, &mut findings).await;
+    lifecycles(&client, &members, &mut findings).await;
     // the advice for a member that has failed does not help one that runs
     let others = shut_out(&client, &members, &mut findings).await;
     if others.len() == members.len() || others.iter().any(is_gone) {
@@ -188,6 +201,98 @@ async fn reachable(client: &Client, me: &NodeAddr, members: &[Member], findings:
     }
     if outcome.failed.is_empty() {
         findings.well(format!("other members reach the node at {me}, the address that it tells them"));
+    }
+}
+
+/// Whether there are two members that run, and of which one cannot call the other.
+async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mut Findings) {
+    let alive: Vec<&Member> = members.iter().filter(|member| member.status == "alive").collect();
+    let mut quick = client.of(client.node.clone());
+    quick.timeout = quick.timeout.min(LINK);
+    let is_small = alive.len() <= MOST_PAIRED;
+    let pairs: Vec<(&Member, &Member)> = match alive.len() {
+        // without a third member, a cut link looks like a member that hangs
+        0..=2 => return,
+        _ if is_small => alive.iter().flat_map(|from| alive.iter().map(|to| (*from, *to))).collect(),
+        _ => indirect_pairs(&quick, &alive).await,
+    };
+    let quick = &quick;
+    let calls = stream::iter(pairs.into_iter().filter(|(from, to)| from.sid != to.sid)).map(|(from, to)| async move {
+        let (get, sid) = (Remote::new("status", "get"), vec![Value::from("sid")]);
+        let (member, remote, arguments) = match from.node.is_same_node(me) {
+            true => (to, get, sid),
+            false => (from, Remote::new("comm", "send"), vec![sid.into(), get.on(to.node.clone()).to_value()]),
+        };
+        (from, to, quick.ask_member(&member.node, &remote, arguments).await.err())
+    });
+    let calls: Vec<_> = calls.buffered(cluster::CALLS).collect().await;
+    let failed = || calls.iter().filter_map(|(from, to, why)| Some((*from, *to, why.as_ref()?)));
+    // Other findings name a member that nobody reaches, and the calls of one that this node cannot ask show nothing.
+    let runs = |member: &Member| !is_small || calls.iter().any(|(_, to, why)| to.sid == member.sid && why.is_none());
+    let was_asked = |member: &Member| !failed().any(|(from, to, _)| from.node.is_same_node(me) && to.sid == member.sid);
+    let is_lost = |why: &CallError| {
+        matches!(why.kind, ErrorKind::Unreachable | ErrorKind::DeadlineExceeded | ErrorKind::Interrupted)
+    };
+    let cut: Vec<_> = failed().filter(|(from, to, why)| was_asked(from) && runs(to) && is_lost(why)).collect();
+    for (from, to, why) in &cut {
+        let (one, other) = (format!("{} at {}", from.sid, from.node), format!("{} at {}", to.sid, to.node));
+        let what = match cut.iter().any(|(back, forth, _)| back.sid == to.sid && forth.sid == from.sid) {
+            true if from.sid > to.sid => continue,
+            true => format!("{one} and {other} cannot reach each other, although other members reach both"),
+            false => format!("{one} cannot reach {other}, although other members do"),
+        };
+        findings.wrong(
+            what,
+            remedy_for_access(why).unwrap_or(
+                "Open the port in the firewalls between the two machines, and look at their routes. Gossip goes around the cut, but calls \
+                 and the messages of topics do not.",
+            ),
+        );
+    }
+}
+
+/// Returns the pairs of which the second has answered the last probe of the first only through other members.
+async fn indirect_pairs<'a>(client: &Client, alive: &[&'a Member]) -> Vec<(&'a Member, &'a Member)> {
+    let by_key: BTreeMap<Nid, &Member> = alive.iter().map(|member| (member.node.key(), *member)).collect();
+    let (targets, list) = (alive.iter().map(|member| member.target()).collect(), Remote::new("membership", "list"));
+    let (mut lists, mut pairs) = (std::pin::pin!(cluster::ask_each(client, targets, &list, &[])), Vec::new());
+    // each list is dropped as it arrives, because together they grow with the square of the cluster
+    while let Some((target, list)) = lists.next().await {
+        let entries = list.iter().filter_map(Value::as_object).flat_map(Object::iter);
+        let indirect = entries.filter(|(_, entry)| entry.get("indirect") == Some(&Value::Boolean(true)));
+        let pair = |(_, entry)| {
+            Some((*by_key.get(&target.node.key())?, *by_key.get(&NodeAddr::from_value(entry).ok()?.key())?))
+        };
+        pairs.extend(indirect.filter_map(pair));
+    }
+    pairs.sort_by_key(|(from, to)| (&from.sid, &to.sid));
+    pairs.truncate(MOST_PAIRED * MOST_PAIRED);
+    pairs
+}
+
+/// Whether members are still catching up. Those of earlier releases do not say.
+async fn lifecycles(client: &Client, members: &[Member], findings: &mut Findings) {
+    let mut quick = client.of(client.node.clone());
+    quick.timeout = quick.timeout.min(LINK);
+    let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
+    let (remote, arguments) = (Remote::new("status", "get"), ["lifecycle".into()]);
+    let mut answers = Outcome::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await.done;
+    answers.sort_by(|(one, _), (other, _)| one.sids.cmp(&other.sids));
+    for (target, lifecycle) in answers {
+        let Some(phase @ ("starting" | "catching up")) = lifecycle.get("phase").and_then(Value::as_str) else {
+            continue;
+        };
+        let parts = lifecycle.get("waitsFor").and_then(Value::as_object).into_iter().flat_map(Object::iter);
+        let waits: String =
+            parts.filter_map(|(part, text)| Some(format!("; {part} waits for {}", text.as_str()?))).collect();
+        findings.wrong(
+            format!("{} at {} is still {phase}{waits}", target.sids.join(", "), target.node),
+            format!(
+                "Start or reconnect what it waits for. If that is gone for ever, let the node go on without what was held there: \
+                 `chinwag call local status ready --connect {}`.",
+                target.node
+            ),
+        );
     }
 }
 

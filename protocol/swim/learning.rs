@@ -367,6 +367,7 @@ impl<P: PeerId> Swim<P> {
             return;
         };
         let member = &mut self.members[at];
+        member.indirect = false;
         if member.status().is_known() && !std::mem::replace(&mut member.answered, true) {
             self.reported -= 1;
             self.note_verified(&peer);

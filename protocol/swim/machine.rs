@@ -242,6 +242,11 @@ impl<P: PeerId> Swim<P> {
         self.find(peer).is_some_and(|member| member.status().is_known())
     }
 
+    /// Returns whether a member has answered this node's last probe only through others, as it does if the link between the two is cut.
+    pub fn answers_only_indirectly(&self, peer: &P) -> bool {
+        self.find(peer).is_some_and(|member| member.indirect && member.status().is_known())
+    }
+
     /// Returns since when a peer has been unreachable, failed, left or expelled, in whole seconds since this node's
     /// start.
     pub fn since(&self, peer: &P) -> Option<Duration> {
@@ -312,7 +317,7 @@ impl<P: PeerId> Swim<P> {
             (Status::Alive | Status::Suspect | Status::Left, Some(stated)) => {
                 supersedes((stated, Claim::Alive), (member.incarnation, member.claim))
             }
-            (Status::Alive, None) => !member.answered,
+            (Status::Alive, None) => !member.answered || member.indirect,
             (Status::Left, None) => false,
         }
     }

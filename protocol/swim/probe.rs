@@ -312,6 +312,9 @@ impl<P: PeerId> Swim<P> {
                 self.deny_farewell(now, &peer, asked_about_farewell);
                 self.heard(now, via, &stated, true);
                 self.heard_behind(now, peer, false);
+                if let Ok(at) = self.position(&peer) {
+                    self.members[at].indirect = true;
+                }
                 return;
             }
             (Outcome::Unreachable(stated), Some(via)) => self.heard(now, via, &stated, true),

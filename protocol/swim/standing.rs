@@ -169,6 +169,8 @@ pub(super) struct Member<P> {
     pub(super) unannounced: bool,
     /// Whether this node asks it when its turn comes.
     pub(super) waits: bool,
+    /// Whether it has answered the last probe only through a relay, and nothing directly since.
+    pub(super) indirect: bool,
     /// Whether it has been probed in the present pass over the members.
     pub(super) visited: bool,
     /// The time at which it was removed, became unreachable, was last told that it is removed, or was last asked about a
@@ -195,6 +197,7 @@ impl<P> Member<P> {
             inquire: false,
             unannounced: false,
             waits: false,
+            indirect: false,
             visited: false,
             second: 0,
             ahead: 0,

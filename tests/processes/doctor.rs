@@ -114,6 +114,41 @@ fn members_that_see_different_groups_are_found() {
 }
 
 #[test]
+fn two_members_that_cannot_reach_each_other_are_named_until_the_link_has_healed() {
+    let first = Process::start(&["--port", "0"]);
+    let at = first.node.to_string();
+    let [one, other] = [(); 2].map(|()| Process::start(&["--port", "0", "--chaos", "--join", &at]));
+    let cut = |from: &Process, to: &[&Process]| {
+        let cut: Vec<_> = to.iter().map(|to| &to.node).collect();
+        let faults = serde_json::json!({ "cut": cut }).to_string();
+        let set = run(&["call", "local", "chaos", "set", &faults, "--connect", &from.node.to_string()]);
+        assert!(set.status.success(), "{}", text(&set.stderr));
+    };
+    let mut pair = [&one, &other];
+    pair.sort_by_key(|process| process.node.sid().to_string());
+    let [one_is, other_is] = pair.map(|process| format!("{} at {}", process.node.sid(), process.node));
+    is_well(&at);
+    cut(pair[1], &[pair[0]]);
+    finds(&first, &at, &format!("{other_is} cannot reach {one_is}"), "firewalls");
+    cut(pair[0], &[pair[1]]);
+    finds(&first, &at, &format!("{one_is} and {other_is} cannot reach each other"), "firewalls");
+    pair.iter().for_each(|process| cut(process, &[]));
+    is_well(&at);
+}
+
+#[test]
+fn a_node_that_waits_for_a_silent_seed_is_found_and_the_advice_works() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let seed = silent.local_addr().unwrap().to_string();
+    let node = Process::start(&["--port", "0", "--join", &seed]);
+    let at = node.node.to_string();
+    let advice = format!("call local status ready --connect {at}");
+    finds(&node, &at, &format!("membership waits for the seed {seed}, which does not answer"), &advice);
+    assert_eq!(typed(&advice, 80).code, Some(0));
+    is_well(&at);
+}
+
+#[test]
 fn limits_that_are_too_low_or_reached_are_found() {
     let folder = std::env::temp_dir().join(format!("chinwag-doctor-{}", std::process::id()));
     fs::create_dir_all(&folder).unwrap();

@@ -2,7 +2,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use chinwag::actors::settings::Settings;
+use chinwag::{Gid, actors::settings::Settings};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation, scenario::Scenario};
 
 /// Nodes with membership at its default pace, on a network with a latency of 5 ms.
@@ -230,4 +230,32 @@ fn a_forged_message_does_not_displace_the_real_one_with_its_number() {
         496, "do": "tell", "node": 0}, {"at": 580, "do": "lie", "node": 9, "seed": 12463839746209356234}, {"at": 613, "do":
         "tell", "node": 0}, {"at": 1191, "do": "tell", "node": 9}]}"#,
     );
+}
+
+#[test]
+fn members_list_each_other_as_indirect_while_the_link_between_them_is_cut() {
+    let result = network(1, 4).run(|net| async move {
+        let indirect = async || {
+            let mut pairs = Vec::new();
+            for node in 0..4 {
+                let list = net.node(node).call(Gid::local(), "membership", "list", Vec::new()).await;
+                let list = list.unwrap().into_value();
+                let is_indirect =
+                    |other: &usize| list.get(net.addr(*other).sid().as_str()).unwrap().get("indirect").is_some();
+                pairs.extend((0..4).filter(is_indirect).map(|other| (node, other)));
+            }
+            pairs
+        };
+        net.advance(seconds(10)).await;
+        assert_eq!(indirect().await, []);
+        net.cut(1, 2);
+        net.cut(2, 1);
+        net.advance(seconds(10)).await;
+        assert_eq!(indirect().await, [(1, 2), (2, 1)]);
+        assert!(see(&net, 0..4, &[0, 1, 2, 3]).await);
+        net.heal();
+        net.advance(seconds(10)).await;
+        assert_eq!(indirect().await, []);
+    });
+    result.unwrap();
 }

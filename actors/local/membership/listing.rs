@@ -45,6 +45,9 @@ impl Membership {
                 if let Some(took) = facts.round_trip_of(&nid) {
                     entry.insert("rtt", took.as_secs_f64() * 1_000.0);
                 }
+                if membership.swim.answers_only_indirectly(&nid) {
+                    entry.insert("indirect", true);
+                }
                 let tags: Object =
                     known.members.get(&nid).into_iter().flat_map(|facts| tags(facts)).map(cloned).collect();
                 tag_bytes += tags.memory_bytes();
