@@ -14,6 +14,7 @@
 //! | tags that were set, and services that were put permanently | |
 //! | the shared values of each group | they survive a restart of all members |
 //! | the gossip that it has performed, per group | it performs nothing twice, and then what it missed |
+//! | after a clean stop, the rumors that it has not begun, and its own that no other member may have | it performs and spreads them |
 //!
 //! # What holds
 //!
@@ -25,12 +26,13 @@
 //!
 //! # What is not here
 //!
-//! Files and threads: the library has them. Rumors that the node holds for others: it asks its peers for them again.
+//! Files and threads: the library has them. Rumors of other origins that the node holds for others: it asks its peers for them again.
 
 mod entry;
 mod file;
 mod memory;
 mod recorder;
+mod rumors;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -41,4 +43,5 @@ pub use file::MAX_FILE_BYTES;
 pub use file::{Contents, FILE_VERSION, FileError, append, apply, create, read};
 pub use memory::{Memory, RESERVED_LIVES, Service};
 pub use recorder::Recorder;
+pub use rumors::{LeftRumor, Purpose, read_rumors};
 pub use values::read_values;

@@ -8,6 +8,7 @@ use std::{
 use super::{
     entry::{self, Change, Entry},
     memory::{Memory, RESERVED_LIVES, Service},
+    rumors::{self, LeftRumor},
     values,
 };
 use crate::{
@@ -90,9 +91,10 @@ impl Recorder {
         }
     }
 
-    /// Records the present life of the node, and reserves the next ones when it has used up those that are reserved.
+    /// Records the present life of the node, and reserves the next ones when it has used up those that are reserved, or has given
+    /// up a life that came from a clock that was far ahead.
     pub fn life(&mut self, life: u64) {
-        if life > self.reserved {
+        if life > self.reserved || life.saturating_add(RESERVED_LIVES) < self.reserved {
             self.reserved = life.saturating_add(RESERVED_LIVES);
             self.push(&Entry::Life(self.reserved));
         }
@@ -242,6 +244,19 @@ impl Recorder {
                 self.push(&Entry::Entered { gid: gid.clone(), numbered, opaque });
             }
         }
+    }
+
+    /// Records a rumor that the node `me` leaves to its next process.
+    ///
+    /// # Errors
+    /// [`EncodeError`] if its text is too long. Nothing has changed then.
+    pub fn leave_rumor(&mut self, me: &NodeAddr, left: &LeftRumor) -> Result<(), EncodeError> {
+        rumors::change(me, left).map(|change| self.take_in(change))
+    }
+
+    /// Removes a rumor that a process has left.
+    pub fn remove_rumor(&mut self, number: u64) {
+        self.remove(rumors::key(number));
     }
 
     /// Records the shared values of a group.

@@ -478,12 +478,12 @@ pub(super) fn answer_to_value(gid: &Gid, me: &NodeAddr, answer: &Answer<Nid, Sha
 }
 
 /// Returns a rumor as the answer to a pull has it.
-pub(super) fn write_whole(gid: &Gid, me: &NodeAddr, rumor: &Rumor<Nid, Shared>) -> Value {
+pub(crate) fn write_whole(gid: &Gid, me: &NodeAddr, rumor: &Rumor<Nid, Shared>) -> Value {
     Value::Object(push(gid, Some(me), rumor, true, Object::new()))
 }
 
 /// Reads a rumor in the answer to a pull.
-pub(super) fn read_whole(message: &Value) -> Result<Rumor<Nid, Shared>, CallError> {
+pub(crate) fn read_whole(message: &Value) -> Result<Rumor<Nid, Shared>, CallError> {
     rumor(message, message.get("chinwag").map(part_of_object::<Ours>).transpose()?.unwrap_or_default())
 }
 

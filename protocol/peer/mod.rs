@@ -37,6 +37,7 @@ pub use bundle::Bundle;
 pub use facts::{changes_to_value, read_changes};
 pub use fields::MAX_HEARD;
 pub use gossip::{Gossip, Message, Shared, answer_of_failure, failed};
+pub(crate) use gossip::{read_whole, write_whole};
 pub use membership::{
     Compared, Entry, Listed, Listing, MAX_GROUPS, Part, Ping, Place, Pong, Relay, Relayed, Sync, read_news,
 };

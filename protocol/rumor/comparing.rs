@@ -35,13 +35,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let after = interval.mul_f64(turn.chance.random_range(0.9..1.1));
         self.set_tick(turn, after);
         self.expire(turn.now);
+        self.expire_history(turn);
         if let Some(doubts) = self.doubts() {
             doubts.tick(micros(turn.now));
         }
         match self.stage {
             Stage::Outside => self.enter(turn, None),
-            Stage::Entering(_) => return,
-            Stage::Inside => {}
+            Stage::Entering(_) | Stage::Inside => {}
         }
         let is_recent = micros(turn.now).saturating_sub(self.pace.compared) < micros(self.tick_length() * STREAM_TICKS);
         if stretch > 1 || !self.has_entered() || is_recent && self.is_streaming(turn.now) {

@@ -134,8 +134,8 @@ pub struct GossipConfig {
     pub replay: bool,
     /// The time that a node may take to learn the history before it enters. From 1 ms; default 1 s.
     ///
-    /// Afterwards the node enters with what it knows: it misses nothing that is started later, but may perform an older
-    /// rumor. An operator waits for the entry. Guessed.
+    /// Afterwards the node takes part and asks on: it misses nothing that is started later, and tells older rumors by their
+    /// age. An operator waits for the entry. Guessed.
     pub entry_time: Duration,
     /// The time for an entry while no peer has answered or is known to be alive. From 1 ms; default 300 ms.
     ///

@@ -1,4 +1,13 @@
-//! Entering a group: a newcomer learns the history, so that it does not perform earlier rumors.
+//! Entering a group: a newcomer tells the rumors that are due to it from earlier ones.
+//!
+//! | a rumor is earlier if | because |
+//! |---|---|
+//! | its age shows that it is older than the node's time in the group | an age is never too high |
+//! | it is in a history that came before the node promised to perform all further rumors | an origin numbers its rumors in order |
+//! | it is in a history that came later, and is older than the promise | the same |
+//!
+//! Ages need no answer from any peer, so silence never counts as an empty history. They can leave out time in transit, which the
+//! histories and [`Transits`](super::Transits) make up for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -7,7 +16,8 @@ use std::time::Duration;
 
 use super::choice::following;
 use super::gossip::Gossip;
-use super::message::{Answer, Content, History, Id, Request};
+use super::message::{Answer, Content, History, Id, Request, Rumor};
+use super::seen::Birth;
 use super::stage::{Candidate, Earlier, Entering, Open, Stage};
 use super::turn::Turn;
 use super::{Output, Timer, Token, micros};
@@ -30,7 +40,68 @@ const PAGES: usize = 4;
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether this node has entered, so that it performs, pulls and compares rumors.
     pub fn has_entered(&self) -> bool {
-        matches!(self.stage, Stage::Inside)
+        match &self.stage {
+            Stage::Outside => false,
+            Stage::Entering(entering) => entering.is_overdue,
+            Stage::Inside => true,
+        }
+    }
+
+    /// Notes that a newcomer has come into the group only now, and not at the start of its process.
+    pub fn comes_at(&mut self, now: Duration) {
+        if let Some(entry) = self.entry.as_mut().filter(|entry| entry.promised == Birth::MAX) {
+            entry.came = micros(now);
+        }
+    }
+
+    /// Makes a node that is alone in the group perform every rumor that is started from now on, also among members that it meets later.
+    pub fn promise(&mut self, now: Duration) {
+        if let Some(entry) = self.entry.as_mut().filter(|_| matches!(self.stage, Stage::Outside)) {
+            entry.promised = entry.promised.min(micros(now));
+        }
+    }
+
+    /// Returns whether a rumor was started before this node entered the group.
+    pub(super) fn is_from_before_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
+        let Some(entry) = &self.entry else { return false };
+        let covers = |history: &Option<Box<Earlier<P>>>, slack: Birth| {
+            history.as_ref().is_some_and(|history| {
+                born <= entry.promised.saturating_add(slack) && history.covers(&rumor.id, rumor.former)
+            })
+        };
+        // News can be performed at any age. Births are known to within the time of transit, and a member that tells the history can lie.
+        (born < entry.came && !rumor.urgency.is_calm())
+            || covers(&entry.earlier, 2 * micros(self.config.transit))
+            || covers(&entry.belated, 0)
+    }
+
+    /// Adds a rumor from before the entry to the history, and with it those that its origin started before it.
+    pub(super) fn add_to_history(&mut self, now: Duration, id: &Id<P>) {
+        let until = micros(now + self.memory_lasts());
+        if let (&Id::Numbered { origin, incarnation, .. }, Some(entry)) = (id, &mut self.entry) {
+            let earlier = entry.earlier.get_or_insert_with(|| Box::new(Earlier { until, ..Earlier::default() }));
+            earlier.add(id.clone(), &self.config);
+            self.seen.note_life((origin, incarnation));
+        }
+    }
+
+    /// Drops the part of the history that is of no more use.
+    pub(super) fn expire_history(&mut self, turn: &Turn<'_, P, M>) {
+        let (now, lasts) = (micros(turn.now), micros(self.memory_lasts()));
+        let keeps = |origin, incarnation, sequence| {
+            let (highest, last) =
+                (self.seen.highest(origin, incarnation), Id::Numbered { origin, incarnation, sequence });
+            // a lower number that has come may show that the history was made up
+            turn.view.life(origin) == Some(incarnation)
+                && (highest == 0 || highest > sequence && !self.seen.is_marked(&last))
+        };
+        self.entry.take_if(|entry| {
+            for history in [&mut entry.earlier, &mut entry.belated] {
+                history.take_if(|history| !history.expire(now, lasts, keeps));
+            }
+            let is_empty = entry.earlier.is_none() && entry.belated.is_none();
+            is_empty && matches!(self.stage, Stage::Inside) && now > entry.promised.saturating_add(lasts)
+        });
     }
 
     /// Begins to enter the group, if the node has not entered and there are other members.
@@ -42,6 +113,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         match &mut self.stage {
             Stage::Inside => turn.out.push(Output::Entered),
             Stage::Entering(entering) => {
+                if entering.is_overdue {
+                    turn.out.push(Output::Entered);
+                }
                 let Some(peer) = through else { return };
                 entering.alive = true;
                 if entering.candidates.iter().any(|candidate| candidate.peer == peer) {
@@ -66,6 +140,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.stage = Stage::Entering(Box::new(Entering {
                     begun: micros(turn.now),
                     alive: through.is_some(),
+                    is_overdue: false,
                     candidates,
                     asked: 0,
                     open: Vec::new(),
@@ -151,17 +226,24 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         true
     }
 
-    /// Asks silent peers again, and further peers, while there is time.
+    /// Asks silent peers again, and further peers. Once the time for the entry is over, it asks ever more rarely.
     pub(super) fn entry_timer(&mut self, turn: &mut Turn<'_, P, M>) {
         let Stage::Entering(entering) = &mut self.stage else { return };
         let limit =
             if entering.alive { self.config.entry_time } else { self.config.entry_silence.min(self.config.entry_time) };
-        let left = micros(limit) - (micros(turn.now) - entering.begun);
-        if left <= 0 {
+        let spent = Duration::from_micros((micros(turn.now) - entering.begun).unsigned_abs());
+        if spent >= limit && !entering.is_overdue {
+            entering.is_overdue = true;
+            let earlier = std::mem::take(&mut entering.earlier);
+            turn.out.push(Output::Timer { after: self.config.entry_time, timer: Timer::Entry });
+            return self.take_part(turn, earlier);
+        }
+        if entering.is_overdue && spent > self.config.retained_age {
+            // no rumor from before the entry is left
             return self.finish_entry(turn);
         }
         let silent: Vec<usize> = (0..entering.asked).filter(|at| !entering.candidates[*at].done).collect();
-        let after = self.entry_round().min(Duration::from_micros(left.unsigned_abs()));
+        let after = if entering.is_overdue { spent } else { self.entry_round().min(limit - spent) };
         turn.out.push(Output::Timer { after, timer: Timer::Entry });
         for at in silent {
             self.ask_for_history(at, turn.out);
@@ -178,17 +260,27 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.entered(turn, earlier);
     }
 
-    fn entered(&mut self, turn: &mut Turn<'_, P, M>, mut earlier: Earlier<P>) {
+    fn entered(&mut self, turn: &mut Turn<'_, P, M>, history: Earlier<P>) {
         self.stage = Stage::Inside;
-        if earlier.size() != (0, 0) {
-            earlier.entered = micros(turn.now);
-            earlier.until = micros(turn.now) + micros(self.config.retained_age) + 2 * micros(self.config.transit);
-            self.seen.note_earlier(micros(turn.now), earlier.lives.keys().copied(), &earlier.opaque);
-            self.earlier = Some(Box::new(earlier));
+        self.take_part(turn, history);
+    }
+
+    /// Takes in a history, and performs, pulls and compares from now on.
+    fn take_part(&mut self, turn: &mut Turn<'_, P, M>, history: Earlier<P>) {
+        let (now, until) = (micros(turn.now), micros(turn.now + self.memory_lasts()));
+        if let Some(entry) = self.entry.as_mut().filter(|_| history.size() != (0, 0)) {
+            let is_belated = entry.promised < now;
+            if !is_belated {
+                self.seen.note_earlier(now, history.lives.keys().copied(), &history.opaque);
+            }
+            let known = if is_belated { &mut entry.belated } else { &mut entry.earlier }.get_or_insert_default();
+            known.until = until;
+            known.merge(history, &self.config);
         }
+        self.entry.iter_mut().for_each(|entry| entry.promised = entry.promised.min(now));
         turn.out.push(Output::Entered);
         // A node that asks for replay has not asked for the history.
-        if self.earlier.is_none() && self.store.len() == 0 && !self.config.replay {
+        if self.histories().next().is_none() && self.store.len() == 0 && !self.config.replay {
             self.rest(turn);
         } else {
             self.wake(turn);
@@ -196,10 +288,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns a page of the history for a newcomer.
-    pub(super) fn history(&self, newcomer: Option<P>, after: Option<&Id<P>>, now: Duration) -> History<P> {
+    pub(super) fn history(&self, turn: &Turn<'_, P, M>, newcomer: Option<P>, after: Option<&Id<P>>) -> History<P> {
         let limit = self.config.page.max(1).saturating_mul(PAGES);
-        // older rumors are rejected everywhere
-        let oldest = micros(now) - micros(self.config.retained_age) - 2 * micros(self.config.transit);
+        // Older rumors are rejected everywhere. A newcomer still needs their numbers if their origin can send more.
+        let oldest = micros(turn.now) - micros(self.memory_lasts());
+        let matters = |(origin, life), youngest| youngest >= oldest || turn.view.life(origin) == Some(life);
         let mut ids: Vec<Id<P>> = Vec::new();
         let (lives, opaque) = match after {
             None => (Some(Bound::Unbounded), Bound::Unbounded),
@@ -215,8 +308,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 let last = first.entry(key).or_insert(sequence);
                 *last = sequence.max(*last);
             };
-            self.seen.lives_after(from, oldest).take(limit + 1).for_each(|(key, sequence)| add(key, sequence));
-            if let Some(earlier) = &self.earlier {
+            self.seen.lives_after(from, matters).take(limit + 1).for_each(|(key, sequence)| add(key, sequence));
+            for earlier in self.histories() {
                 let range = earlier.lives.range((from, Bound::Unbounded)).take(limit + 1);
                 range.for_each(|(key, sequence)| add(*key, *sequence));
             }
@@ -237,7 +330,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if ids.len() <= limit {
             let mut first: BTreeSet<Arc<str>> =
                 self.seen.opaque_after(opaque.as_ref()).take(limit + 1).cloned().collect();
-            if let Some(earlier) = &self.earlier {
+            for earlier in self.histories() {
                 let range = earlier.opaque.range::<str, _>((opaque.as_ref().map(|text| &**text), Bound::Unbounded));
                 first.extend(range.take(limit + 1).cloned());
             }
@@ -246,6 +339,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let more = ids.len() > limit;
         ids.truncate(limit);
         let incarnation = newcomer.and_then(|newcomer| self.seen.latest(newcomer));
-        History { entered: self.has_entered(), incarnation, ids, more }
+        History { entered: matches!(self.stage, Stage::Inside), incarnation, ids, more }
     }
 }

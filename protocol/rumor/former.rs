@@ -20,12 +20,14 @@ impl<P: Copy + Ord> Former<P> {
         now > self.until
     }
 
-    /// Returns whether the former process started this rumor.
-    pub(super) fn started(&self, me: P, id: &Id<P>) -> bool {
-        matches!(id, Id::Numbered { origin, incarnation, .. } if *origin == me && *incarnation <= self.life)
+    /// Returns whether the former process started this rumor. The present life can be the earlier one, if a clock was far ahead.
+    pub(super) fn started(&self, (me, present): (P, u64), id: &Id<P>) -> bool {
+        matches!(*id, Id::Numbered { origin, incarnation, .. }
+            if origin == me && incarnation <= self.life && incarnation != present)
     }
+
     /// Returns whether the former process has performed this rumor.
-    pub(super) fn performed(&self, me: P, id: &Id<P>) -> bool {
+    pub(super) fn performed(&self, me: (P, u64), id: &Id<P>) -> bool {
         self.started(me, id) || self.seen.is_marked(id)
     }
 }

@@ -13,7 +13,7 @@ use super::{
     micros,
     pace::Pace,
     seen::{Birth, Seen},
-    stage::{Earlier, Stage},
+    stage::{Earlier, Entry, Stage},
     store::{Held, Source, Store},
     traffic::{Queue, QueuedRumor, Traffic},
     turn::Turn,
@@ -47,8 +47,8 @@ pub struct Gossip<P, M> {
     /// The rumors that wait and the requests under way, or `None` at rest, so that an idle node is small.
     pub(super) traffic: Option<Box<Traffic<P>>>,
     pub(super) stage: Stage<P>,
-    /// The history from before this node entered, until no peer can send any of it.
-    pub(super) earlier: Option<Box<Earlier<P>>>,
+    /// What tells the rumors from before this node entered, until no peer can send any of them.
+    pub(super) entry: Option<Box<Entry<P>>>,
     /// What the former process of this node has performed, until no peer can send any of it.
     pub(super) former: Option<Box<Former<P>>>,
     pub(super) pace: Pace,
@@ -81,7 +81,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     ///
     /// The node is in the group from its beginning, so it performs every rumor that it receives.
     pub fn new(me: P, incarnation: u64, config: Arc<GossipConfig>) -> Self {
-        Gossip { stage: Stage::Inside, ..Gossip::newcomer(me, incarnation, config) }
+        Gossip { stage: Stage::Inside, entry: None, ..Gossip::newcomer(me, incarnation, config) }
     }
 
     /// Creates the gossip of a node that joins a group which may have existed before. The node has to
@@ -100,7 +100,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             store: Store::default(),
             traffic: None,
             stage: Stage::Outside,
-            earlier: None,
+            entry: Some(Box::new(Entry { came: 0, promised: Birth::MAX, earlier: None, belated: None })),
             former: None,
             pace: Pace::default(),
             calm_due: Birth::MIN,
@@ -124,9 +124,22 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Rumors that were started before keep their ids. A rumor that a peer rejects as [`Answer::Stale`] is started
     /// again.
     pub fn raise(&mut self, now: Duration, incarnation: u64) {
-        if incarnation <= self.incarnation || incarnation > MOST {
-            return;
+        if incarnation > self.incarnation && incarnation <= MOST {
+            self.continue_in(now, incarnation);
         }
+    }
+
+    /// Continues in an earlier life, because the present one comes from a clock that was far ahead. Drops the own rumors of the present
+    /// life, which no peer believes.
+    pub fn lower(&mut self, now: Duration, incarnation: u64) {
+        if incarnation < self.incarnation {
+            let own: Vec<_> = self.store.between(None, None).filter(|id| self.is_own(id)).cloned().collect();
+            own.iter().for_each(|id| drop(self.store.remove(id)));
+            self.continue_in(now, incarnation);
+        }
+    }
+
+    fn continue_in(&mut self, now: Duration, incarnation: u64) {
         if self.sequence > 0 {
             self.seen.mark_own(self.me, self.incarnation, self.sequence, micros(now), &self.config);
         }
@@ -333,7 +346,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Request::Pull(ids) => self.supply(turn, &ids),
             Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
             Request::Compare { after, .. } => Answer::Differs(self.store.page(after, self.config.page)),
-            Request::Enter { after } => Answer::Seen(self.history(from, after.as_ref(), turn.now)),
+            Request::Enter { after } => Answer::Seen(self.history(turn, from, after.as_ref())),
         };
         self.work(turn);
         answer
@@ -388,7 +401,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns how much is held, remembered and under way.
     pub fn load(&self) -> Load {
         let (lives, stretches, opaque_ids) = self.seen.size();
-        let (earlier_lives, earlier_opaque) = self.earlier.as_ref().map_or((0, 0), |earlier| earlier.size());
+        let (earlier_lives, earlier_opaque) = self.histories().map(Earlier::size).max().unwrap_or_default();
         let traffic = self.traffic.as_deref();
         Load {
             retained: self.store.len(),
@@ -414,7 +427,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether this rumor has been seen, or was started before this node entered the group.
     pub fn knows(&self, id: &Id<P>) -> bool {
-        self.has_seen(id) || self.earlier.as_ref().is_some_and(|earlier| earlier.covers(id, None))
+        self.has_seen(id) || self.earlier().is_some_and(|earlier| earlier.covers(id, None))
     }
 
     /// Asks the origin of a rumor for it, and compares once per tick again. Returns whether this node lacks the rumor.
@@ -443,12 +456,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = micros(now);
         self.store.expire(now - micros(self.config.retained_age), now - micros(self.config.age_limit(Urgency::Calm)));
         self.seen.expire(now, &self.config);
-        if self.earlier.as_ref().is_some_and(|earlier| earlier.is_over(now)) {
-            self.earlier = None;
-        }
         if self.former.as_ref().is_some_and(|former| former.is_over(now)) {
             self.former = None;
         }
+    }
+
+    /// Returns the history from before this node entered.
+    pub(super) fn earlier(&self) -> Option<&Earlier<P>> {
+        self.entry.as_ref()?.earlier.as_deref()
+    }
+
+    /// Iterates over that history, and over one that came later.
+    pub(super) fn histories(&self) -> impl Iterator<Item = &Earlier<P>> {
+        self.entry.iter().flat_map(|entry| [&entry.earlier, &entry.belated]).filter_map(Option::as_deref)
     }
 
     pub(super) fn traffic_mut(&mut self) -> &mut Traffic<P> {

@@ -34,6 +34,9 @@
 //! offers for a multiple of the time that the peers took to answer, at most for a tick, and it compares less often. A request costs as much
 //! as dozens of messages, so this trades some latency for the rate.
 //!
+//! *No rumor waits for a [silent](View::is_silent) peer.* Such a peer is drawn like any other, but gets only an offer, and only one at a
+//! time. An origin pushes to a further random peer in its place.
+//!
 //! *Calm rumors are sent together.* A rumor that [can wait](Urgency::Calm) is passed on at once after a silence. Those
 //! that come soon after it wait for [`GossipConfig::calm_interval`], and are then offered together. A node therefore
 //! sends no more than a few requests a second for calm rumors, however many there are.
@@ -60,10 +63,9 @@
 //! the group asks up to eight members, the next ones on the ring, for the history: the highest sequence per origin and
 //! life, and the opaque ids. These rumors are older than the entry. The node still obtains and holds them for others,
 //! but performs them only if the rumor or the group asks for [replay](Manner::replay). The history of one member that
-//! has entered is enough; if all are new, so is the group. This is decided by numbers and not by clocks: an origin
-//! numbers its rumors in the order in which it starts them. While a node enters, it performs what is pushed, because
-//! only young rumors are pushed. An entry is bounded in time ([`GossipConfig::entry_time`]), so a node without answers
-//! enters with what it knows.
+//! has entered is enough. Members that are new, silent or cut off cannot tell all of it, so a rumor also counts as earlier if its
+//! [age](Rumor::age) exceeds the node's time in the group. Neither rule compares clocks. While a node enters, it performs what is
+//! pushed, because only young rumors are pushed. After [`GossipConfig::entry_time`], a node without answers takes part and asks on.
 //!
 //! *A node that remembers resumes.* It stores what it has seen ([`Gossip::take_changes`]), and after a restart it is still
 //! in the group ([`Gossip::resume`]): it performs what it missed, and nothing that it performed before.
@@ -156,6 +158,7 @@ mod doubts;
 mod entering;
 mod former;
 mod gossip;
+mod intake;
 mod message;
 mod names;
 mod order;
@@ -170,6 +173,7 @@ mod stored;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod transit;
 mod turn;
 mod verifying;
 mod wants;
@@ -177,10 +181,12 @@ mod window;
 
 pub use config::GossipConfig;
 pub use gossip::{Gossip, Memory};
+pub use intake::Intake;
 pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};
 pub use order::{Arrival, Order, Place, Step};
 pub use receiving::MAX_OPAQUE_ID;
 pub use stored::{Remembered, SeenChange, SeenLife, SeenStretch};
+pub use transit::Transits;
 pub use window::{Progress, Window};
 
 #[allow(deprecated, reason = "programs still use it")]
@@ -205,6 +211,11 @@ pub trait View<P> {
 
     /// Returns whether this peer is a node of the JavaScript reference, which understands no request but `Push`.
     fn is_reference(&self, _peer: P) -> bool {
+        false
+    }
+
+    /// Returns whether the last request to this peer got no answer in time. No rumor then waits for it.
+    fn is_silent(&self, _peer: P) -> bool {
         false
     }
 
@@ -258,6 +269,9 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn is_reference(&self, peer: P) -> bool {
         (**self).is_reference(peer)
+    }
+    fn is_silent(&self, peer: P) -> bool {
+        (**self).is_silent(peer)
     }
     fn can_ask(&self, origin: P) -> bool {
         (**self).can_ask(origin)

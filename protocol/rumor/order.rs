@@ -8,12 +8,13 @@
 //! ```
 //!
 //! A rumor names its predecessor ([`Place`]), because the numbers of an origin have holes: the news of membership use them, too, and
-//! need no order. While an origin is cut off, its missing rumor may still come, so the later ones wait for as long as rumors are retained.
+//! need no order. If the former process of the member has performed the predecessor, the rumor waits for the last one that this process
+//! left out. While an origin is cut off, its missing rumor may still come, so the later ones wait for as long as rumors are retained.
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
-use super::{GossipConfig, Id};
-use crate::life::MOST;
+use super::{Content, Gossip, GossipConfig, Id};
+use crate::{life::MOST, peer_id::PeerId};
 
 /// How often an origin has to deny a rumor until it counts as lost. A guess: comparisons find a rumor within as many ticks if any member
 /// holds it.
@@ -80,7 +81,8 @@ pub enum Step<T> {
 pub struct Order<P, T> {
     /// By life and sequence. No origin is without one.
     held: BTreeMap<P, Held<T>>,
-    done: BTreeMap<P, Done>,
+    /// By origin and life. Lives have no order among them, because rumors of an earlier one can come at any time.
+    done: BTreeMap<(P, u64), Done>,
     count: usize,
     bytes: usize,
 }
@@ -93,14 +95,62 @@ struct Held<T> {
     denials: u8,
 }
 
-/// How far the rumors of an origin have been performed.
+/// How far the rumors of one life of an origin have been performed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Done {
-    life: u64,
     /// The number of the next message, if it is known.
     number: Option<u64>,
     /// The rumors up to this sequence that have not come yet were reported as lost.
     lost: u64,
+}
+
+/// What a member knows of the rumors that do not wait in its [`Order`].
+trait Past<P> {
+    /// Whether the member has seen a rumor, or has entered the group after it.
+    fn knows(&self, id: &Id<P>) -> bool;
+
+    /// If this process does not have to perform a rumor, returns the sequence of the last one before it that it has to, or 0.
+    fn spared(&self, _id: &Id<P>) -> Option<u64> {
+        None
+    }
+
+    /// Whether a rumor that is lost was sent to a group with this member.
+    fn was_due(&self, _id: &Id<P>) -> bool {
+        true
+    }
+
+    /// Notes that the member waits for no rumor of a life up to this sequence.
+    fn pass(&mut self, _life: (P, u64), _sequence: u64) {}
+}
+
+struct Known<F>(F);
+
+impl<P, F: Fn(&Id<P>) -> bool> Past<P> for Known<F> {
+    fn knows(&self, id: &Id<P>) -> bool {
+        self.0(id)
+    }
+}
+
+impl<P: PeerId, M: Content> Past<P> for Gossip<P, M> {
+    fn knows(&self, id: &Id<P>) -> bool {
+        Gossip::knows(self, id)
+    }
+
+    fn spared(&self, id: &Id<P>) -> Option<u64> {
+        let Id::Numbered { origin, incarnation, sequence } = *id else { return None };
+        match self.former.as_ref().filter(|former| former.seen.is_marked(id)) {
+            Some(former) => Some(former.seen.unmarked_below((origin, incarnation), sequence)),
+            None => self.earlier().filter(|earlier| earlier.covers(id, None)).map(|_| 0),
+        }
+    }
+
+    fn was_due(&self, id: &Id<P>) -> bool {
+        !self.histories().any(|history| history.covers(id, None))
+    }
+
+    fn pass(&mut self, life: (P, u64), sequence: u64) {
+        self.seen.pass(life, sequence);
+    }
 }
 
 impl<P, T> Default for Order<P, T> {
@@ -128,9 +178,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
 
     /// Notes that a rumor without a place was performed, such as one that a node of an earlier release has passed on.
     pub fn passed(&mut self, origin: P) {
-        if let Some(done) = self.done.get_mut(&origin) {
-            done.number = None;
-        }
+        self.done.range_mut((origin, 0)..=(origin, u64::MAX)).for_each(|(_, done)| done.number = None);
     }
 
     /// Returns the origins whose rumors wait.
@@ -147,13 +195,37 @@ impl<P: Copy + Ord, T> Order<P, T> {
         config: &GossipConfig,
         is_known: impl Fn(&Id<P>) -> bool,
     ) -> Option<Step<T>> {
+        self.step(now, origin, config, &mut Known(is_known))
+    }
+
+    /// Does the same for the member with this machine. The order then also holds across a restart, and a gap stays final after one.
+    pub fn next_of<M: Content>(
+        &mut self,
+        now: Duration,
+        origin: P,
+        config: &GossipConfig,
+        machine: &mut Gossip<P, M>,
+    ) -> Option<Step<T>>
+    where
+        P: PeerId,
+    {
+        self.step(now, origin, config, machine)
+    }
+
+    fn step(&mut self, now: Duration, origin: P, config: &GossipConfig, past: &mut impl Past<P>) -> Option<Step<T>> {
         loop {
             let held = self.held.get_mut(&origin)?;
             let mut first = held.rumors.first_entry()?;
-            let ((life, sequence), Place { previous, number, .. }) = (*first.key(), first.get().place);
-            let is_known = |sequence| is_known(&Id::Numbered { origin, incarnation: life, sequence });
-            let known = self.done.get(&origin).copied();
-            let mut done = known.filter(|done| done.life == life).unwrap_or(Done { life, ..Done::default() });
+            let ((life, sequence), Place { mut previous, number, .. }) = (*first.key(), first.get().place);
+            let id = |sequence| Id::Numbered { origin, incarnation: life, sequence };
+            let mut known = self.done.get_mut(&(origin, life));
+            if let Some(due) = (previous > 0).then(|| past.spared(&id(previous))).flatten() {
+                // the numbers also count the messages that this process is spared
+                (previous, first.get_mut().place.previous) = (due, due);
+                known.iter_mut().for_each(|done| done.number = None);
+            }
+            let mut done = known.as_deref().copied().unwrap_or_default();
+            let is_known = |sequence| past.knows(&id(sequence));
             let is_late = sequence <= done.lost;
             let is_missing = !is_late && previous > done.lost && previous < sequence && !is_known(previous);
             if is_missing && held.denials < DENIALS && now.saturating_sub(held.since) < config.retained_age {
@@ -175,7 +247,8 @@ impl<P: Copy + Ord, T> Order<P, T> {
             if is_missing || lost > 0 {
                 (done.lost, done.number) = (if is_missing { previous } else { done.lost }, Some(number));
                 first.get_mut().place.previous = 0;
-                step = (lost > 0).then_some(Step::Gap(lost));
+                step = (lost > 0 && (!is_missing || past.was_due(&id(previous)))).then_some(Step::Gap(lost));
+                past.pass((origin, life), done.lost);
             } else {
                 let Arrival { messages, bytes, rumor, .. } = first.remove();
                 (self.count, self.bytes, held.since, held.denials) = (self.count - 1, self.bytes - bytes, now, 0);
@@ -186,20 +259,33 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 if is_late {
                     step = rumor.map(Step::Skip);
                 } else if let Some(rumor) = rumor {
-                    (done.number, step) = (Some(number + messages), Some(Step::Perform(rumor)));
+                    if previous + 1 < sequence {
+                        past.pass((origin, life), sequence - 1);
+                    }
+                    done.number = past.spared(&id(sequence + 1)).is_none().then_some(number + messages);
+                    step = Some(Step::Perform(rumor));
                 }
             }
             // the first message of a life needs no memory, so that one rumor costs a large group none
-            if known.map_or(done.number > Some(1) || done.lost > 0, |known| known.life <= life) {
-                if known.is_none() && self.done.len() >= config.origins.max(1) {
-                    self.done.pop_first();
-                }
-                self.done.insert(origin, done);
+            match known {
+                Some(known) => *known = done,
+                None if done.number > Some(1) || done.lost > 0 => self.remember((origin, life), done, config),
+                None => {}
             }
             if step.is_some() {
                 return step;
             }
         }
+    }
+
+    fn remember(&mut self, (origin, life): (P, u64), done: Done, config: &GossipConfig) {
+        let lives: Vec<_> = self.done.range((origin, 0)..=(origin, u64::MAX)).map(|(key, _)| *key).collect();
+        if lives.len() >= config.lives.max(1) {
+            self.done.remove(&lives[0]);
+        } else if self.done.len() >= config.origins.max(1) {
+            self.done.pop_first();
+        }
+        self.done.insert((origin, life), done);
     }
 
     /// Returns the rumor that the others of an origin wait for, and since when.
@@ -237,13 +323,15 @@ impl<P: Copy + Ord, T> Order<P, T> {
     pub fn is_slightly_ahead(&self, id: &Id<P>) -> bool {
         let Id::Numbered { origin, incarnation, sequence } = *id else { return false };
         let waiting = self.held.get(&origin).and_then(|held| held.rumors.get(&(incarnation, sequence)));
-        waiting.is_some_and(|arrival| arrival.place.number.saturating_sub(self.progress(origin)) < AHEAD)
+        let next = || self.done.get(&(origin, incarnation)).and_then(|done| done.number).unwrap_or(0);
+        waiting.is_some_and(|arrival| arrival.place.number.saturating_sub(next()) < AHEAD)
     }
 
     /// Returns a number that changes whenever a rumor of an origin is passed on. Arrivals do not count: a member whose actor is stuck has
     /// those, too, and would make the origin wait again each time that it goes on.
     pub fn progress(&self, origin: P) -> u64 {
-        self.done.get(&origin).and_then(|done| done.number).unwrap_or(0)
+        let lives = self.done.range((origin, 0)..=(origin, u64::MAX));
+        lives.filter_map(|(_, done)| done.number).fold(0, u64::wrapping_add)
     }
 
     /// Returns how many rumors wait.

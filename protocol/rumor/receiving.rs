@@ -82,6 +82,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let compared = self.arrived(&id, turn.out);
         let known = self.known_as(turn, &rumor, born);
         let earlier = self.is_from_before_entry(&rumor, born);
+        if earlier && former.is_none() {
+            self.add_to_history(turn.now, &id);
+        }
         if let Some(former) = former.filter(|_| known) {
             self.doubt(turn, &id, MarkedFor::Former(former));
         } else if !earlier && self.config.expires_soon(urgency, age) {
@@ -110,15 +113,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
         }
         Answer::Fresh
-    }
-
-    /// Returns whether a rumor was started before this node entered the group.
-    pub(super) fn is_from_before_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
-        self.earlier.as_ref().is_some_and(|earlier| {
-            // Births are known to within the time of transit, and a member that tells the history can lie.
-            born <= earlier.entered.saturating_add(2 * micros(self.config.transit))
-                && earlier.covers(&rumor.id, rumor.former)
-        })
     }
 
     /// Ends the pull for a rumor that has arrived. Returns whether a comparison found it first.

@@ -11,6 +11,7 @@
 //! member or the other side of a partition still needs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::config::GossipConfig;
 use super::former::Former;
@@ -18,6 +19,7 @@ use super::gossip::Gossip;
 use super::message::{Answer, Content, Id, Rumor};
 use super::micros;
 use super::seen::{Mark, Seen};
+use super::spreading::rumor;
 use super::stage::Stage;
 use super::store::{Held, Source};
 use super::stored::{Remembered, SeenChange};
@@ -44,7 +46,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let (life, seen) = (remembered.life, gossip.seen.clone());
         gossip.former = Some(Box::new(Former { until, life, seen, regained: Seen::default() }));
         if remembered.entered {
-            gossip.stage = Stage::Inside;
+            // the node keeps its first entry
+            (gossip.stage, gossip.entry) = (Stage::Inside, None);
         }
         gossip
     }
@@ -64,7 +67,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns how the seen set has changed since the last call. Rumors from before this node entered count as seen, so
     /// that the node does not perform them after a restart. `epoch` is as in [`resume`](Self::resume).
     pub fn take_changes(&mut self, epoch: i64) -> Vec<SeenChange<P>> {
-        let earlier = self.earlier.as_deref();
+        let earlier = self.entry.as_ref().and_then(|entry| entry.earlier.as_deref());
         self.seen.take_changes(epoch, |key| earlier.and_then(|earlier| earlier.lives.get(key).copied()).unwrap_or(0))
     }
 
@@ -87,14 +90,36 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Iterates over the rumors that this node has started and still holds, except those of its present life up to `sequence`.
+    pub fn own_after(&self, now: Duration, sequence: u64) -> impl Iterator<Item = Rumor<P, M>> {
+        let last = Id::Numbered { origin: self.me, incarnation: self.incarnation, sequence };
+        let own = self.store.between(None, None).filter(move |id| !self.is_own(id) || **id > last);
+        own.filter_map(move |id| {
+            let held = self.store.get(id).filter(|held| held.source == Source::Own)?;
+            Some(rumor(id, held, micros(now)))
+        })
+    }
+
+    /// Holds a rumor again that a former process of this node started, and that no other member may have. Comparisons spread it.
+    pub fn hold_again(&mut self, now: Duration, rumor: Rumor<P, M>) {
+        let (id, born) = (rumor.id.clone(), micros(now) - micros(rumor.age));
+        let is_useful = rumor.age <= self.config.age_limit(rumor.urgency) && self.started_formerly(&id);
+        if let Some(former) = self.former.as_deref_mut().filter(|_| is_useful) {
+            former.regained.mark(&id, born, micros(now), &self.config);
+            self.hold(&id, Held::new(Rumor { hop: 0, ..rumor }, born, Source::Own));
+        }
+    }
+
     /// Returns whether the former process of this node started this rumor.
     pub(super) fn started_formerly(&self, id: &Id<P>) -> bool {
-        self.former.as_ref().is_some_and(|former| former.started(self.me, id))
+        self.former.as_ref().is_some_and(|former| former.started((self.me, self.incarnation), id))
     }
 
     /// Returns whether the former process has performed this rumor, and this one has not obtained it yet.
     pub(super) fn lacks_again(&self, id: &Id<P>) -> bool {
-        let lacks = |former: &Former<P>| former.performed(self.me, id) && !former.regained.contains(id, &self.config);
+        let lacks = |former: &Former<P>| {
+            former.performed((self.me, self.incarnation), id) && !former.regained.contains(id, &self.config)
+        };
         self.former.as_deref().is_some_and(lacks)
     }
 

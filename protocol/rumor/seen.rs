@@ -59,6 +59,8 @@ struct Changed<P> {
     entered: Birth,
     /// The rumors that are seen but wait to be performed, and are therefore not stored. Each has the id that it had before, if any.
     postponed: BTreeMap<Id<P>, Option<Id<P>>>,
+    /// The sequences up to which the node waits for no rumor of a life: those that it has not seen are lost, or need no order.
+    passed: BTreeMap<(P, u64), u64>,
 }
 
 impl<P> Default for Changed<P> {
@@ -69,6 +71,7 @@ impl<P> Default for Changed<P> {
             horizons: false,
             entered: 0,
             postponed: BTreeMap::new(),
+            passed: BTreeMap::new(),
         }
     }
 }
@@ -190,13 +193,31 @@ impl<P: Copy + Ord> Seen<P> {
             || later.count() < config.lives.saturating_sub(2).max(1)
     }
 
-    /// Iterates over the lives with rumors since a time, starting after one of them, with the highest sequence of each.
+    /// Returns the highest sequence below a marked one that is not marked, or 0.
+    pub(super) fn unmarked_below(&self, key: (P, u64), sequence: u64) -> u64 {
+        let stretches = self.lives.get(&key).map_or(&[][..], |life| &life.stretches);
+        let stretch = stretches.iter().find(|stretch| (stretch.first..=stretch.last).contains(&sequence));
+        stretch.map_or(0, |stretch| stretch.first - 1)
+    }
+
+    /// Stores the rumors of a life up to this one as seen, except those that are postponed.
+    pub(super) fn pass(&mut self, key: (P, u64), sequence: u64) {
+        if let Some(changed) = self.changed.as_mut().filter(|_| self.lives.contains_key(&key)) {
+            let passed = changed.passed.entry(key).or_default();
+            *passed = sequence.max(*passed);
+            changed.lives.insert(key);
+        }
+    }
+
+    /// Iterates over the lives that matter, given the birth of their youngest rumor, starting after one of them, with the highest
+    /// sequence of each.
     pub(super) fn lives_after(
         &self,
         after: Bound<(P, u64)>,
-        since: Birth,
-    ) -> impl Iterator<Item = ((P, u64), u64)> + '_ {
-        let range = self.lives.range((after, Bound::Unbounded)).filter(move |(_, life)| life.youngest >= since);
+        matters: impl Fn((P, u64), Birth) -> bool,
+    ) -> impl Iterator<Item = ((P, u64), u64)> {
+        let range =
+            self.lives.range((after, Bound::Unbounded)).filter(move |(key, life)| matters(**key, life.youngest));
         range.map(|(key, life)| (*key, life.highest()))
     }
 
@@ -275,11 +296,14 @@ impl<P: Copy + Ord> Seen<P> {
     /// before this node's entry.
     pub(super) fn take_changes(&mut self, epoch: i64, earlier: impl Fn(&(P, u64)) -> u64) -> Vec<SeenChange<P>> {
         let Some(changed) = &mut self.changed else { return Vec::new() };
-        let Changed { lives, opaque, horizons, entered, postponed } = &mut **changed;
+        let Changed { lives, opaque, horizons, entered, postponed, passed } = &mut **changed;
         let mut changes = Vec::new();
         for key in std::mem::take(lives) {
             let (origin, incarnation) = key;
-            let before = earlier(&key);
+            if !self.lives.contains_key(&key) {
+                passed.remove(&key);
+            }
+            let before = earlier(&key).max(passed.get(&key).copied().unwrap_or(0));
             let entry = || Life { youngest: *entered, horizon: Birth::MIN, ..Life::default() };
             let life = self.lives.get(&key).map(|life| (**life).clone()).or_else(|| (before > 0).then(entry));
             let seen = life.map(|mut life| {
@@ -332,7 +356,7 @@ impl<P: Copy + Ord> Seen<P> {
         }
     }
 
-    fn note_life(&mut self, key: (P, u64)) {
+    pub(super) fn note_life(&mut self, key: (P, u64)) {
         if let Some(changed) = &mut self.changed {
             changed.lives.insert(key);
         }

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use super::{
     Output, Token,
-    choice::{choose_around, push_depth},
+    choice::{choose, choose_around, push_depth},
     gossip::Gossip,
     message::{Content, Id, Request, Rumor, Size},
     micros,
@@ -207,7 +207,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             return;
         }
-        let peers = choose_around(turn.view, self.me, around, count, from, turn.chance);
+        let mut peers = choose_around(turn.view, self.me, around, count, from, turn.chance);
+        if peers.iter().any(|peer| turn.view.is_silent(*peer)) {
+            peers = self.pass_over_silent(turn, &id, peers, own);
+        }
         if own && let Id::Numbered { incarnation, sequence, .. } = &id {
             // One more than there are pushes, settled below, so that a rumor without peers settles, too.
             self.traffic_mut().own.insert((*incarnation, *sequence), peers.len() + 1);
@@ -218,6 +221,23 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if own {
             self.traffic_mut().settle(&id, turn.out);
         }
+    }
+
+    /// Offers a rumor to the silent ones among its peers, and returns those to push it to. An origin draws others in their place, and keeps
+    /// the silent ones if it finds nobody else.
+    fn pass_over_silent(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, drawn: Vec<P>, own: bool) -> Vec<P> {
+        let (silent, mut peers): (Vec<P>, Vec<P>) = drawn.iter().partition(|peer| turn.view.is_silent(**peer));
+        if own {
+            let further = choose(turn.view, self.me, 4 * drawn.len(), None, turn.chance).into_iter();
+            let further = further.filter(|peer| !drawn.contains(peer) && !turn.view.is_silent(*peer));
+            peers.extend(further.take(silent.len()));
+            if peers.is_empty() {
+                return drawn;
+            }
+        }
+        let ids = Arc::from([id.clone()]);
+        silent.into_iter().for_each(|peer| self.offer(turn, peer, &ids, 0));
+        peers
     }
 
     /// Takes the next rumors of other origins from the queue: they go to the same peers in the same requests.
@@ -260,7 +280,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             for id in ids.iter() {
                 self.push(turn, to, id, false);
             }
-        } else {
+        } else if !turn.view.is_silent(to) || !self.traffic_mut().is_offering_to(to) {
             self.send(to, Sending::Offer { ids: ids.clone(), replacements }, turn.out);
         }
     }

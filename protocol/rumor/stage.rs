@@ -23,6 +23,8 @@ pub(super) struct Entering<P> {
     pub(super) begun: Birth,
     /// Whether a peer with a history is known to be alive, so that it is worth waiting for it.
     pub(super) alive: bool,
+    /// Whether the time for the entry is over. The node then takes part, judges rumors by their age, and asks on.
+    pub(super) is_overdue: bool,
     /// The peers to ask, in this order.
     pub(super) candidates: Vec<Candidate<P>>,
     /// The number of candidates that have been asked.
@@ -30,6 +32,19 @@ pub(super) struct Entering<P> {
     /// The requests without an answer.
     pub(super) open: Vec<Open>,
     pub(super) earlier: Earlier<P>,
+}
+
+/// When a node entered the group, and what came before.
+#[derive(Clone, Debug)]
+pub(super) struct Entry<P> {
+    /// When the node came into the group. A rumor that is surely older is not due to it.
+    pub(super) came: Birth,
+    /// The time from which the node performs every rumor, or `Birth::MAX` until it has said so.
+    pub(super) promised: Birth,
+    /// The history from before `promised`.
+    pub(super) earlier: Option<Box<Earlier<P>>>,
+    /// A history that came after `promised`. Its younger rumors are due to the node.
+    pub(super) belated: Option<Box<Earlier<P>>>,
 }
 
 /// A request without an answer.
@@ -59,11 +74,10 @@ impl<P> Candidate<P> {
     }
 }
 
-/// The history from before this node entered. It is dropped after the retention time, when no peer can send any of it.
+/// The history from before this node entered. After the retention time no peer can send any of it, and only those lives stay whose next
+/// rumor has yet to come, so that the earlier ones are not counted as missed.
 #[derive(Clone, Debug)]
 pub(super) struct Earlier<P> {
-    /// The time at which this node entered. A rumor that was born later is not part of the history, whatever a member says.
-    pub(super) entered: Birth,
     pub(super) until: Birth,
     /// The highest sequence by origin and life, which stands for all up to it.
     pub(super) lives: BTreeMap<(P, u64), u64>,
@@ -72,7 +86,7 @@ pub(super) struct Earlier<P> {
 
 impl<P> Default for Earlier<P> {
     fn default() -> Self {
-        Earlier { entered: Birth::MAX, until: Birth::MAX, lives: BTreeMap::new(), opaque: BTreeSet::new() }
+        Earlier { until: Birth::MAX, lives: BTreeMap::new(), opaque: BTreeSet::new() }
     }
 }
 
@@ -96,8 +110,22 @@ impl<P: Copy + Ord> Earlier<P> {
         (self.lives.len(), self.opaque.len())
     }
 
-    pub(super) fn is_over(&self, now: Birth) -> bool {
-        now > self.until
+    /// Keeps only these lives once no peer can send any of the history. Returns whether anything is left.
+    pub(super) fn expire(&mut self, now: Birth, lasts: Birth, keeps: impl Fn(P, u64, u64) -> bool) -> bool {
+        if now > self.until {
+            self.until = now + lasts;
+            self.opaque.clear();
+            self.lives.retain(|(origin, life), sequence| keeps(*origin, *life, *sequence));
+        }
+        self.size() != (0, 0)
+    }
+
+    /// Adds another part of the history.
+    pub(super) fn merge(&mut self, other: Earlier<P>, config: &GossipConfig) {
+        for ((origin, incarnation), sequence) in other.lives {
+            self.add(Id::Numbered { origin, incarnation, sequence }, config);
+        }
+        other.opaque.into_iter().for_each(|text| self.add(Id::Opaque(text), config));
     }
 
     pub(super) fn add(&mut self, id: Id<P>, config: &GossipConfig) {

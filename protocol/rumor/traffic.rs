@@ -134,6 +134,11 @@ impl<P: Copy + Ord> Traffic<P> {
         self.sent.iter().filter(|(number, _)| self.offering.contains(number)).count() > 1
     }
 
+    /// Returns whether an offer to this peer is under way.
+    pub(super) fn is_offering_to(&self, peer: P) -> bool {
+        self.sent.iter().any(|(_, sent)| sent.to == peer && matches!(sent.what, Sending::Offer { .. }))
+    }
+
     /// Sets the timer for the rumors that wait, unless it expires by then.
     pub(super) fn wake_at<M>(&mut self, now: Birth, due: Birth, out: &mut Vec<Output<P, M>>) {
         if self.timer.is_none_or(|timer| due < timer) {

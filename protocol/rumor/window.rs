@@ -88,6 +88,11 @@ impl<P: Copy + Ord> Window<P> {
         }
     }
 
+    /// Returns the place after the last own rumor, while members can still get that rumor.
+    pub fn mark(&self, now: Duration, config: &GossipConfig) -> Option<Place> {
+        Some(self.place(now, self.next.life, config)).filter(|place| place.previous > 0)
+    }
+
     /// Notes an own rumor.
     pub fn started(&mut self, now: Duration, (place, sequence): (Place, u64), messages: u64, bytes: usize) {
         (self.next, self.last_start) = (Place { previous: sequence, number: place.number + messages, ..place }, now);
@@ -115,6 +120,10 @@ impl<P: Copy + Ord> Window<P> {
         config: &GossipConfig,
         members: impl FnOnce() -> I,
     ) -> bool {
+        if now.saturating_sub(self.last_start) > config.retained_age {
+            // No member can still get an own rumor, and one that has entered since would take the question for a gap.
+            (self.since, self.round) = (None, None);
+        }
         if self.round.is_none() && self.has_used(4, config) {
             let asked = Asked { progress: None, progressed: now, due: Some(now) };
             let open: BTreeMap<P, Asked> = members().map(|member| (member, asked)).collect();

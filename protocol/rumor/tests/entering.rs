@@ -151,13 +151,54 @@ fn silent_peers_are_asked_again_until_the_entry_times_out() {
             driver.now += after;
             out = driver.tell(&mut new, timer());
             requests += sends(&out).len();
+            if has_entered(&out) {
+                break;
+            }
         }
         assert!(has_entered(&out), "{through:?} {page}");
         assert_eq!((driver.now - begun).as_millis(), most, "{through:?} {page}");
         assert!((9..=40).contains(&requests), "{requests}");
-        assert!(driver.answer(&mut new, &first[1], seen(true, vec![numbered(9, 1, 9)])).is_empty(), "it is too late");
-        assert_eq!(performs(&driver.ask(&mut new, 2, Request::Push(rumor(numbered(9, 1, 9), 1))).1), 1);
+        let (answer, _) = driver.ask(&mut new, 2, Request::Enter { after: None });
+        assert!(matches!(answer, Answer::Seen(History { entered: false, .. })), "it cannot tell the history");
+        // a late history counts for the rumors from before the timeout
+        driver.now += Duration::from_millis(100);
+        driver.answer(&mut new, &first[1], seen(true, vec![numbered(9, 1, 9)]));
+        assert_eq!(
+            [(8, 200), (9, 50)].map(|(sequence, age)| performs_aged(&mut driver, &mut new, sequence, age)),
+            [0, 1]
+        );
     }
+}
+
+/// Pushes a rumor of node 9 with this age in milliseconds, and returns how often it is performed.
+fn performs_aged(driver: &mut Driver, node: &mut Node, sequence: u64, age: u64) -> usize {
+    let aged = Rumor { age: Duration::from_millis(age), ..rumor(numbered(9, 1, sequence), 1) };
+    performs(&driver.ask(node, 0, Request::Push(aged)).1)
+}
+
+#[test]
+fn a_rumor_that_is_older_than_the_node_is_not_performed_although_no_history_has_it() {
+    let (mut driver, mut new) = (Driver::of(2), newcomer(1));
+    let asked = sends(&driver.tell(&mut new, enter(None)));
+    assert!(has_entered(&driver.answer(&mut new, &asked[0], seen(false, vec![]))));
+    // the node is a second old; the age of rumor 4 is too low, but it comes before 5
+    let performed =
+        [(5, 1_001), (4, 0), (6, 999)].map(|(sequence, age)| performs_aged(&mut driver, &mut new, sequence, age));
+    assert_eq!(performed, [0, 0, 1]);
+}
+
+#[test]
+fn a_node_that_was_ready_alone_performs_what_members_have_sent_since() {
+    let (mut driver, mut new) = (Driver::of(1), newcomer(1));
+    new.promise(driver.now);
+    (driver.now, driver.members.count) = (Duration::from_secs(5), 2);
+    let asked = sends(&driver.tell(&mut new, enter(Some(0))));
+    driver.answer(&mut new, &asked[0], seen(true, vec![numbered(9, 1, 2)]));
+    assert!(!new.knows(&numbered(9, 1, 2)), "later rumors wait for it");
+    assert_eq!(
+        [(1, 4_500), (2, 3_500)].map(|(sequence, age)| performs_aged(&mut driver, &mut new, sequence, age)),
+        [0, 1]
+    );
 }
 
 #[test]

@@ -155,3 +155,44 @@ fn exactly_the_rumors_that_still_waited_are_performed_after_a_restart() {
         }
     }
 }
+
+/// Gives a node rumor `sequence` of a life of node 7, which follows `sequence - 1`. Returns the steps of its order.
+fn receive(
+    driver: &mut Driver,
+    (node, order): (&mut Node, &mut Order<u32, u64>),
+    life: u64,
+    sequence: u64,
+) -> Vec<Step<u64>> {
+    if performs(&driver.ask(node, 0, Request::Push(rumor(numbered(7, life, sequence), 9))).1) == 1 {
+        let place = Place { life, previous: sequence - 1, number: sequence - 1 };
+        order.add(driver.now, 7, sequence, Arrival { place, messages: 1, bytes: 1, rumor: Some(sequence) });
+    }
+    steps(driver, (node, order))
+}
+
+fn steps(driver: &Driver, (node, order): (&mut Node, &mut Order<u32, u64>)) -> Vec<Step<u64>> {
+    std::iter::from_fn(|| order.next_of(driver.now, 7, &GossipConfig::default(), node)).collect()
+}
+
+#[test]
+fn a_rumor_waits_for_those_that_the_former_process_has_left_out() {
+    let (mut driver, mut former, mut order) = (Driver::of(2), storing(1), Order::default());
+    (1..=5).for_each(|sequence| drop(receive(&mut driver, (&mut former, &mut order), 1, sequence)));
+    [2, 4].iter().for_each(|sequence| former.postpone(&numbered(7, 1, *sequence)));
+    let (mut node, mut order) = (restart(1, former, true), Order::default());
+    let steps = [6, 4, 2].map(|sequence| receive(&mut driver, (&mut node, &mut order), 1, sequence));
+    assert_eq!(steps, [vec![], vec![], [2, 4, 6].map(Step::Perform).into()]);
+}
+
+#[test]
+fn a_gap_is_final_after_a_restart_of_the_origin_and_of_the_member() {
+    let (mut driver, mut node, mut order) = (Driver::of(2), storing(1), Order::default());
+    assert_eq!(receive(&mut driver, (&mut node, &mut order), 1, 3), []);
+    (0..8).for_each(|_| order.denied(&numbered(7, 1, 2)));
+    assert_eq!(steps(&driver, (&mut node, &mut order)), [Step::Gap(2), Step::Perform(3)]);
+    (1..=2).for_each(|sequence| drop(receive(&mut driver, (&mut node, &mut order), 2, sequence)));
+    assert_eq!(receive(&mut driver, (&mut node, &mut order), 1, 1), [Step::Skip(1)]);
+    let mut node = restart(1, node, true);
+    assert_eq!(receive(&mut driver, (&mut node, &mut Order::default()), 1, 2), []);
+    assert!(node.has_seen(&numbered(7, 1, 2)));
+}

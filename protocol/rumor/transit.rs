@@ -1,0 +1,90 @@
+//! [`Transits`]: how long a request has been under way, at least.
+//!
+//! A push can lie in a socket for as long as a partition or a pause lasts. Its rumor would then look young, and a node that has started
+//! meanwhile would perform it. Each request therefore states a clock of its sender that never jumps. The receiver compares how far that clock
+//! and its own have advanced since an earlier request, so the two need not agree.
+
+use std::{collections::BTreeMap, time::Duration};
+
+/// The most peers whose clocks are remembered. A guess.
+const MOST_PEERS: usize = 1_024;
+
+/// A request with no more delay than this becomes the one that later requests are compared with. A guess.
+const TIMELY: Duration = Duration::from_millis(50);
+
+/// Delayed requests arrive together. If they keep coming for longer than this, the sender's clock has stood still instead, as that of a
+/// suspended machine does. A guess.
+const BURST: Duration = Duration::from_secs(1);
+
+/// The longest delay that is believed: the longest pause between two retransmissions of TCP.
+const LONGEST: Duration = Duration::from_secs(120);
+
+/// The clocks of the peers that have sent requests.
+#[derive(Clone, Debug)]
+pub struct Transits<P>(BTreeMap<P, Reading>);
+
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    life: u64,
+    clock: Duration,
+    arrived: Duration,
+    /// Since when all requests have been delayed.
+    delayed: Option<Duration>,
+}
+
+impl<P> Default for Transits<P> {
+    fn default() -> Self {
+        Transits(BTreeMap::new())
+    }
+}
+
+impl<P: Copy + Ord> Transits<P> {
+    /// Notes a request that a peer has sent in this life, when its clock showed these milliseconds. Returns how long it has been under way,
+    /// at least.
+    pub fn note(&mut self, now: Duration, peer: P, life: u64, clock: u64) -> Duration {
+        let clock = Duration::from_millis(clock);
+        let new = Reading { life, clock, arrived: now, delayed: None };
+        let Some(last) = self.0.get_mut(&peer).filter(|last| last.life == life) else {
+            if self.0.len() >= MOST_PEERS {
+                self.0.pop_first();
+            }
+            self.0.insert(peer, new);
+            return Duration::ZERO;
+        };
+        let passed = now.saturating_sub(last.arrived);
+        // clocks are rounded, and their rates differ by less than a thousandth
+        let delay = (last.clock + passed).saturating_sub(clock + passed / 1_000 + Duration::from_millis(1));
+        let is_over = |last: &mut Reading| now.saturating_sub(*last.delayed.get_or_insert(now)) > BURST;
+        if delay > LONGEST || clock > last.clock && (delay <= TIMELY || is_over(last)) {
+            *last = new;
+            return Duration::ZERO;
+        }
+        delay
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the delay in tenths of a second of each request, given when it arrives and what its clock shows, in milliseconds.
+    fn delays<const N: usize>(requests: [(u64, u64); N]) -> [u128; N] {
+        let mut transits = Transits::default();
+        requests
+            .map(|(now, clock)| transits.note(Duration::from_millis(now), 1, 7, 5_000_000 + clock).as_millis() / 100)
+    }
+
+    #[test]
+    fn requests_that_were_stuck_are_recognized_before_and_after_a_timely_one() {
+        assert_eq!(
+            delays([(0, 0), (9_050, 1_000), (9_050, 2_000), (9_100, 9_100), (20_050, 3_000)]),
+            [0, 80, 70, 0, 170]
+        );
+    }
+
+    #[test]
+    fn a_clock_that_drifts_or_has_stood_still_causes_no_lasting_delay() {
+        assert_eq!(delays([(0, 0), (3_600_000, 3_599_000)]), [0, 0]);
+        assert_eq!(delays([(0, 0), (30_050, 100), (31_100, 1_150), (31_200, 1_250)]), [0, 299, 0, 0]);
+    }
+}
