@@ -15,7 +15,7 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage};
 use chinwag_protocol::{
-    durable::{Change, Entries, Memory, append, create, read, read_values},
+    durable::{Change, Entries, LeftRumor, Memory, append, create, read, read_rumors, read_values},
     identity::{Gid, NodeAddr},
 };
 use futures_util::future::BoxFuture;
@@ -134,6 +134,10 @@ impl Contents {
 }
 
 impl Storage for Contents {
+    fn take_rumors(&self) -> Vec<LeftRumor> {
+        read(&self.lock().file).ok().and_then(|contents| read_rumors(&contents.entries).ok()).unwrap_or_default()
+    }
+
     fn write(&self, changes: Arc<[Change]>) -> BoxFuture<'static, io::Result<()>> {
         let disk = self.clone();
         Box::pin(async move {

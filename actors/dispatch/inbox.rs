@@ -5,17 +5,19 @@
 //!            -> waits until the node has its method      a rumor only, for 30 s
 //!            -> waits for its turn
 //!            -> is stored as seen                        a rumor only, on a node with a folder for its state
+//!            -> waits until its service has room         the same; see `persistence/backlog.rs`
 //!            -> goes through the pipeline                again for 60 s if it is refused for the moment
 //!            -> has run, or is logged and counted
 //! ```
 //!
 //! The inbox is bounded where messages are accepted, and drops none silently. Each pair of an origin and a service has a share of the turns, and
-//! rumors that wait for their method are counted apart, so neither a slow actor nor a missing one holds up the others.
+//! rumors that wait for their method are counted apart, so neither a slow actor nor a missing one holds up the others. When a
+//! method comes, the rumors that have waited for it go first.
 
 use std::{
     cell::RefCell,
     collections::{BTreeMap, VecDeque, btree_map},
-    pin::pin,
+    pin::{Pin, pin},
     rc::Rc,
     time::Duration,
 };
@@ -30,11 +32,11 @@ use chinwag_protocol::{
 };
 use futures_util::{
     FutureExt as _, StreamExt as _,
-    future::{LocalBoxFuture, OptionFuture, join_all},
+    future::{LocalBoxFuture, OptionFuture, join_all, pending, select},
     stream::FuturesUnordered,
 };
 use tokio::{
-    sync::{Mutex, oneshot},
+    sync::{Mutex, futures::Notified, oneshot},
     task::yield_now,
     time::{Instant, timeout_at},
 };
@@ -44,7 +46,7 @@ use crate::{
     cluster::providers::{is_offered, name_in},
     limits::limiter::{Permit, client_of},
     outbound::choice::check_tags,
-    persistence::saving::Performing,
+    persistence::backlog::{Receipt, Running},
     request::{Request, Response, Source, value},
     runtime::task::spawn,
     settings::defaults::TASK_BYTES,
@@ -66,11 +68,16 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const MOST_AT_ONCE: usize = 32;
 const QUICK: Duration = Duration::from_millis(1);
 
+/// How many rumors of a line are stored as seen together at first, and again after a batch that took longer than [`BRISK`]. A crash loses those
+/// that have not run. The number is multiplied by four after any other batch. Both are guesses.
+const FIRST_BATCH: usize = 8;
+const BRISK: Duration = Duration::from_millis(100);
+
 /// The messages that a node has accepted.
 pub(crate) struct Inbox {
     pipeline: Rc<Pipeline>,
     /// What waits, by sender, group and service. A task empties each line.
-    lines: RefCell<BTreeMap<Line, VecDeque<Queued>>>,
+    lines: RefCell<BTreeMap<Line, Waiting>>,
     /// The number of messages of each origin that have not ended.
     unfinished: RefCell<BTreeMap<Client, usize>>,
     /// Held while messages are handed to their service. actix empties a mailbox without yielding, so an actor on the node's thread
@@ -78,11 +85,18 @@ pub(crate) struct Inbox {
     handing_over: Mutex<()>,
 }
 
-/// A sender, a group, a service, and the method that is missing if the line is one of rumors that wait for it.
-type Line = (u64, Option<Gid>, Text, Option<Text>);
+/// A sender, a group and a service.
+type Line = (u64, Option<Gid>, Text);
 
-/// Stores a rumor as seen. If it fails, the node is stopping and leaves the rumor to its next process.
-pub(crate) type Begin = LocalBoxFuture<'static, Result<Vec<Performing>, CallError>>;
+/// The messages of a line.
+#[derive(Default)]
+struct Waiting {
+    queue: VecDeque<Queued>,
+    /// The rumors whose method was missing at their turn. They came before all in the queue.
+    parked: VecDeque<Queued>,
+    /// Wakes the line's task while it has only parked rumors.
+    wake: Option<oneshot::Sender<()>>,
+}
 
 /// A call for the inbox, or several typed messages for one actor.
 pub(crate) struct Accepted {
@@ -112,7 +126,7 @@ impl Accepted {
     }
 
     /// The number of its messages.
-    pub(crate) fn count(&self) -> usize {
+    fn count(&self) -> usize {
         self.letters.as_ref().map_or(1, Vec::len)
     }
 
@@ -125,7 +139,8 @@ impl Accepted {
 struct Queued {
     message: Rc<Accepted>,
     permits: Vec<Permit>,
-    begin: Option<Begin>,
+    /// Set for a rumor on a node with a folder for its state.
+    receipt: Option<Rc<Receipt>>,
     /// Until when it waits for its method, if that was missing when it came.
     waits_until: Option<Instant>,
     /// Takes the first thing that is known: that the method is missing, the result of a call, or that letters are with their actor.
@@ -133,6 +148,11 @@ struct Queued {
 }
 
 impl Queued {
+    /// Returns the index of its first message that has not begun.
+    fn first(&self) -> usize {
+        self.receipt.as_ref().map_or(0, |receipt| receipt.begun())
+    }
+
     fn tell(&mut self, reply: Reply) {
         // most senders do not wait
         drop(self.outcome.take().map(|outcome| outcome.send(reply)));
@@ -191,28 +211,36 @@ impl Inbox {
         self.unfinished.borrow().get(&origin).copied().unwrap_or(0)
     }
 
-    /// Adds what has been accepted. `begin` is awaited once, before it runs or is given up, and its result is kept until it has ended.
-    pub(crate) fn add(self: &Rc<Inbox>, message: Accepted, begin: Option<Begin>, outcome: oneshot::Sender<Reply>) {
+    /// Returns how many messages have not ended.
+    pub(crate) fn len(&self) -> usize {
+        self.unfinished.borrow().values().sum()
+    }
+
+    /// Adds what has been accepted.
+    pub(crate) fn add(
+        self: &Rc<Inbox>,
+        message: Accepted,
+        receipt: Option<Rc<Receipt>>,
+        outcome: oneshot::Sender<Reply>,
+    ) {
         let permits = self.pipeline.state.budgets.add_to_inbox(message.origin, message.count(), message.bytes);
-        if message.count() > 0 {
-            *self.unfinished.borrow_mut().entry(message.origin).or_default() += message.count();
-        }
-        let mut line = (message.sender, message.rumor_of.clone(), message.call.service.clone(), None);
+        let line = (message.sender, message.rumor_of.clone(), message.call.service.clone());
         let mut queued =
-            Queued { message: Rc::new(message), permits, begin, waits_until: None, outcome: Some(outcome) };
+            Queued { message: Rc::new(message), permits, receipt, waits_until: None, outcome: Some(outcome) };
+        let count = queued.message.count().saturating_sub(queued.first());
+        if count > 0 {
+            *self.unfinished.borrow_mut().entry(queued.message.origin).or_default() += count;
+        }
         if let Some(why) = self.lacks(&queued.message) {
-            // the other methods of the service do not wait for this one
-            line.3 = (why.kind == ErrorKind::UnknownMethod).then(|| queued.message.call.method.clone());
             self.park(&mut queued, why);
-            // nor does one that is given up wait for those that are not
-            line.3 =
-                line.3.filter(|_| queued.waits_until.is_some()).or(queued.waits_until.is_none().then(Text::default));
         }
         let mut lines = self.lines.borrow_mut();
         if !lines.contains_key(&line) {
             spawn(self.clone().empty(line.clone()));
         }
-        lines.entry(line).or_default().push_back(queued);
+        let waiting = lines.entry(line).or_default();
+        waiting.queue.push_back(queued);
+        waiting.wake = None;
     }
 
     /// Lets a rumor wait for its method if there is room for that, and tells its sender that the method is missing.
@@ -240,55 +268,116 @@ impl Inbox {
 
     /// Hands the messages of a line to their service, in order.
     async fn empty(self: Rc<Inbox>, line: Line) {
-        let (turns, mut at_once) = (&self.pipeline.state.budgets.performing, 1);
-        let next = |fits: &mut dyn FnMut(&Queued) -> bool| {
-            let mut lines = self.lines.borrow_mut();
-            let waiting = lines.get_mut(&line).filter(|waiting| waiting.front().is_some_and(&mut *fits))?;
-            waiting.pop_front()
-        };
-        while let Some(mut first) = next(&mut |_| true) {
-            if let Err(why) = self.wait_for_method(&first).await {
-                let begun = OptionFuture::from(first.begin.take()).await.transpose();
-                let why = begun.err().unwrap_or(why);
-                (0..first.message.count()).for_each(|index| self.end(&first.message, index, Err(&why)));
+        let (state, mut at_once, mut batch) = (&self.pipeline.state, 1, FIRST_BATCH);
+        let (turns, added) = (&state.budgets.performing, self.pipeline.table.borrow().added.clone());
+        let mut change = pin!(added.notified());
+        loop {
+            // the rumors that have waited for a method go before those that come after it
+            let has_changed = change.as_mut().enable();
+            if has_changed {
+                change.set(added.notified());
+            }
+            let (mut first, lacking) = match self.next(&line, has_changed) {
+                Some(next) => next,
+                None if self.wait_for_method(&line, change.as_mut()).await => continue,
+                None => break,
+            };
+            if let Some(why) = lacking {
+                OptionFuture::from(first.receipt.as_deref().map(Receipt::store)).await;
+                self.give_up(first, why);
                 continue;
             }
             let client = client_of(first.message.origin, &first.message.call.service);
             first.permits.push(turns.turn(client).await);
+            if first.receipt.is_none() {
+                self.hand_over(first, &mut at_once).await;
+                continue;
+            }
             // all that have their turn are stored by one write
-            let (mut ready, mut turn) = (vec![first], None);
-            while let Some(mut queued) = next(&mut |queued| {
-                turn = (queued.begin.is_some() && self.lacks(&queued.message).is_none())
-                    .then(|| turns.try_turn(client))
-                    .flatten();
-                turn.is_some()
-            }) {
-                queued.permits.extend(turn.take());
+            let mut ready = vec![first];
+            while ready.len() < batch
+                && !change.as_mut().enable()
+                && let Some(Waiting { queue, .. }) = self.lines.borrow_mut().get_mut(&line)
+                && queue.front().is_some_and(|queued| self.lacks(&queued.message).is_none())
+                && let Some(turn) = turns.try_turn(client)
+                && let Some(mut queued) = queue.pop_front()
+            {
+                queued.permits.push(turn);
                 ready.push(queued);
             }
-            let begun = join_all(ready.iter_mut().map(|queued| OptionFuture::from(queued.begin.take()))).await;
-            for (mut queued, begun) in ready.into_iter().zip(begun) {
-                match begun.transpose() {
-                    Ok(begun) => self.hand_over(queued, begun, &mut at_once).await,
-                    Err(why) => {
-                        (0..queued.message.count()).for_each(|index| self.end(&queued.message, index, Err(&why)));
-                        queued.tell(Err(why));
-                    }
-                }
+            join_all(ready.iter().filter_map(|queued| queued.receipt.as_deref()).map(Receipt::store)).await;
+            let began = Instant::now();
+            for queued in ready {
+                self.hand_over(queued, &mut at_once).await;
             }
+            batch = if state.clock.since(began) < BRISK { batch.saturating_mul(4) } else { FIRST_BATCH };
         }
         self.lines.borrow_mut().remove(&line);
         release_if_empty(&mut self.lines.borrow_mut());
         release_if_empty(&mut self.unfinished.borrow_mut());
     }
 
+    /// Takes the next message of a line that does not wait for its method, with the error if it is given up.
+    fn next(&self, line: &Line, has_new_methods: bool) -> Option<(Queued, Option<CallError>)> {
+        let mut lines = self.lines.borrow_mut();
+        let Waiting { queue, parked, .. } = lines.get_mut(line)?;
+        if has_new_methods && !parked.is_empty() {
+            parked.append(queue);
+            std::mem::swap(parked, queue);
+        }
+        let waits = |queued: &Queued| queued.waits_until.is_some_and(|end| Instant::now() < end) && !self.has_ended();
+        loop {
+            let is_over = parked.front().is_some_and(|queued| !waits(queued));
+            let queued = if is_over { parked.pop_front() } else { queue.pop_front() }?;
+            // If the method was there when the message came, the program may be replacing its actor.
+            match queued.outcome.is_none().then(|| self.lacks(&queued.message)).flatten() {
+                Some(_) if waits(&queued) => parked.push_back(queued),
+                lacking => return Some((queued, lacking)),
+            }
+        }
+    }
+
+    /// Waits until a line with only parked rumors may have something to do. Returns false if it has none.
+    async fn wait_for_method(&self, line: &Line, change: Pin<&mut Notified<'_>>) -> bool {
+        let (wake, woken) = oneshot::channel();
+        let end = self.lines.borrow_mut().get_mut(line).and_then(|waiting| {
+            waiting.wake = Some(wake);
+            waiting.parked.front()?.waits_until
+        });
+        let Some(end) = end else { return false };
+        drop(timeout_at(end, select(change, woken)).await);
+        true
+    }
+
+    /// Ends the messages that have not begun.
+    fn give_up(&self, mut queued: Queued, why: CallError) {
+        (queued.first()..queued.message.count()).for_each(|index| self.end(&queued.message, index, Err(&why)));
+        queued.tell(Err(why));
+    }
+
     /// Puts the messages into the pipeline, and leaves those that take a while to a task.
-    async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, begun: Option<Vec<Performing>>, at_once: &mut usize) {
+    async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, at_once: &mut usize) {
         let (message, mut later) = (queued.message.clone(), FuturesUnordered::new());
-        let (mut next, mut last) = (0, value(Value::Null));
+        let (mut next, mut last) = (queued.first(), value(Value::Null));
         while next < message.count() {
+            let (mut count, mut running) = ((message.count() - next).min(*at_once), Vec::<Running>::new());
+            if let Some(receipt) = queued.receipt.clone() {
+                // the service has room again when earlier messages end
+                let ending = async {
+                    while later.next().await.is_some() {}
+                    pending().await
+                };
+                match select(pin!(receipt.begin(count)), pin!(ending)).await.factor_first().0 {
+                    Ok(begun) => (count, running) = (begun.len(), begun),
+                    Err(why) => {
+                        (next..message.count()).for_each(|index| self.end(&message, index, Err(&why)));
+                        queued.tell(Err(why));
+                        break;
+                    }
+                }
+            }
             let (handing_over, began) = (self.handing_over.lock().await, Instant::now());
-            let indices = next..message.count().min(next + *at_once);
+            let indices = next..next + count;
             let names = self.names_of(&message);
             let started: Vec<Started> =
                 indices.clone().map(|index| self.start(&message, names.clone(), index)).collect();
@@ -296,6 +385,7 @@ impl Inbox {
             drop(handing_over);
             (next, *at_once) = (indices.end, if began.elapsed() < QUICK { MOST_AT_ONCE.min(2 * *at_once) } else { 1 });
             for (index, started) in indices.zip(started) {
+                let running = running.pop();
                 let is_taken = match started.now() {
                     Ok(reply) => {
                         last = if reply.is_ok() { reply } else { Box::pin(self.retry(&message, index, reply)).await };
@@ -307,6 +397,7 @@ impl Inbox {
                         later.push(async move {
                             let reply = inbox.retry(&message, index, reply.await).await;
                             inbox.end(&message, index, reply.as_ref().map(drop));
+                            drop(running);
                             reply
                         });
                         true
@@ -324,7 +415,7 @@ impl Inbox {
         }
         if !later.is_empty() {
             spawn(async move {
-                let (mut last, _begun) = (value(Value::Null), begun);
+                let mut last = value(Value::Null);
                 while let Some(reply) = later.next().await {
                     last = reply;
                 }
@@ -372,22 +463,6 @@ impl Inbox {
             is_gone || offered.is_some_and(|offered| !offered.is_connected())
         };
         why.is_refused_as(&ErrorKind::Busy) || is_missing(why) && !self.has_ended() && is_replaced()
-    }
-
-    /// Waits until the node has the method of a message.
-    async fn wait_for_method(&self, queued: &Queued) -> Result<(), CallError> {
-        let added = self.pipeline.table.borrow().added.clone();
-        loop {
-            let mut change = pin!(added.notified());
-            change.as_mut().enable();
-            let Some(why) = self.lacks(&queued.message) else { break Ok(()) };
-            match queued.waits_until {
-                // the method was there when the message came, so the program may be replacing its actor
-                None if queued.outcome.is_some() => break Ok(()),
-                Some(end) if !self.has_ended() && timeout_at(end, change).await.is_ok() => {}
-                _ => break Err(why),
-            }
-        }
     }
 
     /// Returns the call of a message without its arguments. An actor that the node offers in the rumor's group comes before one that

@@ -1,3 +1,4 @@
 //! The state that outlives a process.
 
+pub(crate) mod backlog;
 pub(crate) mod saving;

@@ -4,21 +4,20 @@
 //! something changes             wakes the task, which collects all changes of the next 50 ms into one batch
 //! a message gets its turn       is marked as seen; the batch with the mark is written at once, and then the message is performed
 //! the node is told to stop      the state is collected once more, and stays as it is then: what arrives later is not performed
-//!                               (messages that wait can still get their turn for a second, and are then added to it)
+//! the node has ended its calls  begins no more messages; those that wait go into the file (`backlog.rs`)
 //! the node has finished         the last batch says that nothing is being performed any more
 //! ```
 
 use std::{
     cell::{Cell, RefCell},
     future::pending,
-    rc::Rc,
     sync::Arc,
     time::Duration,
 };
 
 use chinwag_protocol::{
     call::DEFAULT_DEADLINE,
-    durable::{Recorder, Service},
+    durable::{LeftRumor, Recorder, Service},
     identity::Gid,
     wire::EncodeError,
 };
@@ -38,11 +37,9 @@ const PACE: Duration = Duration::from_millis(5);
 /// How long the node waits before it tries again to write. A guess.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// How long a node that stops still begins messages of gossip that wait. A guess: thousands of usual ones take less.
-const GRACE: Duration = Duration::from_secs(1);
-
-/// How long it waits for the messages that it has begun: until the last of their calls has to be over.
-const FINISH: Duration = GRACE.saturating_add(DEFAULT_DEADLINE);
+/// How long a node waits for the messages that it has begun, counted from when it began no more. A drain waits for them within its own budget, so
+/// this only keeps a handler that hangs from holding up a plain stop. It is longer than a shipped function may take.
+const FINISH: Duration = DEFAULT_DEADLINE.saturating_add(Duration::from_secs(1));
 
 /// How often it looks whether they are finished.
 const FINISH_INTERVAL: Duration = Duration::from_millis(5);
@@ -53,14 +50,16 @@ type Collect = Box<dyn Fn(&mut Recorder)>;
 /// Saves the state of one node.
 pub(crate) struct Saving {
     storage: Arc<dyn Storage>,
-    clock: Clock,
+    pub(super) clock: Clock,
     recorder: RefCell<Recorder>,
     /// `None` before the node has started, and after it has ended.
     collect: RefCell<Option<Collect>>,
     /// How many messages of gossip are being performed.
     performing: Cell<u64>,
-    /// How many messages have not had their turn, and are not stored as seen.
-    postponed: Cell<u64>,
+    /// Records the rumors that are left to the next process.
+    leave: RefCell<Option<Box<dyn Fn()>>>,
+    /// Since when the node begins no more messages.
+    closed: Cell<Option<Instant>>,
     /// How many messages the former process was performing when it ended.
     skipped: u64,
     /// The number of the last request to write, and that of the last one that was fulfilled.
@@ -70,21 +69,9 @@ pub(crate) struct Saving {
     writing: Mutex<()>,
     changed: Notify,
     hurry: Notify,
-    /// Since when the state stays as it is.
-    frozen: Cell<Option<Instant>>,
+    /// Whether the state stays as it is.
+    frozen: Cell<bool>,
     is_failing: Cell<bool>,
-}
-
-/// A message of gossip that is being performed.
-pub(crate) struct Performing(Rc<Saving>);
-
-impl Drop for Performing {
-    fn drop(&mut self) {
-        self.0.performing.set(self.0.performing.get() - 1);
-        if self.0.performing.get() == 0 {
-            self.0.touch();
-        }
-    }
 }
 
 impl Saving {
@@ -95,14 +82,15 @@ impl Saving {
             recorder: RefCell::new(recorder),
             collect: RefCell::default(),
             performing: Cell::new(0),
-            postponed: Cell::new(0),
+            leave: RefCell::default(),
+            closed: Cell::new(None),
             skipped,
             requested: Cell::new(0),
             written: watch::Sender::new(0),
             writing: Mutex::default(),
             changed: Notify::new(),
             hurry: Notify::new(),
-            frozen: Cell::new(None),
+            frozen: Cell::new(false),
             is_failing: Cell::new(false),
         }
     }
@@ -160,28 +148,37 @@ impl Saving {
         self.touch();
     }
 
-    /// Counts a message of gossip as being performed.
-    pub(crate) fn perform(self: &Rc<Saving>) -> Performing {
-        self.performing.set(self.performing.get() + 1);
-        Performing(self.clone())
+    /// Counts messages of gossip as being performed.
+    pub(super) fn performs(&self, count: usize) {
+        self.performing.set(self.performing.get() + count as u64);
     }
 
-    /// Counts a message of gossip as waiting for its turn.
-    pub(crate) fn postpone(&self) {
-        self.postponed.set(self.postponed.get() + 1);
+    /// Counts them no more.
+    pub(super) fn performed(&self, count: usize) {
+        self.performing.set(self.performing.get() - count as u64);
+        if count > 0 && self.performing.get() == 0 {
+            self.touch();
+        }
     }
 
-    /// Counts a message that has waited as being performed. Returns `None` if the node would end before it.
-    pub(crate) fn resume(self: &Rc<Saving>) -> Option<Performing> {
-        self.is_within(GRACE).then(|| {
-            self.postponed.set(self.postponed.get() - 1);
-            self.perform()
-        })
+    /// Returns the rumors that the former process has left.
+    pub(crate) fn take_rumors(&self) -> Vec<LeftRumor> {
+        self.storage.take_rumors()
     }
 
-    /// Whether the node runs, or was told to stop less than this time ago.
-    fn is_within(&self, time: Duration) -> bool {
-        self.frozen.get().is_none_or(|since| self.clock.since(since) < time)
+    /// Sets what records the rumors that are left to the next process.
+    pub(crate) fn leave_with(&self, leave: impl Fn() + 'static) {
+        *self.leave.borrow_mut() = Some(Box::new(leave));
+    }
+
+    /// Leaves all messages of gossip that have not begun to the next process, because the node stops.
+    pub(crate) fn begin_no_more(&self) {
+        self.closed.set(self.closed.get().or_else(|| Some(Instant::now())));
+    }
+
+    /// Whether the node begins no more messages of gossip.
+    pub(super) fn is_closed(&self) -> bool {
+        self.closed.get().is_some()
     }
 
     /// Collects the state for the last time, because the node stops. The groups then stay as they are, although members leave, and
@@ -189,13 +186,13 @@ impl Saving {
     pub(crate) fn freeze(&self) {
         if !self.is_frozen() {
             self.gather();
-            self.frozen.set(Some(Instant::now()));
+            self.frozen.set(true);
             self.touch();
         }
     }
 
     pub(crate) fn is_frozen(&self) -> bool {
-        self.frozen.get().is_some()
+        self.frozen.get()
     }
 
     fn gather(&self) {
@@ -262,23 +259,28 @@ impl Saving {
         }
     }
 
-    /// Waits for the messages of gossip that are being performed, writes the last changes, and lets go of the storage.
+    /// Writes the last changes with the rumors that are left, waits for those that are being performed, and lets go of the storage.
     pub(crate) async fn finish(&self) {
         self.freeze();
-        // the time that the node has spent draining counts
-        while (self.performing.get() > 0 && self.is_within(FINISH))
-            || (self.postponed.get() > 0 && self.is_within(GRACE))
-        {
+        self.begin_no_more();
+        let write = async || {
+            self.leave.borrow().iter().for_each(|leave| leave());
+            self.write().await;
+        };
+        // the process may be killed while it waits
+        write().await;
+        let has_time = || self.closed.get().is_some_and(|since| self.clock.since(since) < FINISH);
+        while self.performing.get() > 0 && has_time() {
             self.clock.sleep(FINISH_INTERVAL).await;
         }
-        if self.postponed.get() > 0 {
+        write().await;
+        if self.performing.get() > 0 {
             log::warn!(
                 target: "chinwag::data",
-                "this node stops while {} messages of gossip wait; after a restart it performs those that its peers still hold",
-                self.postponed.get()
+                "this node stops while its services have not finished {} messages of gossip; it does not perform them again",
+                self.performing.get()
             );
         }
-        self.write().await;
         self.storage.close().await;
     }
 

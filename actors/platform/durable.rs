@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, fmt, io, pin::Pin, sync::Arc};
 
 use chinwag_protocol::{
-    durable::{Change, Memory},
+    durable::{Change, LeftRumor, Memory},
     identity::Gid,
     values::Saved,
 };
@@ -17,6 +17,12 @@ pub type StorageFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 pub trait Storage: Send + Sync {
     /// Stores changes as a whole or not at all, after all earlier ones. The future resolves when they are safe from a crash.
     fn write(&self, changes: Arc<[Change]>) -> StorageFuture<io::Result<()>>;
+
+    /// Returns the rumors that the former process has left, as [`read_rumors`](chinwag_protocol::durable::read_rumors) reads them. A node
+    /// calls this once, at its start.
+    fn take_rumors(&self) -> Vec<LeftRumor> {
+        Vec::new()
+    }
 
     /// Releases the storage, so that another process can use it. Nothing is written afterwards.
     fn close(&self) -> StorageFuture<()>;

@@ -5,13 +5,13 @@ use std::{
     fs::OpenOptions,
     io,
     path::Path,
-    sync::{Arc, mpsc},
+    sync::{Arc, Mutex, PoisonError, mpsc},
     time::{SystemTime, UNIX_EPOCH},
 };
 
 use chinwag_actors::durable::{Durable, Storage, StorageFuture};
 use chinwag_protocol::{
-    durable::{Change, Memory, read_values},
+    durable::{Change, LeftRumor, Memory, read_rumors, read_values},
     identity::{Gid, NodeAddr},
     values::Saved,
 };
@@ -31,7 +31,7 @@ enum Job {
 }
 
 /// Passes changes to the thread.
-struct Writer(mpsc::Sender<Job>);
+struct Writer(mpsc::Sender<Job>, Mutex<Vec<LeftRumor>>);
 
 impl Storage for Writer {
     fn write(&self, changes: Arc<[Change]>) -> StorageFuture<io::Result<()>> {
@@ -42,6 +42,10 @@ impl Storage for Writer {
             sent.map_err(|_| ended())?;
             written.await.unwrap_or_else(|_| Err(ended()))
         })
+    }
+
+    fn take_rumors(&self) -> Vec<LeftRumor> {
+        std::mem::take(&mut self.1.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn close(&self) -> StorageFuture<()> {
@@ -93,10 +97,10 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     };
     let thread = std::thread::Builder::new().name("chinwag-data".to_owned()).stack_size(STACK);
     thread.spawn(run).map_err(failed)?;
-    let (memory, values, life) =
+    let (memory, values, rumors, life) =
         opened.recv().map_err(|_| failed(io::Error::other("the thread that reads it has ended")))??;
     let epoch = i64::try_from(now.as_micros()).unwrap_or(i64::MAX);
-    Ok((Durable { memory, values, epoch, storage: Arc::new(Writer(send)) }, life))
+    Ok((Durable { memory, values, epoch, storage: Arc::new(Writer(send, Mutex::new(rumors))) }, life))
 }
 
 /// Opens the file whose lock keeps other nodes away.
@@ -111,7 +115,7 @@ fn lock_file(folder: &Path) -> Result<RwLock<std::fs::File>, DataError> {
 }
 
 /// What the former process has left, and the life of this one.
-type Found = (Memory, BTreeMap<Gid, Saved>, u64);
+type Found = (Memory, BTreeMap<Gid, Saved>, Vec<LeftRumor>, u64);
 
 /// Reads the state, and reserves the life of the process that begins.
 fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataError> {
@@ -119,6 +123,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
     let unreadable = |why| DataError::Unreadable { file: folder.state(), why };
     let (mut memory, values) =
         (Memory::read(&entries).map_err(unreadable)?, read_values(&entries).map_err(unreadable)?);
+    let rumors = read_rumors(&entries).map_err(unreadable)?;
     if let Some(owner) = memory.node.as_ref().filter(|owner| !owner.is_same_node(me)) {
         let (owner, me) = (Box::new(owner.clone()), Box::new(me.bare()));
         return Err(DataError::OfAnother { file: folder.state(), owner, me });
@@ -137,7 +142,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
         // the first batch reserves the life
         memory.life = reserved;
     }
-    Ok((folder, (memory, values, life)))
+    Ok((folder, (memory, values, rumors, life)))
 }
 
 /// Writes until the node has ended. Returns the sender that is dropped once the folder is free.

@@ -14,7 +14,7 @@ use chinwag::{
     protocol::routing::{STEP, mix},
 };
 use chinwag_actors::durable::{Durable, Storage};
-use chinwag_protocol::durable::{Change, Entries, Memory, apply};
+use chinwag_protocol::durable::{Change, Entries, LeftRumor, Memory, apply, read_rumors};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
@@ -50,6 +50,10 @@ impl Storage for Machine {
             machine.writes += 1;
             Ok(())
         })
+    }
+
+    fn take_rumors(&self) -> Vec<LeftRumor> {
+        read_rumors(&self.0.lock().unwrap().entries).unwrap()
     }
 
     fn close(&self) -> BoxFuture<'static, ()> {

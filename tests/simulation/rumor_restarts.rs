@@ -1,1 +1,245 @@
 //! Rumors across restarts, stops and cut links.
+
+use std::time::Duration;
+
+use actix::Actor as _;
+use chinwag::{GroupActor, Offer, Remote, Settings};
+use chinwag_simulation::{Disk, Latency, Net, Simulation};
+use futures_util::future::join_all;
+
+use crate::sink::{Note, Sink, failures};
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Runs a test on nodes with links that all offer the actor `sink`.
+fn with_sinks(simulation: Simulation, nodes: usize, test: impl AsyncFnOnce(Net, Vec<Sink>)) {
+    let run = simulation.nodes(nodes).with_membership().bandwidth(10_000_000).run(async |net| {
+        let sinks: Vec<Sink> = (0..nodes).map(|_| Sink::default()).collect();
+        for (index, sink) in sinks.iter().enumerate() {
+            net.node(index).offer(sink.offer("sink")).await.unwrap();
+        }
+        net.advance(3 * SECOND).await;
+        test(net, sinks).await;
+    });
+    run.unwrap();
+}
+
+fn with_disks(nodes: usize) -> Simulation {
+    (0..nodes).fold(Simulation::new(1), |simulation, node| simulation.disk(Disk::new(node, Latency::Constant(2))))
+}
+
+/// Starts a rumor, and waits only briefly for the first peers.
+async fn send(net: &Net, from: usize, method: &str, number: usize) {
+    let group = net.node(from).with_deadline(Duration::from_millis(40)).group(net.group());
+    drop(group.gossip().send((Note(number, Vec::new()),), &Remote::new("sink", method)).await.unwrap());
+}
+
+fn typed(net: &Net, from: usize) -> GroupActor<Note> {
+    net.node(from).group(net.group()).actor("sink", "note")
+}
+
+async fn stop(net: &Net, node: usize) {
+    net.stop(node);
+    assert!(net.until(10 * SECOND, |net| !net.lives(node)).await);
+}
+
+async fn restart(net: &Net, node: usize, sink: &Sink) {
+    net.restart(node);
+    net.node(node).offer(sink.offer("sink")).await.unwrap();
+}
+
+#[test]
+fn nodes_that_restart_together_and_reach_no_older_member_repeat_no_rumor_and_miss_no_new_one() {
+    with_sinks(Simulation::new(1), 4, async |net, sinks| {
+        for number in 0..20 {
+            send(&net, 3, "note", number).await;
+        }
+        net.advance(SECOND).await;
+        net.partition([[0, 1]]);
+        restart(&net, 0, &sinks[0]).await;
+        restart(&net, 1, &sinks[1]).await;
+        net.advance(2 * SECOND).await;
+        send(&net, 3, "note", 20).await;
+        net.heal();
+        net.advance(MINUTE).await;
+        for (node, sink) in sinks.iter().enumerate() {
+            assert!(sink.has_all(21), "{:?}", sink.got());
+            assert_eq!(failures(&net.node(node), "rumor", "gap").await, 0);
+        }
+    });
+}
+
+#[test]
+fn a_restarted_node_performs_no_older_rumor_of_a_member_that_was_cut_off() {
+    with_sinks(Simulation::new(2), 3, async |net, sinks| {
+        net.partition([[0]]);
+        send(&net, 0, "note", 0).await;
+        net.advance(3 * SECOND).await;
+        restart(&net, 1, &sinks[1]).await;
+        net.advance(SECOND).await;
+        net.heal();
+        send(&net, 0, "note", 1).await;
+        net.advance(MINUTE).await;
+        assert_eq!((sinks[1].got(), sinks[2].got()), (vec![1], vec![0, 1]));
+    });
+}
+
+#[test]
+fn a_newcomer_reports_no_gap_for_rumors_from_before_it_and_counts_only_those_that_it_has_missed() {
+    let mut settings = Settings::default();
+    (settings.retained_rumors, settings.retained_age) = (8, 2 * SECOND);
+    with_sinks(Simulation::new(3).settings(settings), 3, async |net, sinks| {
+        for (number, from) in [0, 0, 0, 1, 1, 1, 1, 1, 1].into_iter().enumerate() {
+            send(&net, from, "note", number).await;
+        }
+        net.advance(15 * SECOND).await;
+        let newcomer = Sink::default();
+        restart(&net, 2, &newcomer).await;
+        net.advance(30 * SECOND).await;
+        let began = net.now();
+        typed(&net, 0).gossip(Note(9, Vec::new())).await.unwrap();
+        assert!(net.now() - began < SECOND / 10 && sinks[1].count() == 10);
+        net.advance(10 * SECOND).await;
+        assert_eq!((newcomer.got(), failures(&net.node(2), "rumor", "gap").await), (vec![9], 0));
+
+        // it misses the first rumor of the other origin, which is no longer retained when the second one comes
+        net.partition([[2]]);
+        send(&net, 1, "note", 10).await;
+        net.advance(SECOND + SECOND / 2).await;
+        send(&net, 1, "note", 11).await;
+        net.advance(SECOND).await;
+        net.heal();
+        send(&net, 1, "note", 12).await;
+        net.advance(10 * SECOND).await;
+        let missed = failures(&net.node(2), "rumor", "gap").await as usize;
+        assert!(missed > 0 && missed + newcomer.count() == 4, "{missed} {:?}", newcomer.got());
+    });
+}
+
+#[test]
+fn rumors_that_wait_for_a_method_are_not_overtaken_when_it_comes() {
+    with_sinks(with_disks(2), 2, async |net, _| {
+        let late = Sink::default();
+        for number in 0..600 {
+            if number == 500 {
+                let offer = Offer::new("sink", late.clone().start()).handles::<Note>("note").handles::<Note>("late");
+                net.node(1).withdraw("sink").await.unwrap();
+                net.node(1).offer(offer).await.unwrap();
+            }
+            send(&net, 0, "late", number).await;
+        }
+        assert!(net.until(MINUTE, |_| late.count() == 600).await && late.has_all(600), "{:?}", late.got());
+    });
+}
+
+#[test]
+fn a_rumor_that_waited_at_a_crash_is_performed_before_later_ones() {
+    with_sinks(with_disks(2), 2, async |net, sinks| {
+        net.restart(1);
+        net.advance(SECOND).await;
+        send(&net, 0, "note", 0).await;
+        // this rumor is for another service, so it is performed and stored as seen
+        drop(net.gossip(0, ("sid",), &Remote::new("status", "get")).await.unwrap());
+        net.advance(SECOND).await;
+        restart(&net, 1, &sinks[1]).await;
+        send(&net, 0, "note", 1).await;
+        net.advance(MINUTE).await;
+        assert_eq!((sinks[1].got(), failures(&net.node(1), "rumor", "gap").await), (vec![0, 1], 0));
+    });
+}
+
+#[test]
+fn nodes_that_all_stop_with_a_backlog_perform_it_in_order_after_their_restart() {
+    for is_bundled in [false, true] {
+        with_sinks(with_disks(2), 2, async |net, sinks| {
+            sinks.iter().for_each(|sink| sink.pause(500));
+            if is_bundled {
+                let all = typed(&net, 0);
+                join_all((0..60).map(|number| all.gossip(Note(number, Vec::new())))).await;
+            } else {
+                join_all((0..60).map(|number| send(&net, 0, "note", number))).await;
+            }
+            // the second stop comes while the rumors from the file wait
+            for pause in [500, 0] {
+                net.advance(SECOND).await;
+                join_all([stop(&net, 0), stop(&net, 1)]).await;
+                assert!(sinks.iter().all(|sink| sink.count() < 60));
+                // longer than rumors are retained
+                net.advance(20 * MINUTE).await;
+                for (node, sink) in sinks.iter().enumerate() {
+                    sink.pause(pause);
+                    restart(&net, node, sink).await;
+                    assert_eq!(net.skipped(node), 0);
+                }
+            }
+            net.advance(MINUTE).await;
+            sinks.iter().for_each(|sink| assert!(sink.has_all(60), "{:?}", sink.got()));
+        });
+    }
+}
+
+#[test]
+fn a_node_that_stops_while_it_is_cut_off_spreads_its_rumors_after_its_restart() {
+    with_sinks(with_disks(1), 3, async |net, sinks| {
+        net.partition([[0]]);
+        send(&net, 0, "note", 0).await;
+        for _ in 0..2 {
+            stop(&net, 0).await;
+            restart(&net, 0, &sinks[0]).await;
+        }
+        net.heal();
+        net.advance(MINUTE).await;
+        sinks.iter().for_each(|sink| assert_eq!(sink.got(), [0]));
+    });
+}
+
+#[test]
+fn a_drain_waits_until_another_member_has_the_rumors_of_the_node() {
+    with_sinks(Simulation::new(4), 3, async |net, sinks| {
+        net.partition([[0]]);
+        send(&net, 0, "note", 0).await;
+        net.node(0).begin_drain().await.unwrap();
+        net.advance(2 * SECOND).await;
+        let waits = format!("{:?}", net.node(0).waits_for());
+        assert!(waits.contains("to take the rumors"), "{waits}");
+        net.heal();
+        assert!(net.until(5 * SECOND, |_| sinks.iter().all(|sink| sink.has_all(1))).await);
+    });
+}
+
+#[test]
+fn a_member_that_the_origin_cannot_reach_slows_no_rumor() {
+    with_sinks(Simulation::new(5), 5, async |net, sinks| {
+        net.cut(0, 1);
+        net.cut(1, 0);
+        let (remote, mut slow, mut first_peers) = (Remote::new("sink", "note"), 0, std::collections::BTreeSet::new());
+        for number in 0..100 {
+            let began = net.now();
+            let replies = net.gossip(0, (Note(number, Vec::new()),), &remote).await.unwrap();
+            slow += usize::from(net.now() - began > SECOND / 10);
+            first_peers.insert(Vec::from_iter(replies.values.into_keys()));
+            net.advance(SECOND / 10).await;
+        }
+        assert!(slow <= 1, "only the first timeout is waited for, and not {slow}");
+        assert!(first_peers.len() >= 3, "the peers are drawn afresh");
+        assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.has_all(100))).await);
+    });
+}
+
+#[test]
+fn a_rumor_that_has_waited_in_a_socket_is_not_new_to_a_node_that_has_restarted_since() {
+    with_sinks(Simulation::new(6), 3, async |net, sinks| {
+        send(&net, 0, "note", 0).await;
+        net.advance(SECOND).await;
+        net.pause(2);
+        send(&net, 0, "note", 1).await;
+        net.advance(SECOND).await;
+        net.crash(0);
+        restart(&net, 1, &sinks[1]).await;
+        net.advance(2 * SECOND).await;
+        net.resume(2);
+        net.advance(MINUTE).await;
+        assert_eq!((sinks[1].got(), sinks[2].got()), (vec![0, 1], vec![0, 1]));
+    });
+}

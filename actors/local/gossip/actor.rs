@@ -218,6 +218,7 @@ impl Actor for Gossip {
                 self.timer(&gid, instance, timer, context);
             }
         }
+        self.take_over(context);
         self.search_groups(context);
         self.start_polling(context);
     }

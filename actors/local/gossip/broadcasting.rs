@@ -65,7 +65,7 @@ impl Gossip {
         if let Some(hearing) = Hearing::started(&gid, &id, &message, urgency, self.state.now()) {
             self.shared.heard.borrow_mut().note(hearing, Way::Started);
         }
-        let own_outcome = own_sid.map(|sid| (sid, self.perform_own(&gid, &message, call, letters)));
+        let own_outcome = own_sid.map(|sid| (sid, self.perform_own((&gid, id), &message, call, letters)));
         // The reply is sent an eighth early, so that the caller gets it before its own deadline.
         let left = origin.time_left();
         Ok(collect_replies(gid, replies, own_outcome, message.is_bundle(), self.state.clock.after(left - left / 8)))

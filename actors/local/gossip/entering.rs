@@ -21,6 +21,9 @@ impl Handler<Enter> for Gossip {
                 group.note_external_sender(nid, through, &entry.members);
                 nid
             });
+            if !has_machine {
+                group.comes_at(state.now());
+            }
             let entered = group.wait_for_entry();
             group.input(entry, state, Input::Enter { through }, out);
             Ok(entered)

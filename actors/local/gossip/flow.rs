@@ -10,7 +10,7 @@ use chinwag_protocol::{
     call::Reply,
     identity::Nid,
     peer::Shared,
-    rumor::{Id, Order, Window},
+    rumor::{Id, Order, Place, Window},
 };
 use tokio::sync::oneshot;
 
@@ -26,6 +26,8 @@ pub(super) struct Flow {
     pub last_asked: Duration,
     /// Those of this node, once it has sent one.
     pub own: Option<Box<Own>>,
+    /// The place up to which the own rumors are with a member that stays, or in this node's file.
+    pub confirmed: Place,
     /// The timer that looks at what waits, and when it expires.
     pub timer: Option<(SpawnHandle, Duration)>,
 }

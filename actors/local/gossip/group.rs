@@ -46,6 +46,12 @@ pub(crate) struct GroupGossip {
     computed_for: Option<usize>,
     /// Peers that do not know offers.
     reference_nodes: BTreeSet<Nid>,
+    /// The members whose last request got no answer in time.
+    silent: BTreeSet<Nid>,
+    /// Whether the own rumors of earlier lives are in the file for the next process.
+    has_left_rumors: bool,
+    /// The life of the node when the machine last took it.
+    life: u64,
     /// The addresses of senders that are not members.
     external_senders: BTreeMap<Nid, NodeAddr>,
     /// The broadcasts whose senders wait, by the life and the sequence of the rumor.
@@ -67,6 +73,7 @@ pub(crate) struct GroupGossip {
 struct GroupView<'a> {
     group: &'a Group,
     reference_nodes: &'a BTreeSet<Nid>,
+    silent: &'a BTreeSet<Nid>,
     lives: &'a KnownLives,
     limits: LifeLimits,
     state: &'a NodeState,
@@ -102,6 +109,10 @@ impl View<Nid> for GroupView<'_> {
         self.reference_nodes.contains(&peer)
     }
 
+    fn is_silent(&self, peer: Nid) -> bool {
+        self.silent.contains(&peer)
+    }
+
     fn can_ask(&self, origin: Nid) -> bool {
         self.group.contains(&origin)
             || self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&origin))
@@ -129,6 +140,9 @@ impl GroupGossip {
         lives: KnownLives,
     ) -> GroupGossip {
         GroupGossip {
+            life: machine.incarnation(),
+            silent: BTreeSet::new(),
+            has_left_rumors: false,
             machine,
             lives,
             options,
@@ -201,10 +215,14 @@ impl GroupGossip {
     }
 
     /// Makes the machine and the node both continue in the later of their two lives. Returns whether the node's is later than
-    /// before.
+    /// before. If the node has given up a life that was far ahead, the machine follows it.
     pub(super) fn adopt_later_life(&mut self, state: &NodeState) -> bool {
+        if state.life.get() < self.life {
+            self.machine.lower(state.now(), state.life.get());
+        }
         self.machine.raise(state.now(), state.life.get());
         let life = self.machine.incarnation();
+        self.life = life;
         if life > state.life.get() {
             log::warn!(
                 target: "chinwag::gossip",
@@ -247,7 +265,7 @@ impl GroupGossip {
 
     /// Returns the next step for the rumors of an origin that wait for their order.
     pub(super) fn next_in_order(&mut self, origin: Nid, now: Duration) -> Option<Step<NewRumor>> {
-        self.flow.order.next(now, origin, &self.options.config, |id| self.machine.knows(id))
+        self.flow.order.next_of(now, origin, &self.options.config, &mut self.machine)
     }
 
     pub(super) fn knows(&self, id: &RumorId) -> bool {
@@ -263,6 +281,35 @@ impl GroupGossip {
         out: &mut Vec<Output<Nid, Shared>>,
     ) -> bool {
         self.with_machine(entry, state, |machine, context| machine.seek(context, id, out))
+    }
+
+    /// Returns the place after the last own rumor, unless that rumor is confirmed or too old.
+    pub(super) fn unconfirmed(&self, now: Duration) -> Option<Place> {
+        let mark = self.flow.own.as_ref()?.window.mark(now, &self.options.config)?;
+        (mark != self.flow.confirmed && mark.life == self.life).then_some(mark)
+    }
+
+    /// Returns the own rumors that no other member is known to have, each of them once.
+    pub(super) fn take_unconfirmed(&mut self, now: Duration) -> Vec<rumor::Rumor<Nid, Shared>> {
+        let (confirmed, is_first) = (self.flow.confirmed, !std::mem::replace(&mut self.has_left_rumors, true));
+        let own = self.machine.own_after(now, if confirmed.life == self.life { confirmed.previous } else { 0 });
+        let is_present =
+            |id: &RumorId| matches!(id, RumorId::Numbered { incarnation, .. } if *incarnation == self.life);
+        let own = own.filter(|rumor| rumor.message.place().is_some() && (is_first || is_present(&rumor.id))).collect();
+        self.flow.confirmed = self.unconfirmed(now).unwrap_or(confirmed);
+        own
+    }
+
+    pub(super) fn hold_again(&mut self, now: Duration, rumor: rumor::Rumor<Nid, Shared>) {
+        self.machine.hold_again(now, rumor);
+    }
+
+    pub(super) fn comes_at(&mut self, now: Duration) {
+        self.machine.comes_at(now);
+    }
+
+    pub(super) fn promise(&mut self, now: Duration) {
+        self.machine.promise(now);
     }
 
     pub(super) fn has_entered(&self) -> bool {
@@ -340,6 +387,7 @@ impl GroupGossip {
         let view = GroupView {
             group: &entry.members,
             reference_nodes,
+            silent: &self.silent,
             lives,
             limits,
             state,
@@ -442,6 +490,10 @@ impl GroupGossip {
         if method != Method::Recv {
             self.reference_nodes.remove(&nid);
         }
+        if method == Method::Enter {
+            // the silence was that of a former process
+            self.silent.remove(&nid);
+        }
         self.note_external_sender(nid, from, group);
     }
 
@@ -458,6 +510,15 @@ impl GroupGossip {
     /// Returns the address of a sender that is not a member.
     pub(super) fn external_address(&self, nid: &Nid) -> Option<NodeAddr> {
         self.external_senders.get(nid).cloned()
+    }
+
+    /// Notes whether a request to a peer has run out of time.
+    pub(super) fn note_silence(&mut self, peer: Nid, is_silent: bool, members: &Group) {
+        if !is_silent {
+            self.silent.remove(&peer);
+        } else if self.silent.insert(peer) && self.silent.len() > members.len() {
+            self.silent.retain(|nid| members.contains(nid));
+        }
     }
 
     /// Notes that a peer does not know offers.

@@ -29,7 +29,8 @@
 //! # Entering
 //!
 //! A node that comes into a group asks a few members which rumors the group has had, and does not perform those. `groups.put`
-//! and joining wait for this (`Enter`) for at most a second. The node performs every message that is sent after that. A node
+//! and joining wait for this (`Enter`) for at most a second, after which the ages of rumors decide. The node
+//! performs every message that is sent after that. A node
 //! that was started with a group, as in a simulation, counts as in the group from its beginning. A group that was
 //! deleted and is put again is entered again.
 
@@ -41,6 +42,7 @@ mod fanout;
 mod flow;
 mod group;
 mod heard;
+mod leaving;
 mod options;
 mod ordering;
 mod outcomes;

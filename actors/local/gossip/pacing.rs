@@ -4,15 +4,18 @@
 //! origin -> member   gossip.progress(gid, origin, "life/sequence/number")
 //!        <-          null: it has all rumors of the origin up to that sequence
 //!                    a number: it has not; the number changes whenever it performs one
+//!                    the error Stopping: it will not keep them
 //! ```
 //!
 //! The question also tells a member of rumors that it has not heard of, so that it asks for them or reports a gap.
+
+use std::time::Duration;
 
 use actix::{ActorFutureExt as _, AsyncContext as _, Context, Handler, WrapFuture as _};
 use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, FromArguments as _, Reply, Rights},
     group::Entry,
-    identity::{Gid, Nid},
+    identity::{Gid, Nid, NodeAddr},
     peer::Method,
     rumor::{Arrival, Id, Place, Progress},
     value::Value,
@@ -26,7 +29,8 @@ use super::{
 };
 use crate::{
     request::{ReplyFuture, Request, Response, ready, value},
-    wiring::messages::Broadcast,
+    runtime::errors::stopping,
+    wiring::{messages::Broadcast, state::NodeState},
 };
 
 #[cfg(doc)]
@@ -79,9 +83,7 @@ impl Gossip {
         let Some(own) = &mut group.flow.own else { return };
         for (member, mark) in own.window.questions(self.state.now(), |member| entry.members.contains(member)) {
             let Some(to) = entry.members.by_nid(&member) else { continue };
-            let arguments = [gid.as_str().to_owned(), self.state.nid.to_string(), mark.to_string()].map(Value::from);
-            let asking =
-                self.state.call(&to.node, Call::new(Gid::local(), "gossip", "progress", arguments.into()), timeout);
+            let asking = ask_for_progress(&self.state, &to.node, gid, mark, timeout);
             let gid = gid.clone();
             context.spawn(asking.into_actor(self).map(move |reply, gossip, context| {
                 if gossip.shared.is_current(&gid, instance) {
@@ -117,7 +119,7 @@ impl Gossip {
             Ok(answer) => {
                 answer.clone().into_value().as_f64().map_or(Progress::Reached, |number| Progress::Behind(number as u64))
             }
-            // its process has ended, it is not in the group, or it is of a release that cannot tell
+            // its process ends, it is not in the group, or it is of a release that cannot tell
             Err(why) if why.is_refusal() || why.is_answer() && why.kind != ErrorKind::Busy => Progress::Reached,
             Err(_) => Progress::Silent,
         };
@@ -158,8 +160,20 @@ impl Gossip {
             let progress = group.flow.order.progress(of).wrapping_mul(1 << 16).wrapping_add(unfinished) % (1 << 53);
             Ok((lacks || group.flow.order.holds_up_to(&id)).then_some(progress))
         })?;
-        value(progress)
+        if self.caller.doors().is_stopping() { Err(stopping(&"gossip.progress")) } else { value(progress) }
     }
+}
+
+/// Asks a member whether it has the rumors of this node before `mark`.
+pub(super) fn ask_for_progress(
+    state: &NodeState,
+    to: &NodeAddr,
+    gid: &Gid,
+    mark: Place,
+    timeout: Duration,
+) -> ReplyFuture {
+    let arguments = [gid.as_str().to_owned(), state.nid.to_string(), mark.to_string()].map(Value::from);
+    state.call(to, Call::new(Gid::local(), "gossip", "progress", arguments.into()), timeout)
 }
 
 fn behind() -> CallError {

@@ -1,16 +1,38 @@
 //! Gossip as a [`Part`] of the node's lifecycle.
+//!
+//! | | ends when |
+//! |---|---|
+//! | catching up | the node has entered each of its groups |
+//! | handing over | in each group, a member that does not drain says that it has the rumors of this node |
+//! | handing over for the last time | the inbox is empty, too; a node with a folder that stops waits only for the rumors that it has begun |
 
-use std::{rc::Rc, sync::Arc};
+use std::{cell::RefCell, collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
 
-use super::state::GossipState;
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    group::Member,
+    identity::{Gid, Nid},
+    peer::Method,
+    routing::DRAINING,
+    rumor::Place,
+};
+use futures_util::future::{join_all, select_all};
+use rand::RngExt as _;
+
+use super::{pacing::ask_for_progress, state::GossipState};
 use crate::{
     dispatch::inbox::Inbox,
-    lifecycle::Part,
-    wiring::{doors::Doors, state::NodeState},
+    lifecycle::{Part, Progress},
+    wiring::{doors::Doors, messages::Enter, state::NodeState},
 };
 
+/// How many members are asked at once, so that a silent one delays nothing. A guess.
+const AT_ONCE: usize = 3;
+
+/// The pause before a member is asked again, and before the node looks again at its inbox.
+const PAUSE: Duration = Duration::from_millis(10);
+
 /// Gossip as a part of the node's lifecycle.
-#[allow(dead_code)]
 pub(crate) struct GossipPart {
     pub state: Rc<NodeState>,
     pub doors: Arc<Doors>,
@@ -18,4 +40,105 @@ pub(crate) struct GossipPart {
     pub inbox: Rc<Inbox>,
 }
 
-impl Part for GossipPart {}
+/// The members of a group that are being asked for the rumors of this node, and those that cannot hold them.
+#[derive(Default)]
+struct Asking {
+    open: BTreeSet<Nid>,
+    unfit: BTreeSet<Nid>,
+}
+
+impl Part for GossipPart {
+    async fn catch_up(&self, progress: &Progress) {
+        let gids: Vec<Gid> = {
+            let (groups, founded) = (self.state.groups.borrow(), self.state.founded.borrow());
+            // a node without seeds is a cluster of its own, and enters `all` when it meets another
+            let is_alone = self.state.settings.membership.seeds.is_empty()
+                && groups.get(&Gid::all()).is_ok_and(|all| all.len() < 2);
+            let own = groups.listing(&self.state.nid).map(|(gid, _)| gid).filter(|gid| !gid.is_all()).cloned();
+            own.chain((!is_alone).then(Gid::all)).filter(|gid| !founded.contains(gid)).collect()
+        };
+        progress.waits_for("members to tell which rumors its groups have had");
+        let enter = async |gid: &Gid| {
+            // if the actor panics, its replacement enters the group
+            let _ = self.doors.gossip.deliver(Enter { gid: gid.clone(), through: None }).await;
+            if let Some(group) = self.gossip.groups.borrow_mut().get_mut(gid) {
+                group.promise(self.state.now());
+            }
+        };
+        join_all(gids.iter().map(enter)).await;
+    }
+
+    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
+        if let Some(saving) = self.state.saving.as_ref().filter(|_| progress.is_last() && self.doors.is_stopping()) {
+            saving.begin_no_more();
+        }
+        self.hand_over_own(progress).await;
+        if progress.is_last() {
+            while self.state.budgets.has_messages() {
+                let count = self.inbox.len() + self.state.budgets.held_back.held();
+                progress.waits_for(format!("{count} rumors and one-way messages to be performed"));
+                self.state.clock.sleep(PAUSE).await;
+            }
+            // their handlers may have sent more
+            self.hand_over_own(progress).await;
+        }
+        Ok(())
+    }
+}
+
+impl GossipPart {
+    /// Waits until the rumors that this node has started so far are with other members.
+    async fn hand_over_own(&self, progress: &Progress) {
+        let open: Vec<(Gid, Place, Duration)> = {
+            let (groups, now) = (self.gossip.groups.borrow(), self.state.now());
+            let open = groups.iter().filter_map(|(gid, group)| {
+                Some((gid.clone(), group.unconfirmed(now)?, group.request_timeout(Method::Pull)))
+            });
+            open.collect()
+        };
+        for (gid, mark, timeout) in open {
+            progress.waits_for(format!("another member of {gid} to take the rumors that this node has sent"));
+            let asking = RefCell::default();
+            let askers = (0..AT_ONCE).map(|_| Box::pin(self.ask_members(&gid, (mark, timeout), &asking)));
+            if select_all(askers).await.0
+                && let Some(group) = self.gossip.groups.borrow_mut().get_mut(&gid)
+            {
+                group.flow.confirmed = mark;
+            }
+        }
+    }
+
+    /// Asks one member after another. Returns true once one has all own rumors before `mark`, and false if none is left that could.
+    async fn ask_members(&self, gid: &Gid, (mark, timeout): (Place, Duration), asking: &RefCell<Asking>) -> bool {
+        loop {
+            let member = self.next_member(gid, &asking.borrow());
+            if let Some(Member { nid, node }) = member {
+                asking.borrow_mut().open.insert(nid);
+                let is_unfit = match ask_for_progress(&self.state, &node, gid, mark, timeout).await {
+                    Ok(answer) if answer.clone().into_value().as_f64().is_none() => return true,
+                    Ok(_) => false,
+                    // membership finds out whether the member has ended, or only the link is cut
+                    Err(why) if why.is_refusal() => !self.state.settings.membership.on,
+                    // it stops, is not in the group, or cannot tell
+                    Err(why) => why.is_answer() && why.kind != ErrorKind::Busy,
+                };
+                let Asking { open, unfit } = &mut *asking.borrow_mut();
+                open.remove(&nid);
+                unfit.extend(is_unfit.then_some(nid));
+            } else if asking.borrow().open.is_empty() {
+                return false;
+            }
+            self.state.clock.sleep(PAUSE).await;
+        }
+    }
+
+    /// Draws a member that does not drain and is not being asked.
+    fn next_member(&self, gid: &Gid, Asking { open, unfit }: &Asking) -> Option<Member> {
+        let (members, facts) = (self.state.groups.borrow().get(gid).ok()?, self.doors.facts.known());
+        let drains = |nid: &Nid| facts.members.get(nid).is_some_and(|member| member.entries.contains_key(DRAINING));
+        let fits = |nid: &Nid| *nid != self.state.nid && !open.contains(nid) && !unfit.contains(nid) && !drains(nid);
+        let first = self.state.chance(|chance| chance.random_range(0..members.len().max(1) as u64)) as usize;
+        let in_turn = (first..members.len()).chain(0..first).filter_map(|place| members.member(place));
+        in_turn.map(|(_, member)| member).find(|member| fits(&member.nid)).cloned()
+    }
+}

@@ -1,24 +1,29 @@
 //! Puts the rumors that this node has to perform into its [inbox](crate::dispatch::inbox).
 //!
-//! A node with a folder for its state stores a rumor as seen just before it runs. If the node ends earlier, the next process obtains the
-//! rumor from a peer. If it crashes later, the next process counts the rumor as skipped, and does not perform it again.
+//! A node with a folder for its state stores a rumor as seen just before it runs. If the node crashes earlier, the next process obtains the
+//! rumor from a peer. If it crashes later, the next process counts the rumor as skipped, and does not perform it again. A node that stops
+//! leaves what has not begun in its [file](crate::persistence::backlog).
 
 use chinwag_protocol::{
     PeerId as _,
     call::{Call, CallError, Client, ErrorKind, Reply, Rights},
-    identity::Gid,
+    identity::{Gid, Nid},
     link::posts::Letter,
-    peer::{Bundle, Message, Method},
-    rumor,
+    peer::{Bundle, Message, Method, Shared},
+    rumor::{Id, Rumor},
     value::Value,
 };
 use tokio::sync::oneshot;
 
-use super::{actor::Gossip, flow::NewRumor, group::GroupGossip, outcomes::PendingOutcome};
+use super::{
+    actor::Gossip,
+    flow::NewRumor,
+    group::{GroupGossip, origin},
+    outcomes::PendingOutcome,
+};
 use crate::{
-    dispatch::inbox::{Accepted, Begin},
+    dispatch::inbox::Accepted,
     request::{Source, arguments},
-    runtime::errors::stopping,
     telemetry::reports::MessageKind,
 };
 
@@ -34,57 +39,62 @@ impl Gossip {
             }
         };
         // news of membership can be performed twice, and need not be stored first
-        let saving = self.state.saving.clone().filter(|saving| !call.is_protocol() || saving.is_frozen());
-        let admitted =
-            if held_back.is_some() { Ok(()) } else { self.caller.doors().check_admits(Source::Handle, &call) };
-        let accepted = accepted(origin, (id.origin().map_or(0, |origin| origin.bits()), gid), &message, call, letters);
-        if saving.is_some() {
+        let backlog = self.shared.backlog.get().filter(|_| !call.is_protocol());
+        if backlog.is_some() {
             group.postpone(&id);
         }
         // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still performed.
-        match (saving.filter(|saving| !saving.is_frozen()), admitted) {
-            (Some(saving), _) => {
-                saving.postpone();
-                let (shared, gid, count) = (self.shared.clone(), gid.clone(), accepted.count());
-                let begin = async move {
-                    let mut performing =
-                        vec![shared.reserve(&gid, &id, &saving).ok_or_else(|| stopping(&"this message"))?];
-                    performing.resize_with(count, || saving.perform());
-                    saving.saved().await;
-                    Ok(performing)
-                };
-                self.inbox.add(accepted, Some(Box::pin(begin)), outcome);
-            }
-            (None, Ok(())) => self.inbox.add(accepted, None, outcome),
-            (None, Err(why)) => drop(outcome.send(Err(why))),
+        if let Some(why) = self.caller.doors().check_admits(Source::Handle, &call).err().filter(|_| held_back.is_none())
+        {
+            return drop(outcome.send(Err(why)));
         }
+        let accepted = accepted(origin, (sender(&id), gid), &message, call, letters);
+        self.inbox.add(accepted, backlog.map(|backlog| backlog.accept(gid, id, message, None)), outcome);
     }
 
-    /// Performs a message that this node has sent, which makes this call.
+    /// Performs a message that this node has sent, which makes this call. A node that stops does so, too, because the other members do.
     pub(super) fn perform_own(
         &self,
-        gid: &Gid,
-        message: &Message,
+        (gid, id): (&Gid, Id<Nid>),
+        message: &Shared,
         call: Call,
         letters: Option<Vec<Letter>>,
     ) -> oneshot::Receiver<Reply> {
         let (outcome, receiver) = oneshot::channel();
-        if let Err(why) = self.caller.doors().check_admits(Source::Handle, &call) {
-            drop(outcome.send(Err(why)));
-        } else if !call.is_protocol() && !self.state.budgets.has_room_in_inbox(Client::NODE) {
+        if !call.is_protocol() && !self.state.budgets.has_room_in_inbox(Client::NODE) {
             let why = "the actors of this node have made no progress with its own rumors";
             self.refuse(message, CallError::new(ErrorKind::Busy, why), outcome);
         } else {
-            let saving = self.state.saving.as_ref().filter(|_| !call.is_protocol());
-            let accepted = accepted(Client::NODE, (self.state.nid.bits(), gid), message, call, letters);
-            let begin = saving.map(|saving| -> Begin {
-                // the rumor may wait for its actor, so its count goes to the disk at once
-                drop(saving.saved());
-                Box::pin(std::future::ready(Ok((0..accepted.count()).map(|_| saving.perform()).collect())))
+            let backlog = self.shared.backlog.get().filter(|_| !call.is_protocol());
+            let accepted = accepted(Client::NODE, (sender(&id), gid), message, call, letters);
+            let receipt = backlog.map(|backlog| {
+                // no peer gives this rumor to the next process, so its count goes to the disk at once
+                let receipt = backlog.accept(gid, id, message.clone(), None);
+                receipt.mark();
+                drop(backlog.saving.saved());
+                receipt
             });
-            self.inbox.add(accepted, begin, outcome);
+            self.inbox.add(accepted, receipt, outcome);
         }
         receiver
+    }
+
+    /// Performs a rumor that the former process has left under a number, with so many of its messages begun.
+    pub(super) fn perform_left(&self, gid: &Gid, Rumor { id, message, .. }: Rumor<Nid, Shared>, left: (u64, usize)) {
+        let Some(backlog) = self.shared.backlog.get() else { return };
+        let members = self.state.groups.borrow().get(gid).unwrap_or_default();
+        let (origin, sender) = (origin(&id, &members, self.state.nid), sender(&id));
+        let rights = if origin == Client::NODE { Rights::ALL } else { self.state.settings.rumors };
+        let (receipt, (outcome, _)) = (backlog.accept(gid, id, message.clone(), Some(left)), oneshot::channel());
+        match to_call(&message, rights) {
+            Ok((call, letters)) => {
+                self.inbox.add(accepted(origin, (sender, gid), &message, call, letters), Some(receipt), outcome);
+            }
+            Err(why) => {
+                receipt.mark();
+                self.refuse(&message, why, outcome);
+            }
+        }
     }
 
     /// Reports a rumor that does not reach the inbox.
@@ -99,11 +109,16 @@ impl Gossip {
     /// Keeps the outcomes of messages from reference nodes, until the sender's own request asks for them.
     pub(super) fn keep_outcomes(&self, gid: &Gid, performed: Vec<PendingOutcome>) {
         for PendingOutcome { id, outcome } in performed {
-            if let rumor::Id::Opaque(text) = &id {
+            if let Id::Opaque(text) = &id {
                 self.shared.outcomes.borrow_mut().keep(gid, text, outcome, self.state.now());
             }
         }
     }
+}
+
+/// Returns what keeps a rumor in order with the others of its origin.
+fn sender(id: &Id<Nid>) -> u64 {
+    id.origin().map_or(0, |origin| origin.bits())
 }
 
 /// Returns a rumor as the inbox takes it. Its call can take more memory than its message, because the arguments share nothing.

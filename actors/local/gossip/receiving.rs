@@ -29,13 +29,20 @@ impl Gossip {
         context: &mut Context<Gossip>,
     ) -> Result<Response<peer::Answer>, CallError> {
         let (method, deadline) = (request.method(), origin.deadline());
-        let peer::Request { from, stated: Stated { statement, name, .. }, body } = request;
-        let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, request }) = body else {
+        let peer::Request { from, stated: Stated { mut statement, name, .. }, body } = request;
+        let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, mut request }) = body else {
             return Err(unknown_method("gossip", method.name()));
         };
         self.liveness.check_sender(&self.state, &statement, &name)?;
         let nid = from.as_ref().map(|from| from.nid);
         if let Some(nid) = nid {
+            if let Some(clock) = statement.clock.take() {
+                let delay =
+                    self.shared.transits.borrow_mut().note(self.state.now(), nid, statement.incarnation.life, clock);
+                if let rumor::Request::Push(rumor) = &mut request {
+                    rumor.age = rumor.age.saturating_add(delay);
+                }
+            }
             self.liveness.request_received(nid, statement);
             if !matches!(method, peer::Method::Recv | peer::Method::Offer) {
                 self.liveness.check_reader(&self.state, &nid, &statement, &gid)?;

@@ -7,10 +7,12 @@ use std::{
 
 use actix::{ActorFuture, AsyncContext, Context};
 use chinwag_protocol::{
+    call::ErrorKind,
     group::Entry,
     identity::{Gid, Nid, NodeAddr},
     peer::{self, Method, Shared, Stated},
     rumor::{self, Input, Output},
+    swim::Statement,
 };
 use futures_util::Stream as _;
 use tokio::sync::oneshot;
@@ -38,7 +40,9 @@ impl Gossip {
     ) -> Vec<PendingOutcome> {
         let mut performed = Vec::new();
         let name = self.state.settings.membership.cluster.as_str().into();
-        let stated = Stated { statement: self.liveness.statement(), name, ..Stated::default() };
+        // peers see by this clock how long a request has been under way
+        let clock = Some(self.state.incarnation.saturating_add(self.state.now().as_millis() as u64));
+        let stated = Stated { statement: Statement { clock, ..self.liveness.statement() }, name, ..Stated::default() };
         let mut writer = Writer::new(self.state.sender(), stated);
         for output in outputs {
             match output {
@@ -136,6 +140,13 @@ impl Gossip {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {
                 group.flow.order.denied(&id);
             }
+            // a refusal comes at once, but may be that of a cut link
+            let is_unanswered = reply.as_ref().is_err_and(|why| {
+                matches!(why.kind, ErrorKind::DeadlineExceeded | ErrorKind::Unreachable)
+                    && !why.is_answer()
+                    && !why.is_refusal()
+            });
+            group.note_silence(to, is_unanswered && method != Method::Enter, &entry.members);
             // A node of the previous version knows every method but `enter`, so a failed `enter` proves nothing.
             let conclusive = !matches!(method, Method::Recv | Method::Enter);
             if conclusive && matches!(&reply, Err(error) if error.lacks_method()) {
@@ -145,6 +156,7 @@ impl Gossip {
                 Ok(peer::Answer::Gossip(answer)) => Some(answer),
                 Ok(peer::Answer::Performed(_)) => Some(rumor::Answer::Fresh),
                 Ok(_) => None,
+                Err(_) if is_unanswered => None,
                 Err(error) => peer::answer_of_failure(method, &error),
             };
             let input = match answer {

@@ -1,7 +1,7 @@
 //! The gossip state of one node, which outlives the actor that drives it.
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
     time::Duration,
@@ -11,7 +11,7 @@ use actix::SpawnHandle;
 use chinwag_protocol::{
     durable::Recorder,
     identity::{Gid, Nid},
-    rumor::{self, Remembered},
+    rumor::{self, Remembered, Transits},
 };
 use futures_util::stream::FuturesUnordered;
 
@@ -20,10 +20,7 @@ use super::{
     pending::PendingRequest,
 };
 use crate::{
-    limits::load::Fill,
-    local::membership::KnownLives,
-    persistence::saving::{Performing, Saving},
-    wiring::state::NodeState,
+    limits::load::Fill, local::membership::KnownLives, persistence::backlog::Backlog, wiring::state::NodeState,
 };
 
 /// The most requests that go on after their group was deleted. They are still delivered, because one of them may carry
@@ -47,6 +44,9 @@ pub(crate) struct GossipState {
     pub outcomes: RefCell<Outcomes>,
     /// How the last messages came to this node.
     pub heard: RefCell<Heard>,
+    pub transits: RefCell<Transits<Nid>>,
+    /// The rumors that have not begun, on a node with a folder for its state.
+    pub backlog: OnceCell<Rc<Backlog>>,
     former: RefCell<FormerGossip>,
     /// When the node started, in microseconds since 1970, if it stores what it sees.
     epoch: i64,
@@ -78,6 +78,8 @@ impl GossipState {
             deleted_groups: RefCell::default(),
             outcomes: RefCell::default(),
             heard: RefCell::default(),
+            transits: RefCell::default(),
+            backlog: OnceCell::new(),
             former: RefCell::new(former),
             epoch,
             is_full: Cell::new(false),
@@ -125,19 +127,14 @@ impl GossipState {
         self.groups.borrow().get(gid).is_some_and(|group| group.instance == instance)
     }
 
-    /// Makes a message that has waited part of the next batch, so that it can be performed. Returns `None` if it is too late for that.
-    pub(super) fn reserve(&self, gid: &Gid, id: &rumor::Id<Nid>, saving: &Rc<Saving>) -> Option<Performing> {
-        let mut groups = self.groups.borrow_mut();
-        let Some(group) = groups.get_mut(gid) else {
-            // The message was stored when its group was deleted, unless the node was stopping then.
-            return if saving.is_frozen() { None } else { saving.resume() };
-        };
-        let performing = saving.resume()?;
-        group.reserve(id);
-        if saving.is_frozen() {
-            saving.record(|recorder| group.record(gid, recorder));
+    /// Makes a message that has waited part of the next batch. If its group was deleted, it was stored then.
+    pub(super) fn reserve(&self, gid: &Gid, id: &rumor::Id<Nid>, state: &NodeState) {
+        if let Some((group, saving)) = self.groups.borrow_mut().get_mut(gid).zip(state.saving.as_ref()) {
+            group.reserve(id);
+            if saving.is_frozen() {
+                saving.record(|recorder| group.record(gid, recorder));
+            }
         }
-        Some(performing)
     }
 
     /// Records what this node has seen, so that it is stored.

@@ -1,0 +1,67 @@
+//! What a node with a folder for its state leaves to its next process, and takes over from its former one.
+
+use std::{rc::Rc, time::Duration};
+
+use actix::Context;
+use chinwag_protocol::{
+    durable::{LeftRumor, Purpose},
+    rumor::Input,
+};
+
+use super::{actor::Gossip, state::GossipState};
+use crate::{persistence::backlog::Backlog, wiring::state::NodeState};
+
+impl Gossip {
+    /// Begins the backlog with the rumors of the former process, unless this actor replaces one that has panicked.
+    pub(super) fn take_over(&mut self, context: &mut Context<Gossip>) {
+        let Some(saving) = self.state.saving.clone().filter(|_| self.shared.backlog.get().is_none()) else { return };
+        let left = saving.take_rumors();
+        let (shared, state) = (Rc::downgrade(&self.shared), Rc::downgrade(&self.state));
+        let both = move || shared.upgrade().zip(state.upgrade());
+        let of_reserve = both.clone();
+        let backlog = Backlog::new(
+            saving.clone(),
+            left.last().map_or(0, |left| left.number),
+            Box::new(move |gid, id| of_reserve().iter().for_each(|(shared, state)| shared.reserve(gid, id, state))),
+        );
+        self.shared.backlog.get_or_init(|| Rc::new(backlog));
+        saving.leave_with(move || both().iter().for_each(|(shared, state)| leave(shared, state)));
+        for LeftRumor { number, gid, mut rumor, purpose, .. } in left {
+            match purpose {
+                Purpose::Perform { begun } => self.perform_left(&gid, rumor, (number, begun)),
+                Purpose::Spread { at } => {
+                    rumor.age += Duration::from_micros(self.state.time_of_day().saturating_sub(at));
+                    saving.record(|recorder| recorder.remove_rumor(number));
+                    // a group that is gone has no members who lack the rumor
+                    let _ = self.drive(&gid, context, |group, entry, state, out| {
+                        group.hold_again(state.now(), rumor);
+                        group.input(entry, state, Input::Enter { through: None }, out);
+                        Ok(())
+                    });
+                }
+            }
+        }
+    }
+}
+
+/// Records the rumors that have not begun, and the own ones that no other member is known to have.
+fn leave(shared: &GossipState, state: &NodeState) {
+    let Some(backlog) = shared.backlog.get() else { return };
+    let mut left = backlog.leave();
+    let waiting = left.len();
+    if waiting > 0 {
+        log::info!(target: "chinwag::data", "this node leaves {waiting} rumors to its next process, which performs them");
+    }
+    let purpose = Purpose::Spread { at: state.time_of_day() };
+    for (gid, group) in &mut *shared.groups.borrow_mut() {
+        let own = group.take_unconfirmed(state.now()).into_iter();
+        left.extend(own.map(|rumor| LeftRumor::new(backlog.next_number(), gid.clone(), rumor, purpose)));
+    }
+    backlog.saving.record(|recorder| {
+        for left in &left {
+            if let Err(why) = recorder.leave_rumor(&state.me, left) {
+                log::error!(target: "chinwag::data", cause:% = why; "a rumor of {} cannot be saved: {why}", left.gid);
+            }
+        }
+    });
+}

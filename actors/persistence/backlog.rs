@@ -1,0 +1,220 @@
+//! [`Backlog`]: the rumors that a node with a folder for its state has accepted and not begun.
+//!
+//! ```text
+//! accepted -> has its turn: stored as seen -> its service has room: begun -> ended
+//!     '------------------------'-> the node stops: written into the file, and accepted by the next process
+//! ```
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+    time::Duration,
+};
+
+use chinwag_protocol::{
+    call::CallError,
+    durable::{LeftRumor, Purpose},
+    identity::{Gid, Nid},
+    peer::Shared,
+    release_if_empty,
+    rumor::{Id, Intake, Rumor, Size, Urgency},
+    value::Text,
+};
+use tokio::{
+    sync::{Mutex, Notify},
+    time::{Instant, timeout_at},
+};
+
+use super::saving::Saving;
+use crate::runtime::errors::stopping;
+
+/// Makes a rumor of a group part of what is stored as seen.
+pub(crate) type Reserve = Box<dyn Fn(&Gid, &Id<Nid>)>;
+
+/// The rumors that a node has accepted and not begun.
+pub(crate) struct Backlog {
+    pub saving: Rc<Saving>,
+    reserve: Reserve,
+    /// By the order of their acceptance.
+    waiting: RefCell<BTreeMap<u64, Rc<Waiting>>>,
+    last_number: Cell<u64>,
+    services: RefCell<BTreeMap<Text, Rc<Service>>>,
+}
+
+struct Waiting {
+    number: u64,
+    gid: Gid,
+    id: Id<Nid>,
+    message: Shared,
+    count: usize,
+    begun: Cell<usize>,
+    /// Whether a crash would lose its messages, so that they count as being performed.
+    is_at_risk: Cell<bool>,
+    /// Whether the file has the whole rumor.
+    is_in_file: Cell<bool>,
+}
+
+impl Waiting {
+    fn rest(&self) -> usize {
+        self.count.saturating_sub(self.begun.get())
+    }
+}
+
+/// What the rumors for one service share.
+#[derive(Default)]
+struct Service {
+    intake: RefCell<Intake>,
+    /// Held by the rumor that waits for room, so that origins take turns.
+    turn: Mutex<()>,
+    freed: Notify,
+}
+
+impl Backlog {
+    /// Creates the backlog of a node whose file has rumors up to this number.
+    pub(crate) fn new(saving: Rc<Saving>, last_number: u64, reserve: Reserve) -> Backlog {
+        let (waiting, services) = Default::default();
+        Backlog { saving, reserve, waiting, last_number: Cell::new(last_number), services }
+    }
+
+    /// Returns a number that no rumor in the file has.
+    pub(crate) fn next_number(&self) -> u64 {
+        self.last_number.set(self.last_number.get() + 1);
+        self.last_number.get()
+    }
+
+    /// Accepts a rumor. `left` is its number and how many of its messages have begun, if the former process has left it.
+    pub(crate) fn accept(
+        self: &Rc<Backlog>,
+        gid: &Gid,
+        id: Id<Nid>,
+        message: Shared,
+        left: Option<(u64, usize)>,
+    ) -> Rc<Receipt> {
+        let (number, begun) = left.unwrap_or_else(|| (self.next_number(), 0));
+        let (name, _, count) = message.calls();
+        let (service, count) = (self.services.borrow_mut().entry(name.into()).or_default().clone(), count as usize);
+        let (begun, is_at_risk, is_in_file) = (Cell::new(begun), Cell::new(false), Cell::new(left.is_some()));
+        let waiting = Rc::new(Waiting { number, gid: gid.clone(), id, message, count, begun, is_at_risk, is_in_file });
+        self.waiting.borrow_mut().insert(number, waiting.clone());
+        Rc::new(Receipt { backlog: self.clone(), waiting, service })
+    }
+
+    /// Takes the rumors that have not begun, because the node stops. They count as seen from now on.
+    pub(crate) fn leave(&self) -> Vec<LeftRumor> {
+        let waiting = self.waiting.take().into_values().filter(|waiting| waiting.rest() > 0);
+        let leave = |waiting: Rc<Waiting>| {
+            if waiting.is_at_risk.take() {
+                self.saving.performed(waiting.rest());
+            }
+            (self.reserve)(&waiting.gid, &waiting.id);
+            let rumor = Rumor {
+                id: waiting.id.clone(),
+                hop: 1,
+                age: Duration::ZERO,
+                urgency: Urgency::Normal,
+                replay: false,
+                former: None,
+                size: Size::default(),
+                message: waiting.message.clone(),
+            };
+            LeftRumor::new(waiting.number, waiting.gid.clone(), rumor, Purpose::Perform { begun: waiting.begun.get() })
+        };
+        waiting.map(leave).collect()
+    }
+}
+
+/// A rumor in the backlog. Dropping it gives up the messages that have not begun, unless the node stops.
+pub(crate) struct Receipt {
+    backlog: Rc<Backlog>,
+    waiting: Rc<Waiting>,
+    service: Rc<Service>,
+}
+
+impl Receipt {
+    /// Returns how many of the rumor's messages have begun.
+    pub(crate) fn begun(&self) -> usize {
+        self.waiting.begun.get()
+    }
+
+    fn check_open(&self) -> Result<(), CallError> {
+        if self.backlog.saving.is_closed() { Err(stopping(&"this message")) } else { Ok(()) }
+    }
+
+    /// Makes the next batch say that the rumor is being performed. Returns whether that is new.
+    pub(crate) fn mark(&self) -> bool {
+        let (Backlog { saving, reserve, .. }, waiting) = (&*self.backlog, &self.waiting);
+        if saving.is_closed() || waiting.is_at_risk.replace(true) {
+            return false;
+        }
+        saving.performs(waiting.rest());
+        if waiting.is_in_file.take() {
+            saving.record(|recorder| recorder.remove_rumor(waiting.number));
+        } else {
+            reserve(&waiting.gid, &waiting.id);
+        }
+        true
+    }
+
+    /// Stores the rumor as seen.
+    pub(crate) async fn store(&self) {
+        if self.mark() {
+            self.backlog.saving.saved().await;
+        }
+    }
+
+    /// Waits until the service has room, and begins at least one message and at most this many.
+    ///
+    /// # Errors
+    /// [`Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if they are left to the next process.
+    pub(crate) async fn begin(self: &Rc<Receipt>, most: usize) -> Result<Vec<Running>, CallError> {
+        let (Service { intake, turn, freed }, saving) = (&*self.service, &self.backlog.saving);
+        let _turn = turn.lock().await;
+        while intake.borrow().room() == 0 && !saving.is_closed() {
+            if timeout_at(saving.clock.after(Intake::PATIENCE), freed.notified()).await.is_err() {
+                break;
+            }
+        }
+        self.check_open()?;
+        let (count, began) = (intake.borrow().room().min(most).max(1), Instant::now());
+        self.waiting.begun.set(self.begun() + count);
+        let begin = |_| {
+            intake.borrow_mut().begun();
+            Running { receipt: self.clone(), began }
+        };
+        Ok((0..count).map(begin).collect())
+    }
+}
+
+impl Drop for Receipt {
+    fn drop(&mut self) {
+        let (backlog, waiting) = (&self.backlog, &self.waiting);
+        if !backlog.saving.is_closed() || waiting.rest() == 0 {
+            backlog.waiting.borrow_mut().remove(&waiting.number);
+            release_if_empty(&mut backlog.waiting.borrow_mut());
+            if waiting.is_at_risk.take() {
+                backlog.saving.performed(waiting.rest());
+            }
+        }
+        // the other reference is that of the map
+        if Rc::strong_count(&self.service) == 2 {
+            backlog.services.borrow_mut().remove(waiting.message.calls().0);
+        }
+    }
+}
+
+/// A message that its service has and has not finished.
+pub(crate) struct Running {
+    receipt: Rc<Receipt>,
+    began: Instant,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let Receipt { backlog, service, waiting } = &*self.receipt;
+        let others_wait = waiting.rest() > 0 || service.turn.try_lock().is_err();
+        service.intake.borrow_mut().ended(backlog.saving.clock.since(self.began), others_wait);
+        service.freed.notify_waiters();
+        backlog.saving.performed(1);
+    }
+}
