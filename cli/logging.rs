@@ -31,6 +31,9 @@ pub(super) const QUIET: &str = "warn,chinwag=info,chinwag::access=off";
 /// The default filter of simulations, without the many changes of membership and the handlers that fail on purpose.
 pub(super) const SIMULATION: &str = "warn,chinwag::members=off,chinwag::messages=off";
 
+/// The default filter of swarms. Their nodes would report the failures that the swarm has drawn, and the checks judge these.
+pub(super) const SWARM: &str = "off";
+
 /// The variable with a filter for each part of the program.
 const FILTER: &str = "RUST_LOG";
 

@@ -153,7 +153,7 @@ fn main() -> ExitCode {
         _ => cli.log,
     });
     if let Some(Command::Simulate(args)) = &cli.command {
-        outputs.log.start(logging::SIMULATION);
+        outputs.log.start(if args.swarm.is_some() { logging::SWARM } else { logging::SIMULATION });
         memory::large_steps();
         return simulate::run(args);
     }

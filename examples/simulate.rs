@@ -1,5 +1,5 @@
-//! A simulation: a hundred real nodes in one thread, on a network that loses a fifth of all messages, in virtual time.
-//! The same seed gives the same run, so a failure can be replayed.
+//! A simulation: five real nodes in one thread, in virtual time. Each counts its starts in a shared counter, and the counter outlasts a
+//! rolling restart. The same seed gives the same run, so a failure can be replayed.
 //!
 //! ```text
 //! cargo run --example simulate
@@ -8,23 +8,29 @@
 
 use std::time::Duration;
 
-use chinwag_simulation::{Latency, Simulation, SimulationError};
+use chinwag::{CallError, NodeHandle};
+use chinwag_simulation::{GROUP, Latency, Simulation, SimulationError};
+
+/// What each node of the application does at its start.
+async fn count_start(node: NodeHandle) -> Result<(), CallError> {
+    node.ready().await?;
+    node.group(GROUP).counter("starts").add(1).await
+}
 
 fn main() -> Result<(), SimulationError> {
-    for seed in [1, 2, 3, 1] {
-        let town = Simulation::new(seed).nodes(100).loss(0.2).latency(Latency::Uniform(1, 20));
-        let line = town.run(|net| async move {
-            net.tell(0, "the ferry is late");
-            let reached = net.until_all_heard("the ferry is late", Duration::from_secs(30)).await;
-            assert!(reached, "the rumor is not everywhere after 30 s");
-            let last = (0..net.len()).flat_map(|index| net.heard(index)).map(|hearing| hearing.at).max();
-            // the message was performed once on each node, however many copies arrived
-            let twice = (0..net.len()).filter(|index| net.heard(*index).len() > 1).count();
-            format!(
-                "all 100 by {:?}, {twice} of them twice, {} requests",
-                last.unwrap_or_default(),
-                net.counts().requests
-            )
+    for seed in [1, 2, 1] {
+        let cluster = Simulation::realistic(seed).nodes(5).latency(Latency::Uniform(1, 20));
+        let cluster = cluster.on_node_start(async |net, index| {
+            if let Err(why) = count_start(net.node(index)).await {
+                println!("node {index} has not counted its start: {why}");
+            }
+        });
+        let line = cluster.run(async |net| {
+            let rest = Duration::from_secs(1);
+            assert!(net.roll(0..5, Duration::ZERO, rest).await, "a node did not become ready");
+            let starts = net.node(0).group(GROUP).counter("starts").get();
+            assert_eq!(starts, 10);
+            format!("{starts} starts in {:?}, with {} requests", net.now(), net.counts().requests)
         })?;
         println!("seed {seed}: {line}");
     }

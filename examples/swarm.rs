@@ -8,11 +8,11 @@
 //! The actor, its offer and the code that calls it are those of an application on real nodes. Only the network is simulated.
 #![allow(clippy::print_stdout, reason = "an example says what it does")]
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{cell::RefCell, collections::BTreeSet, rc::Rc, time::Duration};
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag::{CallError, NodeHandle, Offer};
-use chinwag_simulation::{Net, SimulationError, Swarm, swarm::Failure};
+use chinwag::Offer;
+use chinwag_simulation::{Net, SimulationError, Swarm, kinds::Kind, swarm::Failure};
 use serde::{Deserialize, Serialize};
 
 /// Takes the money for an order.
@@ -22,14 +22,13 @@ struct Charge {
     order: String,
 }
 
-/// Asks for the orders that were paid.
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Vec<String>")]
-struct Receipts;
+/// The orders that were paid. Each run has its own, and they outlast the nodes, as the rows of a database would.
+#[derive(Default)]
+struct Receipts(RefCell<Vec<String>>);
 
 /// Takes money, and writes a receipt each time.
 struct Till {
-    receipts: Vec<String>,
+    receipts: Rc<Receipts>,
     /// Whether it recognizes an order that was paid already.
     is_idempotent: bool,
 }
@@ -42,24 +41,21 @@ impl Handler<Charge> for Till {
     type Result = ();
 
     fn handle(&mut self, Charge { order }: Charge, _: &mut Context<Till>) {
-        if !(self.is_idempotent && self.receipts.contains(&order)) {
-            self.receipts.push(order);
+        let mut receipts = self.receipts.0.borrow_mut();
+        if !(self.is_idempotent && receipts.contains(&order)) {
+            receipts.push(order);
         }
     }
 }
 
-impl Handler<Receipts> for Till {
-    type Result = Vec<String>;
-
-    fn handle(&mut self, _: Receipts, _: &mut Context<Till>) -> Vec<String> {
-        self.receipts.clone()
+/// What each node of the application does at its start. Node 0 has the till.
+async fn start(net: Net, index: usize, is_idempotent: bool) {
+    if index == 0 {
+        let till = Till { receipts: net.state(), is_idempotent }.start();
+        if let Err(why) = net.node(index).offer(Offer::new("till", till).handles::<Charge>("charge")).await {
+            println!("the till stays closed: {why}");
+        }
     }
-}
-
-/// What each node of the application does at its start.
-async fn open_till(node: NodeHandle, is_idempotent: bool) -> Result<(), CallError> {
-    let till = Till { receipts: Vec::new(), is_idempotent }.start();
-    node.offer(Offer::new("till", till).handles::<Charge>("charge").handles::<Receipts>("receipts")).await
 }
 
 /// Pays at the till of node 0. A call that gets no answer is made again, although the till may have performed it.
@@ -76,30 +72,16 @@ async fn order(net: Net, customer: usize) {
 
 /// Finds an order that was paid twice.
 async fn paid_twice(net: Net) -> Result<(), String> {
-    for node in (0..net.len()).filter(|node| net.is_up(*node)) {
-        let till = net.node(node).recipient::<Receipts>(&net.addr(node), "till", "receipts");
-        // a node that has just started offers no till yet
-        let receipts = till.send(Receipts).await.unwrap_or_default();
-        let mut seen = BTreeSet::new();
-        if let Some(twice) = receipts.iter().find(|order| !seen.insert(*order)) {
-            return Err(format!("the order of {twice} was paid twice at node {node}"));
-        }
-    }
-    Ok(())
+    let (receipts, mut seen) = (net.state::<Receipts>(), BTreeSet::new());
+    let twice = receipts.0.borrow().iter().find(|order| !seen.insert(order.to_string())).cloned();
+    twice.map_or(Ok(()), |order| Err(format!("the order of {order} was paid twice")))
 }
 
 fn shop(is_idempotent: bool) -> Swarm {
-    Swarm::new()
+    Swarm::realistic()
         .nodes(3)
-        // lost messages, partitions, pauses and restarts, but no further clusters
-        .kinds([])
-        // no proxy repeats requests, so a till gets an order twice only if a customer sends it twice
-        .adjust(|scenario| scenario.duplication = 0.0)
-        .on_start(move |node| async move {
-            if let Err(why) = open_till(node, is_idempotent).await {
-                println!("a node opened no till: {why}");
-            }
-        })
+        .kinds([Kind::Drains, Kind::Cuts, Kind::Splits])
+        .on_node_start(move |net, index| start(net, index, is_idempotent))
         .action("order", order)
         .always("nobody pays twice", paid_twice)
         .command("cargo run --example swarm --")

@@ -9,7 +9,7 @@ use crate::{
     Net, Simulation,
     checks::{CheckFuture, Property},
     history::History,
-    start::OnStart,
+    net::OnStart,
 };
 
 /// What an application does in an event of a scenario, on a node that is up.
@@ -46,10 +46,7 @@ impl Application {
         for service in &self.distributed {
             simulation = simulation.distributed(service.clone());
         }
-        for start in &self.on_start {
-            let start = start.clone();
-            simulation = simulation.on_start(move |node| start(node));
-        }
+        simulation.on_start.extend(self.on_start.iter().cloned());
         simulation
     }
 

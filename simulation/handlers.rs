@@ -64,9 +64,12 @@ pub enum Handler {
     Nested,
     /// A method that no node has.
     Missing,
+    /// An actor that takes no time.
+    Quick,
 }
 
 impl Handler {
+    /// The handlers that a swarm draws for the action `work`.
     pub(super) const ALL: [Handler; 6] =
         [Handler::Slow, Handler::Late, Handler::Failing, Handler::Busy, Handler::Nested, Handler::Missing];
 
@@ -74,6 +77,7 @@ impl Handler {
     pub(super) const fn names(self) -> (&'static str, &'static str) {
         match self {
             Handler::Slow => ("slow", "work"),
+            Handler::Quick => ("quick", "work"),
             Handler::Late => ("late", "work"),
             Handler::Failing => ("handlers", "fail"),
             Handler::Busy => ("handlers", "busy"),
@@ -112,7 +116,9 @@ impl Handles<Work> for Worker {
 
     fn handle(&mut self, Work(message): Work, context: &mut Context<Worker>) {
         self.0.write(message);
-        context.wait(sleep(self.1).into_actor(self));
+        if !self.1.is_zero() {
+            context.wait(sleep(self.1).into_actor(self));
+        }
     }
 }
 
@@ -134,6 +140,7 @@ pub(super) async fn start(node: NodeHandle, record: Record, late: Duration) -> R
         .async_method("busy", passing_on("handlers"))
         .async_method("nested", passing_on("nothing"));
     node.install(handlers).await?;
+    node.offer(Offer::new("quick", Worker(record.clone(), Duration::ZERO).start()).handles::<Work>("work")).await?;
     node.offer(Offer::new("slow", Worker(record.clone(), SLOW).start()).handles::<Work>("work")).await?;
     sleep(late).await;
     node.offer(Offer::new("late", Worker(record, Duration::ZERO).start()).handles::<Work>("work")).await

@@ -11,6 +11,7 @@ use chinwag_protocol::swim::Status;
 
 use super::{
     Net,
+    clients::Journal,
     handlers::{Handler, Sending},
     scenario::Demand,
     sharing::Ledger,
@@ -27,6 +28,12 @@ pub(super) struct History {
     pub untold: u64,
     /// What the nodes have done with topics and values.
     pub ledger: Rc<RefCell<Ledger>>,
+    /// What clients have asked and were answered.
+    pub journal: Rc<RefCell<Journal>>,
+    /// The longest mean latency.
+    pub latency: Duration,
+    /// Whether a clock runs at a wrong rate.
+    pub has_wrong_rates: bool,
     /// Whether nodes have membership.
     pub watched: bool,
     /// The time from which on each cluster of more than one node has an id.

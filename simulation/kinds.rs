@@ -1,7 +1,8 @@
 //! The kinds of failures and operations that a swarm draws beyond the network, partitions and single failures.
 //!
 //! Each kind has a random generator of its own, so that adding or removing one kind changes nothing else in the
-//! scenario of a seed. The kind whose scenarios take minutes is drawn only on request.
+//! scenario of a seed. The exception are the episodes of an operator's day, which take the place of all other kinds in half of the seeds.
+//! The kind whose scenarios take minutes is drawn only on request.
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
@@ -14,6 +15,7 @@ use rand::{
 
 use super::{
     Disk, Latency, SCENARIO, SimulationError, Skew,
+    day::{Day, Episode},
     handlers::{Handler, Sending},
     net::seed_of,
     scenario::{Action, Demand, SETTLED, Scenario, ScenarioEvent},
@@ -76,6 +78,21 @@ pub enum Kind {
     Seeds,
     /// Subscriptions, messages of topics, presence, and writes to a map and a counter.
     Sharing,
+    /// A rolling restart that waits for each node to be ready. Like the following kinds, it is an episode of an operator's day: a
+    /// scenario of its own, with a small cluster that has seeds and clients.
+    Rolls,
+    /// Nodes that drain while they are called, or while they have rumors to perform.
+    Drains,
+    /// Several nodes that end and start together, while another one may hang.
+    Outages,
+    /// A node that leaves, and takes part again.
+    Leaves,
+    /// A clock that is wrong by up to a day, mostly from the start of a process, and is corrected later.
+    Jumps,
+    /// Two members that cannot reach each other, while all others reach both.
+    Cuts,
+    /// Partitions, loss, broken links and pauses during such a day.
+    Splits,
 }
 
 /// Every kind up to [`Kind::Secrets`].
@@ -111,6 +128,13 @@ impl Kind {
         Kind::Applications,
         Kind::Seeds,
         Kind::Sharing,
+        Kind::Rolls,
+        Kind::Drains,
+        Kind::Outages,
+        Kind::Leaves,
+        Kind::Jumps,
+        Kind::Cuts,
+        Kind::Splits,
     ];
 
     fn name(self) -> &'static str {
@@ -133,7 +157,28 @@ impl Kind {
             Kind::Applications => "applications",
             Kind::Seeds => "seeds",
             Kind::Sharing => "sharing",
+            Kind::Rolls => "rolls",
+            Kind::Drains => "drains",
+            Kind::Outages => "outages",
+            Kind::Leaves => "leaves",
+            Kind::Jumps => "jumps",
+            Kind::Cuts => "cuts",
+            Kind::Splits => "splits",
         }
+    }
+
+    /// Returns how the kind is drawn, if it belongs to an operator's day.
+    pub(super) fn episode(self) -> Option<Episode> {
+        Some(match self {
+            Kind::Rolls => Day::roll,
+            Kind::Drains => Day::drain,
+            Kind::Outages => Day::outage,
+            Kind::Leaves => Day::leave,
+            Kind::Jumps => Day::wrong_clock,
+            Kind::Cuts => Day::cut,
+            Kind::Splits => Day::split,
+            _ => return None,
+        })
     }
 
     /// The kind is drawn in one of this many scenarios that can have it.
@@ -145,7 +190,7 @@ impl Kind {
             Kind::Lies | Kind::Disks | Kind::Sharing => 3,
             Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds => 4,
             Kind::Takeovers | Kind::Merges => 2,
-            Kind::Returns => 1,
+            _ => 1,
         }
     }
 
@@ -181,6 +226,8 @@ impl Kind {
             Kind::Lies => lies(scenario, &mut rng),
             Kind::Disks => disks(scenario, &mut rng),
             Kind::Secrets => secrets(scenario, &mut rng),
+            // a day is a scenario of its own
+            _ => {}
         }
         scenario.events.sort_by_key(|event| event.at);
     }
@@ -339,6 +386,8 @@ fn large_joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         loss: 0.0,
         duplication: 0.0,
         bandwidth: None,
+        realistic: scenario.realistic,
+        seeds: Vec::new(),
         watch: Some(1_000),
         early: true,
         demands: BTreeSet::new(),

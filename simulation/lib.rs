@@ -30,8 +30,8 @@
 //! measurements: the spread of one rumor ([`spread`]), and failure detection while nodes are killed ([`membership`]).
 //! The command `chinwag simulate` runs all four.
 //!
-//! An application runs in the same way: its actors, offers and services get the same handles as on real nodes
-//! ([`Simulation::on_start`]), and a [`Swarm`] adds its own actions and checks.
+//! An application begins with [`Simulation::realistic`] or [`Swarm::realistic`], whose nodes join, encode and end as real ones do. Its
+//! actors, offers and services get the same handles as on real nodes. `docs/simulation.md` teaches this.
 //!
 //! A [`Testbed`] is the same network without nodes. A test starts them one by one, at addresses and with settings of its choice.
 //!
@@ -40,17 +40,19 @@
 //! Each node has a task set of its own. The simulator kills a node by dropping the set, and pauses it by not polling the set. All messages
 //! under way are on one agenda, so a message costs an entry and not a task. Nodes with the same view share it in memory.
 //!
-//! The simulation has limits. Only typed messages take links, and only with `Simulation::bandwidth`. Any other message is as fast
-//! when it is large as when it is small, and can be lost, repeated or overtaken. Disks are slow, but never full. A clock can have a
-//! wrong rate and a wrong offset, but it does not jump while its node runs.
+//! The simulation has limits. A message that takes no link is as fast when it is large as when it is small, and can be lost, repeated or
+//! overtaken. There is no HTTP and no TLS, and handlers take no virtual time unless they sleep. Disks are slow, but never full.
 
 #![forbid(unsafe_code)]
 
 mod address;
 mod application;
 pub mod checks;
+mod clients;
 mod connections;
+mod day;
 pub mod disk;
+mod encoding;
 mod error;
 mod handlers;
 mod history;
@@ -74,6 +76,7 @@ mod recording;
 pub mod run;
 pub mod scenario;
 mod schedule;
+mod server;
 mod sharing;
 pub mod skew;
 mod slot;
@@ -82,9 +85,11 @@ mod start;
 pub mod swarm;
 mod testbed;
 pub mod theory;
+mod timeline;
 mod trace;
+mod transport;
 
-use std::{cell::RefCell, collections::BTreeMap, fmt, future::Future, rc::Rc, sync::Arc};
+use std::{cell::RefCell, collections::BTreeMap, fmt, future::Future, rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_actors::{
     environment::GroupServices, handle::NodeHandle, local::membership::Settings as Membership, service::AnyService,
@@ -112,10 +117,10 @@ pub use trace::Tracing;
 
 use address::address;
 use error::check_share;
-use net::{Inner, Views, seed_of};
+use net::{Inner, OnStart, Views, seed_of};
 use network::{Conditions, Network};
 use recorder::Recorder;
-use start::OnStart;
+use timeline::Timeline;
 
 /// The default name of the group that every node of a simulation is in.
 pub const GROUP: &str = "town";
@@ -123,6 +128,15 @@ pub const GROUP: &str = "town";
 /// How many interrupts of shipped code end its call: about ten million steps, which take less than the second of
 /// processor time that a real node grants. The number is a guess.
 const SHIPPED: u64 = 1_000;
+
+/// The bytes that a link of realistic nodes carries each second by default: a gigabit.
+const BANDWIDTH: u64 = 125_000_000;
+
+/// How many of the first nodes are the seeds of realistic nodes by default.
+const SEEDS: usize = 3;
+
+/// How long a simulation waits at most for nodes with seeds to become one cluster.
+const FORMING: Duration = Duration::from_secs(60);
 
 /// Purposes of random generators. A node's own generator has the node's number as its purpose, and that of its disk this much
 /// more.
@@ -161,6 +175,10 @@ pub struct Simulation {
     clocks: BTreeMap<usize, Skew>,
     disks: BTreeMap<usize, Disk>,
     acquainted: bool,
+    /// The nodes through which those of the overlay join, or `None` for the default.
+    seeds: Option<Vec<usize>>,
+    /// Whether the test begins before nodes with seeds are one cluster.
+    is_early: bool,
     /// Whether the nodes have the handlers that a swarm draws.
     has_handlers: bool,
     tracing: Tracing,
@@ -178,14 +196,21 @@ impl fmt::Debug for Simulation {
 }
 
 impl Simulation {
-    /// Two nodes that know each other, on a network with a latency of 1 ms and without loss.
+    /// Two nodes that know each other, on a network with a latency of 1 ms and without loss. They have no membership, links or
+    /// encodings, so that a hundred thousand fit in memory. An application needs [`realistic`](Simulation::realistic) ones.
     pub fn new(seed: u64) -> Simulation {
         Simulation {
             seed,
             nodes: 2,
             beside: Vec::new(),
             overlay: Overlay::Clique,
-            conditions: Conditions { latency: Latency::Constant(1), loss: 0.0, duplication: 0.0, bandwidth: None },
+            conditions: Conditions {
+                latency: Latency::Constant(1),
+                loss: 0.0,
+                duplication: 0.0,
+                bandwidth: None,
+                is_realistic: false,
+            },
             group: Arc::new(GroupConfig::new(gid(GROUP))),
             // off by default, because every node would keep the status of every other node
             settings: Membership::off().into(),
@@ -195,9 +220,51 @@ impl Simulation {
             clocks: BTreeMap::new(),
             disks: BTreeMap::new(),
             acquainted: false,
+            seeds: Some(Vec::new()),
+            is_early: false,
             has_handlers: false,
             tracing: Tracing::Off,
         }
+    }
+
+    /// Two nodes that behave as real ones do, on a network with a latency of 1 ms and without loss.
+    ///
+    /// - They have the default settings, with membership. They join through the first three nodes, also after a restart, and enter the
+    ///   [`GROUP`]. The test begins once they are ready and list each other, or after a minute.
+    /// - Every message is encoded, has the real limits of size, and takes a link where it would between real nodes.
+    /// - A node that has drained or was told to stop ends.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use chinwag_simulation::{GROUP, Simulation};
+    ///
+    /// let count = Simulation::realistic(1).nodes(3).run(|net| async move {
+    ///     assert!(net.roll([2], Duration::ZERO, Duration::ZERO).await);
+    ///     net.node(2).group(GROUP).members().await.map(|members| members.len())
+    /// })?;
+    /// assert_eq!(count, Ok(3));
+    /// # Ok::<(), chinwag_simulation::SimulationError>(())
+    /// ```
+    pub fn realistic(seed: u64) -> Simulation {
+        Simulation { seeds: None, settings: Settings::default(), ..Simulation::new(seed) }.with_real_messages()
+    }
+
+    fn with_real_messages(mut self) -> Simulation {
+        self.conditions.is_realistic = true;
+        self.conditions.bandwidth.get_or_insert(BANDWIDTH);
+        self
+    }
+
+    /// Sets the nodes through which all nodes of the overlay join, at the start and after each restart. They need membership, and the
+    /// overlay has to be a clique. Without seeds, each node starts with the members that the overlay gives it.
+    #[must_use]
+    pub fn seeds(mut self, seeds: impl IntoIterator<Item = usize>) -> Simulation {
+        self.seeds = Some(seeds.into_iter().collect());
+        self
+    }
+
+    fn chosen_seeds(&self) -> Vec<usize> {
+        self.seeds.clone().unwrap_or_else(|| (0..SEEDS.min(self.nodes)).collect())
     }
 
     /// Sets the number of nodes, from 1.
@@ -263,7 +330,7 @@ impl Simulation {
 
     /// Sends typed messages over links, as real nodes do, each of which carries this many bytes a second. A link keeps the order, sends
     /// again what the network loses, and can [break](Net::break_links). Default: a typed message is a call like any other, which takes
-    /// one latency and can be lost, repeated or overtaken.
+    /// one latency and can be lost, repeated or overtaken. [Realistic](Simulation::realistic) nodes have links of a gigabit.
     #[must_use]
     pub fn bandwidth(mut self, bytes_per_second: u64) -> Simulation {
         self.conditions.bandwidth = Some(bytes_per_second.max(1));
@@ -393,7 +460,7 @@ impl Simulation {
     }
 
     /// Sets what to do when a node has started, also when it starts again: an application starts its actors here, and offers
-    /// them. Everything that this starts ends with the node.
+    /// them. Its actors and the tasks of `actix::spawn` end with the node. A task of `tokio::spawn` does not.
     ///
     /// ```
     /// use chinwag_simulation::Simulation;
@@ -410,9 +477,16 @@ impl Simulation {
     /// # Ok::<(), chinwag_simulation::SimulationError>(())
     /// ```
     #[must_use]
-    pub fn on_start<F: Future<Output = ()> + 'static>(
+    pub fn on_start<F: Future<Output = ()> + 'static>(self, start: impl Fn(NodeHandle) -> F + 'static) -> Simulation {
+        self.on_node_start(move |net, node| start(net.node(node)))
+    }
+
+    /// Does what [`on_start`](Simulation::on_start) does, with the number of the node and the network. That has the node's
+    /// [handle](Net::node), and the [state](Net::state) of the run.
+    #[must_use]
+    pub fn on_node_start<F: Future<Output = ()> + 'static>(
         mut self,
-        start: impl Fn(NodeHandle) -> F + 'static,
+        start: impl Fn(Net, usize) -> F + 'static,
     ) -> Simulation {
         self.on_start.push(start::on_start(start));
         self
@@ -454,6 +528,18 @@ impl Simulation {
         if self.beside.contains(&0) {
             return Err(SimulationError::Argument("a further clique needs at least one node".to_owned()));
         }
+        let seeds = self.chosen_seeds();
+        if let Some(seed) = seeds.iter().find(|seed| **seed >= self.nodes) {
+            return Err(SimulationError::Argument(format!(
+                "a seed is node {seed}; the last node is {}",
+                self.nodes - 1
+            )));
+        }
+        if !seeds.is_empty() && (!self.settings.membership.on || self.overlay != Overlay::Clique) {
+            return Err(SimulationError::Argument(
+                "nodes with seeds need membership, and the overlay clique".to_owned(),
+            ));
+        }
         check_share("loss", self.conditions.loss)?;
         check_share("duplication", self.conditions.duplication)?;
         self.conditions.latency.checked()?;
@@ -475,7 +561,7 @@ impl Simulation {
         F: Future<Output = T>,
     {
         let neighbours = self.check()?;
-        let views = views(&neighbours);
+        let (views, seeds) = (views(&neighbours), self.chosen_seeds());
         let mut settings = self.settings;
         settings.scripts.inline.get_or_insert(SHIPPED);
 
@@ -508,11 +594,18 @@ impl Simulation {
                 record: recorder.service(0),
                 clocks: RefCell::new(self.clocks),
                 disks,
+                seeded: if seeds.is_empty() { 0 } else { self.nodes },
+                timeline: RefCell::new(Timeline::new(seeds)),
+                states: RefCell::default(),
                 seed: self.seed,
             });
+            if !self.is_early {
+                net.until_formed(FORMING).await;
+            }
             let result = test(net.clone()).await;
             // breaks the reference cycle between the nodes and the network
             net.0.network.slots.borrow_mut().clear();
+            net.0.states.take();
             result
         });
         Ok(result)

@@ -13,7 +13,7 @@ use std::{
 };
 
 use chinwag_actors::{
-    crossing::Crossing,
+    handle::NodeHandle,
     link::{self, Bytes, Dialled, Host, Serving, Socket},
     request::Response,
     transport::{Replier, Transport as _, TransportFuture, Typed},
@@ -30,6 +30,7 @@ use super::{
     address::index,
     network::{Network, NodeTransport},
     pipe::Pipe,
+    server::Server,
     slot::{NodeSlot, NodeState},
 };
 
@@ -85,7 +86,7 @@ impl Socket for End {
             ready!(self.wait(0, arrival, task));
             let mut pipe = self.receiving.borrow_mut();
             match pipe.under_way.front_mut() {
-                Some((arrival, _)) if !self.network.connected(self.peer, self.me) => {
+                Some((arrival, _)) if !self.network.carries_bytes(self.peer, self.me) => {
                     *arrival = Instant::now() + RETRANSMISSION
                 }
                 Some((_, None)) | None => return Poll::Ready(None),
@@ -118,15 +119,15 @@ impl Drop for End {
 }
 
 /// The end of a link on the node that is called.
-struct Called(End, Crossing);
+struct Called(End, Rc<Server>, NodeHandle);
 
 impl Host for Called {
     fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
         self.0.poll_receive(task)
     }
 
-    fn perform(&mut self, Parcel { call, body, .. }: Parcel) -> Response<Bytes> {
-        self.1.dispatch_packed(call, body.into()).map(|answer| answer.map(Bytes::from))
+    fn perform(&mut self, parcel: Parcel) -> Response<Bytes> {
+        self.1.perform(&self.2, parcel)
     }
 }
 
@@ -148,9 +149,9 @@ impl link::Network for NodeTransport {
         let (network, from, address) = (self.network.clone(), self.index, to.clone());
         let to = index(to).unwrap_or(usize::MAX);
         Box::pin(async move {
-            while !network.connected(from, to)
-                || !network.connected(to, from)
-                || network.state(to) == NodeState::Vanished
+            while !network.carries_bytes(from, to)
+                || !network.carries_bytes(to, from)
+                || matches!(network.state(to), NodeState::Vanished | NodeState::Paused)
             {
                 sleep(RETRANSMISSION).await;
             }
@@ -160,8 +161,8 @@ impl link::Network for NodeTransport {
                 .borrow()
                 .get(to)
                 .filter(|slot| slot.state.lives())
-                .map(|slot| (slot.node.clone(), slot.process.clone()));
-            let Some((node, process)) = there else {
+                .map(|slot| (slot.node.clone(), slot.process.clone(), slot.server.clone()));
+            let Some((node, process, server)) = there else {
                 return Dialled::Failed(CallError::refused(format!("nobody listens at {address}")));
             };
             let pipes: [Rc<RefCell<Pipe>>; 2] = Default::default();
@@ -176,7 +177,7 @@ impl link::Network for NodeTransport {
                 receiving: pipes[1 - sending].clone(),
                 timers: [(); 2].map(|()| Box::pin(sleep(Duration::ZERO))),
             };
-            process.spawn(Called(end(to, from, 1), Crossing::new(&node)).serve());
+            process.spawn(Called(end(to, from, 1), server, node).serve());
             Dialled::Open(end(from, to, 0), ())
         })
     }
@@ -187,11 +188,19 @@ impl link::Network for NodeTransport {
 }
 
 impl Network {
+    /// Whether a batch can pass now. A way that loses everything is as good as cut.
+    fn carries_bytes(&self, from: usize, to: usize) -> bool {
+        self.connected(from, to) && self.link(from, to).loss != Some(1.0)
+    }
+
     /// Draws how long a batch takes, with the times that it is sent again.
     fn transit(&self, from: usize, to: usize) -> Duration {
-        // a link that loses everything is as good as cut
         let attempts = (0..64).map(|lost| Some(RETRANSMISSION * lost + self.depart(from, to).ok()?));
-        if self.connected(from, to) { attempts.flatten().next().unwrap_or(64 * RETRANSMISSION) } else { RETRANSMISSION }
+        if self.carries_bytes(from, to) {
+            attempts.flatten().next().unwrap_or(64 * RETRANSMISSION)
+        } else {
+            RETRANSMISSION
+        }
     }
 
     /// Ends the connections of a node at once. What is under way on them is lost.

@@ -1,10 +1,12 @@
 //! The handle with which a test controls the network and its nodes.
 
 mod faults;
+mod operating;
 mod rotating;
 
 use std::{
-    cell::{Cell, RefCell},
+    any::Any,
+    cell::{Cell, Ref, RefCell},
     collections::BTreeMap,
     fmt,
     rc::Rc,
@@ -29,6 +31,7 @@ use chinwag_protocol::{
     overlay::Neighbours,
     wire::Limits,
 };
+use futures_util::future::LocalBoxFuture;
 use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng};
 use tokio::time::{sleep, timeout};
 
@@ -39,10 +42,21 @@ use super::{
     network::{Network, NodeTransport, Watched},
     process::Process,
     recorder::{Counts, Delivery, Reach, Recorder},
-    skew::Skew,
-    slot::{NodeSlot, NodeState},
-    start::OnStart,
+    server::Server,
+    skew::{Skew, WallClock},
+    slot::{NodeSlot, NodeState, Past},
+    timeline::{Fault, Timeline},
+    transport::RealisticTransport,
 };
+
+/// The longest pause between two questions whether a node is ready.
+const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+
+/// How long a program waits for its node to create the group that it starts in.
+const ENTRY: Duration = Duration::from_secs(1);
+
+/// What an application does when one of its nodes has started.
+pub(super) type OnStart = Rc<dyn Fn(Net, usize) -> LocalBoxFuture<'static, ()>>;
 
 /// A running simulation. A clone is cheap and controls the same simulation. It lives on the simulation's thread.
 ///
@@ -89,6 +103,11 @@ pub(super) struct Inner {
     pub clocks: RefCell<BTreeMap<usize, Skew>>,
     /// The disks of the nodes that keep their state.
     pub disks: RefCell<BTreeMap<usize, Contents>>,
+    /// How many nodes, from node 0 on, join through the seeds of the timeline.
+    pub seeded: usize,
+    pub timeline: RefCell<Timeline>,
+    /// What the application keeps during this run, one value of each type.
+    pub states: RefCell<Vec<Rc<dyn Any>>>,
     pub seed: u64,
 }
 
@@ -113,14 +132,18 @@ impl Net {
         for index in 0..net.len() {
             let slot = net.boot(index, 0, &[], &[]);
             net.0.network.slots.borrow_mut().push(slot);
+            net.attend(index);
         }
         net
     }
 
-    /// Starts a node in a new life: with its first view, or with the nodes that it joins through.
+    /// Starts a node in a new life: with its first view, or with the nodes that it joins through, which by default are the seeds.
     fn boot(&self, index: usize, life: u32, through: &[usize], groups: &[Gid]) -> NodeSlot {
         let skew = self.skew(index);
         let transport = self.node_transport(index, life, skew);
+        let (seeds, own_group) = (self.timeline().seeds.clone(), [self.0.group.gid.clone()]);
+        let is_seeded = through.is_empty() && index < self.0.seeded;
+        let (through, groups) = if is_seeded { (&seeds[..], &own_group[..]) } else { (through, groups) };
         let view = match &self.0.views {
             Views::Shared(view) => Some(view),
             Views::Own(views) => views.get(index),
@@ -135,11 +158,14 @@ impl Net {
         let disk = self.0.disks.borrow().get(&index).cloned();
         let found = disk.map(|disk| disk.start(&address(index), &self.0.group.gid, incarnation));
         let incarnation = found.as_ref().map_or(incarnation, |found| found.life);
-        let (mut remembers, mut skipped, mut entered) = (life, 0, (life == 0).then_some(Duration::ZERO));
+        let mut past = Past { first_life: life, since: self.now(), ..Past::default() };
+        let mut entered = (life == 0 && !is_seeded).then_some(Duration::ZERO);
         if let Some(found) = found.as_ref().filter(|found| found.is_returning) {
-            let former = self.slot(index, |slot| (slot.remembers, slot.skipped, slot.entered.get()));
-            (remembers, skipped) = (former.0, former.1 + found.skipped);
-            entered = former.2.filter(|_| found.has_entered);
+            let has_stopped;
+            (past, entered, has_stopped) = self.slot(index, |slot| (slot.past, slot.entered.get(), slot.has_stopped));
+            past.skipped += found.skipped;
+            past.skipped_in_crashes += if has_stopped { 0 } else { found.skipped };
+            entered = entered.filter(|_| found.has_entered);
         }
         let knows_group = found.as_ref().is_some_and(|found| found.knows_group);
         let view = view.filter(|_| through.is_empty() && !knows_group);
@@ -150,24 +176,40 @@ impl Net {
         // nearly all nodes have one life, and share one definition
         let record = if life == 0 { self.0.record.clone() } else { self.0.recorder.service(life) };
         let seed = seed_of(self.0.seed, index as u64, life);
-        let mut environment = Environment::new(address(index), Rc::new(transport), seed);
+        let mut environment = Environment::new(address(index), transport, seed);
         environment.incarnation = incarnation;
         // a restarted node is new in the group
-        environment.founding = life == 0;
+        environment.founding = life == 0 && !is_seeded;
         environment.clock = skew.clock();
         environment.threads = false;
         environment.settings = settings;
         environment.services = self.0.services.iter().cloned().chain([record]).collect();
         environment.group_services = self.0.group_services.clone();
         environment.groups = view.map(|view| (self.0.group.clone(), view.clone())).into_iter().collect();
+        if is_seeded && !knows_group && *self.0.group != GroupConfig::new(self.0.group.gid.clone()) {
+            // a group that a node enters by its name would have no options
+            environment.groups.push((self.0.group.clone(), Arc::new([address(index)].into_iter().collect())));
+        }
         // all nodes began at the same moment
-        environment.acquainted = (life == 0 && self.0.acquainted).then_some(incarnation);
+        environment.acquainted = (environment.founding && self.0.acquainted).then_some(incarnation);
+        let server = Rc::new(Server::default());
+        let clock = Arc::new(WallClock::new(skew, self.0.network.started));
+        let (told, shown) = (server.clone(), clock.clone());
+        environment.on_stop = Box::new(move || told.told_to_stop.notify_one());
+        environment.time_of_day = Some(Arc::new(move || shown.microseconds()));
         environment.sharing = Some(self.0.sharing.clone());
         environment.durable = found.map(|found| found.durable);
         let (process, node) = Process::run(|| {
             let node = node::start(environment);
             for start in &self.0.on_start {
-                tokio::task::spawn_local(start(node.clone()));
+                let (net, node, start) = (self.clone(), node.with_deadline(ENTRY), start.clone());
+                tokio::task::spawn_local(async move {
+                    if is_seeded {
+                        // the node has logged why it does not create the group
+                        let _ = node.group(net.group()).known().await;
+                    }
+                    start(net, index).await;
+                });
             }
             if self.0.has_handlers {
                 let late = handlers::LATEST_OFFER
@@ -182,7 +224,7 @@ impl Net {
             node
         });
         let entered = Rc::new(Cell::new(entered));
-        if entered.get().is_none() {
+        if entered.get().is_none() && !is_seeded {
             let (net, node, noted) = (self.clone(), node.clone(), entered.clone());
             tokio::task::spawn_local(async move {
                 // a node that ends before has not entered
@@ -191,18 +233,82 @@ impl Net {
                 }
             });
         }
-        NodeSlot { node, process, state: NodeState::Up, life, incarnation, entered, remembers, skipped }
+        let (state, has_stopped) = (NodeState::Up, false);
+        NodeSlot { node, process, server, clock, state, has_stopped, life, incarnation, entered, past }
     }
 
-    fn node_transport(&self, index: usize, life: u32, skew: Skew) -> NodeTransport {
+    /// Begins what surrounds a node that has started: its program, and an operator who looks when it is ready.
+    fn attend(&self, index: usize) {
+        if self.0.network.conditions.get().is_realistic {
+            self.end_when_stopped(index);
+        }
+        if index < self.0.seeded {
+            self.0.timeline.borrow_mut().start(self.now(), (index, self.life(index)));
+            self.note(Fault::Clock(index), !self.skew(index).is_right());
+            let net = self.clone();
+            self.spawn_on(index, async move { net.until_ready(index, Duration::MAX).await });
+        }
+    }
+
+    /// Makes the process of a node end once the node has been told to stop.
+    fn end_when_stopped(&self, index: usize) {
+        let (node, server, life) = self.slot(index, |slot| (slot.node.clone(), slot.server.clone(), slot.life));
+        if server.is_awaited.replace(true) {
+            return;
+        }
+        let net = self.clone();
+        self.spawn_on(index, async move {
+            server.told_to_stop.notified().await;
+            let is_drain = net.timeline().has(Fault::Drain(index));
+            net.0.timeline.borrow_mut().stop(net.now(), (index, life), is_drain);
+            server.wind_down(&node).await;
+            // a process cannot drop the task that runs
+            net.clone().0.network.spawn(async move {
+                if net.life(index) == life && net.lives(index) {
+                    net.0.network.event(format_args!("stopped {index}"));
+                    net.slot(index, |slot| slot.has_stopped = true);
+                    net.end(index, NodeState::Crashed);
+                    net.0.network.close_connections(index);
+                }
+            });
+        });
+    }
+
+    fn end(&self, index: usize, state: NodeState) {
+        let (life, has_stopped) = self.slot(index, |slot| (slot.life, slot.has_stopped));
+        self.0.timeline.borrow_mut().end(self.now(), (index, life), !has_stopped);
+        self.0.network.end(index, state);
+    }
+
+    /// Runs a task that pauses and ends with a node.
+    pub(crate) fn spawn_on<T: 'static>(
+        &self,
+        index: usize,
+        task: impl Future<Output = T> + 'static,
+    ) -> Option<tokio::task::JoinHandle<T>> {
+        self.slot(index, |slot| slot.process.clone()).spawn(task)
+    }
+
+    pub(crate) fn timeline(&self) -> Ref<'_, Timeline> {
+        self.0.timeline.borrow()
+    }
+
+    /// Notes whether a fault lasts from now on.
+    fn note(&self, fault: Fault, lasts: bool) {
+        self.0.timeline.borrow_mut().set(self.now(), fault, lasts);
+    }
+
+    fn node_transport(&self, index: usize, life: u32, skew: Skew) -> Rc<dyn Transport> {
         let transport =
             |links| NodeTransport { network: self.0.network.clone(), index, life, clock: skew.clock(), links };
-        transport(
-            self.0.network.conditions.get().bandwidth.map(|_| Links::new(transport(None), Limits::default().bytes)),
-        )
+        let conditions = self.0.network.conditions.get();
+        if conditions.is_realistic {
+            return Rc::new(RealisticTransport::new(transport(None)));
+        }
+        Rc::new(transport(conditions.bandwidth.map(|_| Links::new(transport(None), Limits::default().bytes))))
     }
 
-    fn skew(&self, index: usize) -> Skew {
+    pub(crate) fn skew(&self, index: usize) -> Skew {
         self.0.clocks.borrow().get(&index).copied().unwrap_or_else(|| Skew::none(index))
     }
 
@@ -240,7 +346,7 @@ impl Net {
 
     /// The transport of a node, for calls that its actors do not make.
     pub fn transport(&self, index: usize) -> Rc<dyn Transport> {
-        Rc::new(self.node_transport(index, self.life(index), self.skew(index)))
+        self.node_transport(index, self.life(index), self.skew(index))
     }
 
     /// The name of the group that all nodes are in.
@@ -390,6 +496,67 @@ impl Net {
         }
     }
 
+    /// Lets virtual time pass until the present process of a node is [ready](chinwag_actors::handle::Health::is_ready), at most
+    /// `most`. Returns whether it is.
+    pub async fn until_ready(&self, index: usize, most: Duration) -> bool {
+        let (node, life, entered) = self.slot(index, |slot| (slot.node.clone(), slot.life, slot.entered.clone()));
+        let ready = async {
+            let mut pause = Duration::from_millis(5);
+            while self.life(index) == life && self.lives(index) {
+                if node.health().await.is_ready() {
+                    self.0.timeline.borrow_mut().ready(self.now(), (index, life));
+                    entered.set(entered.get().or((index < self.0.seeded).then(|| self.now())));
+                    return true;
+                }
+                sleep(pause).await;
+                pause = (2 * pause).min(LONGEST_PAUSE);
+            }
+            false
+        };
+        timeout(most, ready).await.unwrap_or(false)
+    }
+
+    /// Lets virtual time pass until the nodes with seeds are ready and have each other in their group, at most `most`.
+    pub(crate) async fn until_formed(&self, most: Duration) {
+        let formed = async {
+            for index in 0..self.0.seeded {
+                self.until_ready(index, most).await;
+                let group = self.node(index).group(self.group());
+                while group.members().await.is_ok_and(|members| members.len() < self.0.seeded) {
+                    sleep(LONGEST_PAUSE).await;
+                }
+            }
+        };
+        if timeout(most, formed).await.is_ok() {
+            self.0.timeline.borrow_mut().forget_past();
+        }
+    }
+
+    /// Returns the value of this type that belongs to this run, and begins as the default. It outlives the nodes, so the nodes, actions
+    /// and checks of an application can write down what has happened. Each run of a [`Swarm`](crate::Swarm) has values of its own.
+    ///
+    /// ```
+    /// use std::cell::Cell;
+    /// use chinwag_simulation::Simulation;
+    ///
+    /// #[derive(Default)]
+    /// struct Starts(Cell<u32>);
+    ///
+    /// let cluster = Simulation::realistic(1).nodes(3).on_node_start(async |net, _| {
+    ///     net.state::<Starts>().0.update(|starts| starts + 1);
+    /// });
+    /// assert_eq!(cluster.run(async |net| net.state::<Starts>().0.get())?, 3);
+    /// # Ok::<(), chinwag_simulation::SimulationError>(())
+    /// ```
+    pub fn state<T: Default + 'static>(&self) -> Rc<T> {
+        let found = self.0.states.borrow().iter().find_map(|state| state.clone().downcast().ok());
+        found.unwrap_or_else(|| {
+            let state = Rc::new(T::default());
+            self.0.states.borrow_mut().push(state.clone());
+            state
+        })
+    }
+
     /// The nodes to which a node has an open connection, which are notified when it crashes: those that it sent a
     /// membership `ping` with `"kept": true` in its argument in the last ten seconds.
     pub fn closed_connections(&self, victim: usize) -> Vec<usize> {
@@ -414,7 +581,7 @@ impl Net {
 
     /// When a node entered the gossip of its group, or `None` if it has not yet. It hears every message that is sent later. A
     /// node in its first life is in the group from the start, and a node that remembers an earlier life has been in it since
-    /// then.
+    /// then. For a node with seeds, this is when it was first ready.
     pub fn entered_at(&self, index: usize) -> Option<Duration> {
         self.slot(index, |slot| slot.entered.get())
     }
@@ -422,12 +589,26 @@ impl Net {
     /// The first life of a node that it remembers: the present one, unless it has a disk. It performs no message twice since
     /// then.
     pub fn remembers(&self, index: usize) -> u32 {
-        self.slot(index, |slot| slot.remembers)
+        self.slot(index, |slot| slot.past.first_life)
+    }
+
+    /// When that life began.
+    pub(crate) fn remembers_since(&self, index: usize) -> Duration {
+        self.slot(index, |slot| slot.past.since)
+    }
+
+    pub(crate) fn has_disk(&self, index: usize) -> bool {
+        self.0.disks.borrow().contains_key(&index)
     }
 
     /// How many messages a node may never perform, because it ended while it performed them and remembers them as seen.
     pub fn skipped(&self, index: usize) -> u64 {
-        self.slot(index, |slot| slot.skipped)
+        self.slot(index, |slot| slot.past.skipped)
+    }
+
+    /// Those of them that it was performing when it was killed. A clean stop may lose none.
+    pub(crate) fn skipped_in_crashes(&self, index: usize) -> u64 {
+        self.slot(index, |slot| slot.past.skipped_in_crashes)
     }
 
     /// How often a node has been restarted.

@@ -23,11 +23,10 @@
 //!
 //! A paused node does nothing until it resumes ([`Process`](super::process::Process)), and calls to it wait.
 //!
-//! Requests of gossip and membership pass from node to node unchanged. They are not encoded and decoded, as they would
-//! be over HTTP.
+//! Among realistic nodes, every message is encoded, and most take links (`transport.rs`). Among others, requests of gossip and
+//! membership pass from node to node unchanged, and only typed messages take links, if the network has a bandwidth.
 //!
-//! With a bandwidth, typed messages travel over links (`links.rs`). Other connections are not simulated, but their end is.
-//! A membership ping that asks for it
+//! Connections other than links (`links.rs`) are not simulated, but their end is. A membership ping that asks for it
 //! ([`Request::keeps_connection`](peer::Request::keeps_connection)) leaves a connection open. When the sender is
 //! killed, the network notifies the receiver one latency later ([`Network::closed_connections`]). A host that is gone
 //! closes no connection.
@@ -53,7 +52,10 @@ use chinwag_protocol::{
     peer::{self, Outgoing},
     value::Value,
 };
-use futures_util::{FutureExt as _, future::LocalBoxFuture};
+use futures_util::{
+    FutureExt as _,
+    future::{LocalBoxFuture, OptionFuture},
+};
 use rand::{RngExt as _, rngs::ChaCha8Rng};
 use tokio::{
     sync::Notify,
@@ -86,6 +88,8 @@ pub(super) struct Conditions {
     pub duplication: f64,
     /// The bytes that a link carries each second, or `None` if typed messages are calls like any other.
     pub bandwidth: Option<u64>,
+    /// Whether all messages have the encodings and take the paths that they have between real nodes.
+    pub is_realistic: bool,
 }
 
 pub(super) struct Network {
@@ -177,7 +181,7 @@ impl Network {
         }
     }
 
-    fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         if let Some(tasks) = self.tasks.upgrade() {
             tasks.spawn_local(task);
         }
@@ -212,13 +216,13 @@ impl Network {
     }
 
     /// Waits until this life of the node has ended.
-    async fn died(&self, index: usize, life: u32) {
+    pub(super) async fn died(&self, index: usize, life: u32) {
         while self.lives(index, life) {
             self.changed.notified().await;
         }
     }
 
-    fn link(&self, from: usize, to: usize) -> Link {
+    pub(super) fn link(&self, from: usize, to: usize) -> Link {
         let links = self.links.borrow();
         if links.is_empty() { Link::default() } else { links.get(&(from, to)).copied().unwrap_or_default() }
     }
@@ -331,7 +335,64 @@ impl Transport for NodeTransport {
     }
 }
 
+/// A call on a link, whose answer is still to be written down.
+pub(super) struct Noted(Option<(Rc<Network>, CallInfo, String, Duration)>);
+
+impl Noted {
+    pub(super) fn answered(self, reply: impl FnOnce() -> peer::Reply) {
+        let Some((network, info, name, sent)) = self.0 else { return };
+        let (reply, now) = (reply(), network.now());
+        let outcome = Outcome::Answered(reply.as_ref().err().map(|error| error.kind.clone()));
+        network.trace.message(now, (info.from, info.to), Direction::Answer, &name, &outcome);
+        if let (Some(recording), Some(number)) = (&network.recording, info.recorded) {
+            let mut recording = recording.borrow_mut();
+            if reply.as_ref().map_or_else(CallError::is_answer, |_| true) {
+                // a link does not say when a call has arrived
+                recording.outcome((sent + now) / 2, number, Direction::Request, &Outcome::Arrived);
+                recording.outcome(now, number, Direction::Answer, &outcome);
+            }
+            recording.answered(number, &reply);
+        }
+    }
+}
+
 impl NodeTransport {
+    /// Runs `act`, whose tasks then belong to the node.
+    pub(super) fn within_process<T>(&self, act: impl FnOnce() -> T) -> T {
+        let slots = self.network.slots.borrow();
+        let process = slots.get(self.index).filter(|slot| slot.life == self.life).map(|slot| slot.process.clone());
+        drop(slots);
+        match process {
+            Some(process) => process.enter(act),
+            None => act(),
+        }
+    }
+
+    /// Whether this life of the node lasts.
+    pub(super) fn lives(&self) -> bool {
+        self.network.lives(self.index, self.life)
+    }
+
+    /// Counts a call that takes a link, and writes it down if the run is traced.
+    pub(super) fn note_on_link(&self, to: &NodeAddr, outbound: impl FnOnce() -> Outbound) -> Noted {
+        let (network, from, to) = (&self.network, self.index, index(to).unwrap_or(usize::MAX));
+        network.recorder.count(|counts| counts.requests += 1);
+        if !network.trace.wanted() && network.recording.is_none() {
+            return Noted(None);
+        }
+        let (outbound, now) = (outbound(), network.now());
+        network.trace.message(now, (from, to), Direction::Request, &outbound.name(), &Outcome::OnLink);
+        let recorded =
+            network.recording.as_ref().map(|recording| recording.borrow_mut().sent(now, from, to, &outbound));
+        let info = CallInfo { from, to, is_comparison: false, has_payload: false, secret: 0, recorded };
+        Noted(Some((network.clone(), info, outbound.name(), now)))
+    }
+
+    /// Notes that the node keeps its link to a peer open, so that the peer notices its end.
+    pub(super) fn keep_link(&self, to: &NodeAddr) {
+        index(to).into_iter().for_each(|to| self.network.kept.keep(self.index, to));
+    }
+
     fn request(&self, to: &NodeAddr, outbound: Outbound, time_left: Duration) -> LocalBoxFuture<'static, peer::Reply> {
         let (network, from, life) = (self.network.clone(), self.index, self.life);
         let to = index(to).unwrap_or(usize::MAX);
@@ -485,10 +546,13 @@ impl Network {
             return self.lose(key, Direction::Request, Outcome::Lost);
         }
         let there = match self.slots.borrow().get(info.to) {
-            Some(NodeSlot { node, state: NodeState::Up, life, .. }) => Some((node.clone(), *life)),
+            Some(NodeSlot { node, state: NodeState::Up, life, process, server, .. }) => {
+                let server = self.conditions.get().is_realistic.then(|| (process.clone(), server.clone()));
+                Some((node.clone(), *life, server))
+            }
             _ => None,
         };
-        let Some((node, life)) = there else {
+        let Some((node, life, server)) = there else {
             self.note(key, Direction::Request, Outcome::Refused);
             let nobody = format!("nobody listens at {}", self.shown(info.to));
             return self.reply(key, Err(CallError::refused(nobody)));
@@ -501,17 +565,24 @@ impl Network {
         if info.has_payload {
             self.hop(info.from, info.to);
         }
+        let perform = async move |outbound: Outbound| match server {
+            None => outbound.performed(&node).await,
+            Some((process, server)) => match OptionFuture::from(process.spawn(outbound.served(server, node))).await {
+                Some(Ok(reply)) => reply,
+                // the node has ended
+                _ => std::future::pending().await,
+            },
+        };
         if self.is_duplicated() {
             self.note(key, Direction::Request, Outcome::Again);
-            let (node, again) = (node.clone(), outbound.clone());
             // nobody waits for the second answer
-            tokio::task::spawn_local(async move { drop(again.performed(&node).await) });
+            tokio::task::spawn_local(perform.clone()(outbound.clone()));
         }
         let (network, to) = (self.clone(), info.to);
         // not a task of the node, which may be paused
         self.spawn(async move {
             let performed = async {
-                let reply = outbound.performed(&node).await;
+                let reply = perform(outbound).await;
                 network.running(to).await;
                 reply
             };

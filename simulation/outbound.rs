@@ -1,13 +1,18 @@
-//! What nodes send each other: a call, or a request of gossip or membership. Requests are not encoded.
+//! What nodes send each other: a call, or a request of gossip or membership.
 
-use std::time::Duration;
+use std::{rc::Rc, time::Duration};
 
 use chinwag_actors::handle::NodeHandle;
 use chinwag_protocol::{
-    call::{self, Call},
+    call::{self, Call, CallContext},
     peer::{Answer, Body, Gossip, Method, Outgoing, Reply},
     rumor,
     value::Value,
+};
+
+use super::{
+    encoding::{read_reply, write_call},
+    server::Server,
 };
 
 /// A message to a node.
@@ -51,11 +56,23 @@ impl Outbound {
         arguments.iter().chain(message)
     }
 
-    /// Makes a node answer the message.
+    /// Makes a node answer the message, which is not encoded.
     pub(super) async fn performed(self, node: &NodeHandle) -> Reply {
         match self {
             Outbound::Call(call) => node.dispatch(*call).await.map(Answer::Performed),
             Outbound::Request(request, time_left) => node.answer(request.into_request(), time_left).await,
+        }
+    }
+
+    /// Makes a node answer the message as it would over HTTP: both the message and the reply are bytes on their way.
+    pub(super) async fn served(self, server: Rc<Server>, node: NodeHandle) -> Reply {
+        let serve = async |call: &Call| read_reply(&server.perform(&node, write_call(call)?).reply().await?);
+        match self {
+            Outbound::Call(call) => serve(&call).await.map(Answer::Performed),
+            Outbound::Request(request, time_left) => {
+                let call = request.call().within(CallContext::new(time_left));
+                request.request().method().read_reply(serve(&call).await)
+            }
         }
     }
 }

@@ -26,6 +26,7 @@ pub(super) struct Process {
     /// `None` after the process was killed.
     tasks: RefCell<Option<LocalSet>>,
     stopped: Cell<bool>,
+    is_killed: Cell<bool>,
     driver: RefCell<Option<Waker>>,
 }
 
@@ -38,14 +39,21 @@ impl Process {
             begin()
         };
         let (tasks, stopped, driver) = (RefCell::new(Some(tasks)), Cell::new(false), RefCell::default());
-        let process = Rc::new(Process { tasks, stopped, driver });
+        let process = Rc::new(Process { tasks, stopped, is_killed: Cell::new(false), driver });
         tokio::task::spawn_local(Driver(process.clone()));
         (process, begun)
     }
 
     /// Runs a task in the process. Returns `None` if the process has ended. The handle fails if the process ends first.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) -> Option<JoinHandle<()>> {
-        self.tasks.borrow().as_ref().map(|tasks| tasks.spawn_local(task))
+    pub(super) fn spawn<T: 'static>(&self, task: impl Future<Output = T> + 'static) -> Option<JoinHandle<T>> {
+        (!self.is_killed.get()).then(|| self.enter(|| tokio::task::spawn_local(task)))
+    }
+
+    /// Runs `act`, whose tasks then belong to the process, unless that has ended.
+    pub(super) fn enter<T>(&self, act: impl FnOnce() -> T) -> T {
+        // the tasks are in use while one of them runs, which is then the caller
+        let _entered = self.tasks.try_borrow().ok().and_then(|tasks| tasks.as_ref().map(LocalSet::enter));
+        act()
     }
 
     /// Stops all tasks until they are resumed.
@@ -59,9 +67,10 @@ impl Process {
         self.wake();
     }
 
-    /// Ends all tasks at once.
+    /// Ends all tasks at once. If the caller is one of them, they end when those that are ready have had their turn.
     pub(super) fn kill(&self) {
-        let tasks = self.tasks.borrow_mut().take();
+        self.is_killed.set(true);
+        let tasks = self.tasks.try_borrow_mut().ok().and_then(|mut tasks| tasks.take());
         drop(tasks);
         self.wake();
     }
@@ -87,6 +96,9 @@ impl Future for Driver {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let process = &self.0;
+        if process.is_killed.get() {
+            process.kill();
+        }
         let mut tasks = process.tasks.borrow_mut();
         let Some(tasks) = &mut *tasks else { return Poll::Ready(()) };
         let mut driver = process.driver.borrow_mut();

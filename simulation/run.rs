@@ -7,15 +7,18 @@ use chinwag_protocol::{
     group::Group,
     identity::Gid,
 };
+use futures_util::FutureExt as _;
 use serde::Serialize;
+use tokio::task::JoinHandle;
 
 use super::{
     Net, SimulationError, Tracing,
     application::Application,
     checks::{
-        ACCEPTED, CHECKS, CheckResults, NO_PANICS, ORDER_CHECKS, PADDING, Property, SEEDED, SEEDED_WITHIN, SHARED,
-        Violation,
+        ACCEPTED, CHECKS, CLIENTS, CheckResults, NO_PANICS, ORDER_CHECKS, PADDING, Property, SEEDED, SEEDED_WITHIN,
+        SHARED, Violation,
     },
+    clients::{Client, Operation},
     gid,
     handlers::{self, BURST, Handler, Sending, Work},
     history::{History, Sent, Told},
@@ -23,6 +26,7 @@ use super::{
     panics,
     scenario::{Action, Link, SETTLED, Scenario, ScenarioEvent, TICK},
     sharing,
+    timeline::Fault,
 };
 
 /// The number of ticks after healing within which every check must hold, and the further ticks for each node of a line
@@ -43,6 +47,9 @@ const WRITES: f64 = 20.0;
 
 /// The further time for topics and values, whose pauses do not depend on the period: several of the longest between comparisons.
 const SHARING: Duration = Duration::from_secs(120);
+
+/// The time within which a cluster with seeds is whole again, twice over.
+const REJOINING: Duration = Duration::from_secs(60);
 
 /// The number of nodes above which the checks run only at every tenth tick, because they cost the square of the number.
 const LARGE: usize = 64;
@@ -112,6 +119,7 @@ impl Scenario {
             .chain(&ORDER_CHECKS)
             .chain([&ACCEPTED, &SEEDED])
             .chain(&SHARED)
+            .chain(&CLIENTS)
             .filter(|check| (check.applies)(self))
             .map(|check| -> &dyn Property { check });
         let own = application.checks.iter().map(|check| -> &dyn Property { check });
@@ -137,7 +145,15 @@ impl Scenario {
     ) -> Outcome {
         let mut history = History::new(self.nodes, &self.beside, self.watch.is_some(), self.demands.clone());
         history.settled = Duration::from_millis(SETTLED * self.watch.unwrap_or_default());
-        let mut results = CheckResults::default();
+        history.latency = Duration::from_secs_f64(self.slowest() / 1_000.0);
+        let later = self
+            .events
+            .iter()
+            .filter_map(|event| if let Action::Clock(skew) = &event.what { Some(skew) } else { None });
+        history.has_wrong_rates = self.clocks.iter().chain(later).any(|skew| skew.rate != 1.0);
+        let (mut results, mut tasks) = (CheckResults::default(), Vec::new());
+        let always = checks.iter().filter(|check| check.is_final() && CLIENTS.iter().all(|of| of.name != check.name()));
+        let always: Vec<&dyn Property> = always.copied().collect();
         net.advance(self.warm_up()).await;
         // the share was checked
         let _ = net.set_loss(self.loss);
@@ -149,26 +165,34 @@ impl Scenario {
             if let Action::Restart { node } | Action::Join { node, .. } = event.what {
                 history.will_restart(&net, node).await;
             }
-            perform(&event.what, &net, &mut history, application);
-            results.all(checks.iter().filter(|check| check.is_final()), &net, &history).await;
+            tasks.extend(perform(&event.what, &net, &mut history, application));
+            results.all(always.iter(), &net, &history).await;
             if !results.violations.is_empty() {
+                tasks.clear();
                 break;
             }
+        }
+        for task in tasks {
+            // a panic is reported as such
+            let _ = task.await;
         }
         net.heal();
         // 0 is a valid share
         let _ = net.set_loss(0.0);
         self.set_links(&net, false);
         (0..net.len()).for_each(|node| net.resume(node));
+        if !self.seeds.is_empty() {
+            restore(&net).await;
+        }
         let healed = net.now();
-        let step = Duration::from_millis(if net.len() > LARGE { 10 * TICK } else { TICK });
+        let step = Duration::from_millis(if net.len() > LARGE || !self.seeds.is_empty() { 10 * TICK } else { TICK });
         // messages under way arrive, and the last rumors are sent
         net.advance(Duration::from_millis(2 * TICK)).await;
         while results.violations.is_empty() {
             if results.holds(&checks, &net, &history).await {
                 break;
             }
-            let late = net.now() - healed >= self.time_limit();
+            let late = net.now() - healed >= self.time_limit(&history);
             if late || results.failed_finally {
                 results.all(checks.iter(), &net, &history).await;
             } else {
@@ -179,57 +203,89 @@ impl Scenario {
             }
         }
         let CheckResults { checked, violations, .. } = results;
-        let told = history.told.len() as u64;
+        let of_clients = history.journal.borrow().entries.iter().filter(|entry| entry.what.is_rumor()).count();
+        let told = (history.told.len() + of_clients) as u64;
         let healed_after = violations.is_empty().then(|| net.now() - healed);
         Outcome { violations, checked, told, untold: history.untold, healed_after, trace: net.written().await }
     }
 
     /// The time for nodes with membership to hear from each other.
     fn warm_up(&self) -> Duration {
-        let periods = if self.early { 0 } else { 10 + self.nodes as u64 / 2 };
+        // nodes with seeds are one cluster already
+        let periods = if self.early {
+            0
+        } else if self.seeds.is_empty() {
+            10 + self.nodes as u64 / 2
+        } else {
+            2
+        };
         Duration::from_millis(self.watch.map_or(0, |period| period * periods))
     }
 
     /// The time after healing within which everything must hold.
-    fn time_limit(&self) -> Duration {
-        let watched = self.watch.map_or(0, |period| period * PERIODS);
+    fn time_limit(&self, history: &History) -> Duration {
+        let mut watched = self.watch.map_or(0, |period| period * PERIODS);
+        if !self.seeds.is_empty() {
+            watched = REJOINING.as_millis() as u64;
+        }
         let slow = self.slowest() * (LATENCIES + LATENCIES_PER_NODE * self.nodes as f64) + self.slowest_disk() * WRITES;
         Duration::from_millis(TICK * (TICKS + TICKS_PER_NODE * self.total() as u64) + watched + slow as u64)
-            + self.handling_time()
+            + self.handling_time(history)
             + if self.has_shares() { SHARING } else { Duration::ZERO }
     }
 
     /// The time that the built-in handlers may take: for their bursts, or until a rumor for a missing method is reported.
-    fn handling_time(&self) -> Duration {
-        if self.works() == 0 {
+    fn handling_time(&self, history: &History) -> Duration {
+        let backlog = history.journal.borrow().entries.iter().filter(|entry| entry.what == Operation::Backlog).count();
+        if self.works() == 0 && !self.has_client(|what| what.handler().is_some()) {
             Duration::ZERO
         } else {
-            2 * handlers::LATEST_OFFER + handlers::SLOW * BURST * self.works()
+            2 * handlers::LATEST_OFFER + handlers::SLOW * (BURST * self.works() + backlog as u32)
         }
     }
 }
 
-/// Performs an action.
-fn perform(action: &Action, net: &Net, history: &mut History, application: &Application) {
+/// Does what the operator of a cluster with seeds does in the end: all clocks are right, and all nodes run and take part.
+async fn restore(net: &Net) {
+    for node in (0..net.len()).filter(|node| net.skew(*node).offset != 0) {
+        // 0 is a valid offset
+        let _ = net.jump_clock(node, 0);
+    }
+    for node in 0..net.len() {
+        let is_ending =
+            net.timeline().lives.get(&(node, net.life(node))).is_some_and(|life| life.stopping <= net.now());
+        if is_ending || !net.lives(node) {
+            net.until_ended(node, REJOINING).await;
+            net.restart(node);
+        }
+        if net.timeline().has(Fault::Left(node)) {
+            net.rejoin(node);
+        }
+    }
+}
+
+/// Performs an action. Returns its task if the network must not heal before that has ended.
+fn perform(action: &Action, net: &Net, history: &mut History, application: &Application) -> Option<JoinHandle<()>> {
+    // a node that has just joined does not know the group yet
+    let is_member =
+        |history: &History, node| net.is_up(node) && history.joined(net, node).is_none() && net.timeline().serves(node);
     if let Action::Vanish { node }
     | Action::Join { node, .. }
     | Action::Crash { node }
     | Action::Stop { node }
+    | Action::Drain { node }
     | Action::Restart { node } = action
     {
         history.end(net, *node);
     }
     match action {
-        // a node that has just joined does not know the group yet
-        Action::Tell { node, bytes } if net.is_up(*node) && history.joined(net, *node).is_none() => {
+        Action::Tell { node, bytes } if is_member(history, *node) => {
             let mut message = format!("message {}", history.told.len());
             message.extend(std::iter::repeat_n(PADDING, bytes.saturating_sub(message.len())));
             net.tell(*node, &message);
             history.told.push(Told { message, service: "record", node: *node, life: net.life(*node), at: net.now() });
         }
-        Action::Work { node, send, handler } if net.is_up(*node) && history.joined(net, *node).is_none() => {
-            work(net, history, *node, *send, *handler)
-        }
+        Action::Work { node, send, handler } if is_member(history, *node) => work(net, history, *node, *send, *handler),
         Action::Tell { .. } | Action::Work { .. } => history.untold += 1,
         Action::Act { name, node } => {
             if let Some(act) = application.actions.get(name).filter(|_| net.is_up(*node)) {
@@ -279,7 +335,24 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         Action::Share { .. } => {}
         Action::Rotate {} => net.rotate_secret(),
         Action::Disconnect { node } => net.break_links(*node),
+        Action::Drain { node } => net.drain(*node),
+        Action::Leave { node } => net.leave(*node),
+        Action::Rejoin { node } => net.rejoin(*node),
+        // the offset was checked
+        Action::Jump { node, offset } => drop(net.jump_clock(*node, *offset)),
+        Action::Roll { nodes, down, rest } => {
+            let (net, nodes, [down, rest]) = (net.clone(), nodes.clone(), [*down, *rest].map(Duration::from_millis));
+            // other checks find a node that is not ready
+            return Some(tokio::task::spawn_local(async move { net.roll(nodes, down, rest).map(drop).await }));
+        }
+        Action::Client { node, what, every, lasts } => {
+            let (journal, ledger) = (history.journal.clone(), history.ledger.clone());
+            let client = Client { net: net.clone(), journal, ledger, node: *node, what: *what };
+            let [every, lasts] = [*every, *lasts].map(Duration::from_millis);
+            return Some(tokio::task::spawn_local(client.run(every, lasts)));
+        }
     }
+    None
 }
 
 /// Makes a node send a burst of messages to a built-in handler.

@@ -17,8 +17,8 @@
 //! ```
 //!
 //! After the last event the network heals: partitions and cuts end, paused nodes resume, and nothing is lost any more.
-//! Nodes that have crashed and were not restarted stay down. Then all [`CHECKS`](super::checks::CHECKS) must hold
-//! within a time limit.
+//! Nodes that have crashed and were not restarted stay down, unless the scenario has [`seeds`](Scenario::seeds). Then all
+//! [`CHECKS`](super::checks::CHECKS) must hold within a time limit.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -31,6 +31,7 @@ use super::{
 };
 
 pub use super::{
+    clients::Operation,
     handlers::{Handler, Sending},
     sharing::Share,
 };
@@ -71,9 +72,16 @@ pub struct Scenario {
     /// The share of calls that arrive twice, also after the network has healed.
     #[serde(default)]
     pub duplication: f64,
-    /// The bytes that a link carries each second. Without it, typed messages do not use links.
+    /// The bytes that a link carries each second. Without it, only realistic nodes have links.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<u64>,
+    /// Whether all messages have the encodings and take the links of real nodes, and a node ends when it is told to stop.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub realistic: bool,
+    /// The nodes through which those of the overlay join, at their start and after each restart. With seeds, the group has the default
+    /// options, and healing also corrects all clocks, starts the nodes that are down, and brings back those that have left.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub seeds: Vec<usize>,
     /// The protocol period of membership in milliseconds, or `None` for nodes without membership. With membership,
     /// losses and events begin after the nodes have had time to hear from each other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -288,14 +296,59 @@ pub enum Action {
         /// The topic or the key.
         name: String,
     },
+    /// A node drains as after SIGTERM, and ends.
+    Drain {
+        /// The node.
+        node: usize,
+    },
+    /// Nodes drain and restart in turn, each once the one before is ready. Later events do not wait for that. It needs seeds.
+    Roll {
+        /// The nodes, in order. At least one.
+        nodes: Vec<usize>,
+        /// How long each is down, in milliseconds.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        down: u64,
+        /// How long after one is ready the next drains, in milliseconds.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        rest: u64,
+    },
+    /// A node leaves the cluster, and goes on running. It needs seeds.
+    Leave {
+        /// The node.
+        node: usize,
+    },
+    /// A node that has left takes part again. It needs seeds.
+    Rejoin {
+        /// The node.
+        node: usize,
+    },
+    /// The time of day of a node changes at once, and for its later lives.
+    Jump {
+        /// The node.
+        node: usize,
+        /// How far its clock is ahead from now on, in milliseconds.
+        offset: i64,
+    },
+    /// A client begins to use a node, through all lives of that node. It needs seeds.
+    Client {
+        /// The node.
+        node: usize,
+        /// What the client does.
+        what: Operation,
+        /// The pause after each attempt in milliseconds, from 1.
+        every: u64,
+        /// For how many milliseconds it makes further attempts after the first.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        lasts: u64,
+    },
 }
 
 fn is_false(value: &bool) -> bool {
     !value
 }
 
-fn is_zero(number: &usize) -> bool {
-    *number == 0
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 impl Action {
@@ -313,7 +366,13 @@ impl Action {
             | Action::Stop { node }
             | Action::Restart { node }
             | Action::Pause { node }
-            | Action::Resume { node } => vec![*node],
+            | Action::Resume { node }
+            | Action::Drain { node }
+            | Action::Leave { node }
+            | Action::Rejoin { node }
+            | Action::Jump { node, .. }
+            | Action::Client { node, .. } => vec![*node],
+            Action::Roll { nodes, .. } => nodes.clone(),
             Action::Join { node, through, .. } => [&[*node], &through[..]].concat(),
             Action::Put { on, members, .. } => [&on[..], &members[..]].concat(),
             Action::Partition { sides } => sides.concat(),
@@ -356,6 +415,14 @@ impl Action {
             }
             Action::Loss { share } => check_share("loss", *share),
             Action::Clock(skew) => skew.checked(nodes).map(drop),
+            Action::Jump { node, offset } => Skew::none(*node).offset(*offset).checked(nodes).map(drop),
+            Action::Roll { nodes, .. } if nodes.is_empty() => impossible("a roll has at least one node".to_owned()),
+            Action::Client { every: 0, .. } => impossible("a client pauses for at least 1 ms".to_owned()),
+            Action::Roll { down: one, rest: other, .. } | Action::Client { every: one, lasts: other, .. }
+                if *one.max(other) > LATEST =>
+            {
+                impossible(format!("a time is at most {LATEST} ms, not {}", one.max(other)))
+            }
             _ => Ok(()),
         }
     }
@@ -404,6 +471,8 @@ impl Scenario {
             loss: 0.0,
             duplication: 0.0,
             bandwidth: None,
+            realistic: false,
+            seeds: Vec::new(),
             watch: None,
             early: false,
             demands: BTreeSet::new(),
@@ -436,6 +505,12 @@ impl Scenario {
 
     pub(super) fn has_shares(&self) -> bool {
         self.events.iter().any(|event| matches!(event.what, Action::Share { .. }))
+            || self.has_client(|what| what == Operation::Subscribe)
+    }
+
+    /// Whether a client makes one of these operations.
+    pub(super) fn has_client(&self, is_meant: impl Fn(Operation) -> bool) -> bool {
+        self.events.iter().any(|event| matches!(event.what, Action::Client { what, .. } if is_meant(what)))
     }
 
     /// Whether a node joins others.
@@ -446,11 +521,15 @@ impl Scenario {
     /// The simulation of the network.
     pub(super) fn simulation(&self, tracing: Tracing) -> Simulation {
         let timeout = (TIMEOUT * self.slowest()).max(50.0);
-        let mut group = GroupConfig::new(gid(GROUP)).with("tick", TICK as f64).with("requestTimeout", timeout.round());
-        if let Some(retained) = self.retained {
-            group = group.with("retainedCount", f64::from(retained));
+        let (mut group, mut settings) = (GroupConfig::new(gid(GROUP)), Settings::from(membership::Settings::off()));
+        if self.seeds.is_empty() {
+            group = group.with("tick", TICK as f64).with("requestTimeout", timeout.round());
         }
-        let mut settings = Settings::from(membership::Settings::off());
+        match self.retained {
+            Some(retained) if self.seeds.is_empty() => group = group.with("retainedCount", f64::from(retained)),
+            Some(retained) => settings.retained_rumors = retained as usize,
+            None => {}
+        }
         if let Some(period) = self.watch {
             settings.membership = membership::Settings::paced(Duration::from_millis(period));
         }
@@ -459,6 +538,7 @@ impl Scenario {
             .nodes(self.nodes)
             .beside(self.beside.iter().copied())
             .overlay(self.overlay)
+            .seeds(self.seeds.iter().copied())
             .latency(self.latency)
             .loss(loss)
             .duplication(self.duplication)
@@ -467,7 +547,9 @@ impl Scenario {
         let simulation = self.clocks.iter().fold(simulation, |simulation, skew| simulation.clock(*skew));
         let simulation = self.disks.iter().fold(simulation, |simulation, disk| simulation.disk(*disk));
         let simulation = self.bandwidth.into_iter().fold(simulation, Simulation::bandwidth);
-        Simulation { has_handlers: self.works() > 0, ..simulation.tracing(tracing) }
+        let simulation = if self.realistic { simulation.with_real_messages() } else { simulation };
+        let has_handlers = self.works() > 0 || self.has_client(|what| what.handler().is_some());
+        Simulation { has_handlers, is_early: self.early, ..simulation.tracing(tracing) }
     }
 
     /// Checks the scenario without running it.
@@ -487,6 +569,17 @@ impl Scenario {
                     "the event at {at} ms: a join needs \"watch\", the protocol period of membership"
                 ));
             }
+        }
+        let needs_seeds = |what: &Action| {
+            matches!(what, Action::Roll { .. } | Action::Leave { .. } | Action::Rejoin { .. } | Action::Client { .. })
+        };
+        if let Some(event) = self.events.iter().find(|event| self.seeds.is_empty() && needs_seeds(&event.what)) {
+            return impossible(format!("the event at {} ms needs \"seeds\", through which the nodes join", event.at));
+        }
+        if !self.seeds.is_empty() && (!self.beside.is_empty() || self.has_joins()) {
+            return impossible(
+                "with \"seeds\", all nodes join through these: there is no \"beside\" or \"join\"".to_owned(),
+            );
         }
         for Link { from, to, latency, loss } in &self.links {
             let way = Action::Cut { from: *from, to: *to };

@@ -12,9 +12,9 @@ use chinwag_actors::{
 };
 use chinwag_protocol::call::CallError;
 use serde::{Deserialize, Serialize};
-use tokio::{sync::Mutex, task::JoinHandle};
+use tokio::{sync::Mutex, task::JoinHandle, time::Instant};
 
-use super::net::Net;
+use super::{net::Net, timeline::Process};
 
 /// How many messages one event publishes.
 const BURST: u32 = 5;
@@ -42,9 +42,6 @@ pub enum Share {
     Add,
 }
 
-/// A node, and its life.
-pub(super) type Process = (usize, u32);
-
 /// A message: its publisher, and its number among those of that publisher on the topic.
 pub(super) type Said = (Process, u32);
 
@@ -54,8 +51,10 @@ pub(super) struct Subscriber {
     pub topic: String,
     /// How many messages each publisher had begun when `subscribe` returned.
     pub begun: BTreeMap<Process, u32>,
-    pub got: Vec<Result<Said, Gap>>,
-    pub has_ended: bool,
+    /// When `subscribe` returned, and when the subscription ended.
+    pub since: Instant,
+    pub ended: Option<Instant>,
+    pub got: Vec<(Instant, Result<Said, Gap>)>,
 }
 
 /// How many messages a publisher has begun and has published on a topic. The lock keeps them in order.
@@ -83,6 +82,8 @@ pub(super) struct Ledger {
     pub added: Vec<Process>,
     /// The number of writes that were begun, which is also the value of the last one.
     pub writes: u32,
+    /// When writes have returned.
+    pub written: Vec<Instant>,
     /// The tasks that have yet to end, except those of subscribers.
     tasks: Vec<JoinHandle<()>>,
 }
@@ -108,7 +109,8 @@ pub(super) fn perform(net: &Net, shared: &Rc<RefCell<Ledger>>, node: usize, what
             ledger
                 .subscribers
                 .iter_mut()
-                .for_each(|of| of.has_ended |= (of.topic.as_str(), of.process) == (name, process));
+                .filter(|of| (of.topic.as_str(), of.process) == (name, process))
+                .for_each(|of| of.ended = of.ended.or(Some(Instant::now())));
         }
         _ => {
             let acting = act(net.node(node).group(net.group()), shared.clone(), process, what, name.to_owned());
@@ -122,7 +124,7 @@ pub(super) fn perform(net: &Net, shared: &Rc<RefCell<Ledger>>, node: usize, what
     }
 }
 
-async fn act(
+pub(super) async fn act(
     group: Group,
     ledger: Rc<RefCell<Ledger>>,
     process: Process,
@@ -146,11 +148,13 @@ async fn act(
                 topic: name,
                 begun,
                 got: Vec::new(),
-                has_ended: false,
+                since: Instant::now(),
+                ended: None,
             });
             while let Some(item) = messages.next().await {
-                ledger.borrow_mut().subscribers[index].got.push(item);
+                ledger.borrow_mut().subscribers[index].got.push((Instant::now(), item));
             }
+            ledger.borrow_mut().subscribers[index].ended = Some(Instant::now());
         }
         Share::Publish => {
             let own = || {
@@ -178,12 +182,14 @@ async fn act(
                 Share::Set => map.set(name, value).await?,
                 _ => map.remove(name).await?,
             }
+            ledger.borrow_mut().written.push(Instant::now());
             ledger.borrow_mut().replaced.extend(read.map(|read| (process, read)));
         }
         Share::Add => {
             ledger.borrow_mut().writes += 1;
             ledger.borrow_mut().additions += 1;
             group.counter("counter").add(1).await?;
+            ledger.borrow_mut().written.push(Instant::now());
             ledger.borrow_mut().added.push(process);
         }
         Share::Unsubscribe | Share::Untrack => {}

@@ -1,7 +1,10 @@
 //! Clocks that are wrong.
 
+use std::sync::atomic::{AtomicI64, Ordering};
+
 use chinwag_actors::clock::Clock;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::error::SimulationError;
 
@@ -77,6 +80,10 @@ impl Skew {
         Ok(self)
     }
 
+    pub(super) fn is_right(self) -> bool {
+        self == Skew::none(self.node)
+    }
+
     pub(super) fn clock(self) -> Clock {
         // the rate was checked
         Clock::at_rate(self.rate).unwrap_or_default()
@@ -86,5 +93,28 @@ impl Skew {
     pub(super) fn time_of_day(self, passed: std::time::Duration) -> u64 {
         let shown = i64::try_from(self.clock().to_local(passed).as_millis()).unwrap_or(0);
         (START + self.offset + shown).unsigned_abs()
+    }
+}
+
+/// The time of day in one life of a node.
+pub(super) struct WallClock {
+    skew: Skew,
+    /// The present offset, which replaces that of the skew.
+    offset: AtomicI64,
+    /// When the simulation started.
+    started: Instant,
+}
+
+impl WallClock {
+    pub(super) fn new(skew: Skew, started: Instant) -> WallClock {
+        WallClock { skew, offset: skew.offset.into(), started }
+    }
+
+    pub(super) fn jump(&self, offset: i64) {
+        self.offset.store(offset, Ordering::Relaxed);
+    }
+
+    pub(super) fn microseconds(&self) -> u64 {
+        self.skew.offset(self.offset.load(Ordering::Relaxed)).time_of_day(self.started.elapsed()) * 1_000
     }
 }

@@ -1,10 +1,10 @@
 //! What the simulation keeps about each node.
 
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{cell::Cell, rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_actors::handle::NodeHandle;
 
-use super::process::Process;
+use super::{process::Process, server::Server, skew::WallClock};
 
 /// The state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,14 +27,27 @@ impl NodeState {
 pub(super) struct NodeSlot {
     pub node: NodeHandle,
     pub process: Rc<Process>,
+    pub server: Rc<Server>,
+    pub clock: Arc<WallClock>,
     pub state: NodeState,
+    /// Whether the process has ended by itself.
+    pub has_stopped: bool,
     pub life: u32,
     /// The incarnation that the node states to others in this life.
     pub incarnation: u64,
     /// When the node entered the gossip of its group, or `None` if it has not yet. A node with a disk enters once.
     pub entered: Rc<Cell<Option<Duration>>>,
-    /// The first life that the node remembers.
-    pub remembers: u32,
+    pub past: Past,
+}
+
+/// What a node has of its earlier lives.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Past {
+    /// The first life that the node remembers, and when that began.
+    pub first_life: u32,
+    pub since: Duration,
     /// How many messages of gossip the node may never perform, because it ended while it performed them.
     pub skipped: u64,
+    /// Those of them that it was performing when it was killed.
+    pub skipped_in_crashes: u64,
 }

@@ -2,13 +2,11 @@
 
 use std::rc::Rc;
 
-use chinwag_actors::handle::NodeHandle;
-use futures_util::{FutureExt as _, future::LocalBoxFuture};
+use futures_util::FutureExt as _;
 
-/// What an application does when one of its nodes has started.
-pub(super) type OnStart = Rc<dyn Fn(NodeHandle) -> LocalBoxFuture<'static, ()>>;
+use super::net::{Net, OnStart};
 
 /// Returns a function that an application gave, in the form in which it is kept.
-pub(super) fn on_start<F: Future<Output = ()> + 'static>(start: impl Fn(NodeHandle) -> F + 'static) -> OnStart {
-    Rc::new(move |node| start(node).boxed_local())
+pub(super) fn on_start<F: Future<Output = ()> + 'static>(start: impl Fn(Net, usize) -> F + 'static) -> OnStart {
+    Rc::new(move |net, node| start(net, node).boxed_local())
 }

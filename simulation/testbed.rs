@@ -30,8 +30,8 @@ use super::{
     network::{Conditions, Network, NodeTransport},
     process::Process,
     recorder::Recorder,
-    skew::Skew,
-    slot::{NodeSlot, NodeState},
+    skew::{Skew, WallClock},
+    slot::{NodeSlot, NodeState, Past},
     trace::Tracing,
 };
 
@@ -109,7 +109,13 @@ impl Testbed {
         let local = Rc::new(LocalSet::new());
         let tasks = Rc::downgrade(&local);
         Ok(local.block_on(&runtime, async {
-            let conditions = Conditions { latency: Latency::Constant(1), loss: 0.0, duplication: 0.0, bandwidth: None };
+            let conditions = Conditions {
+                latency: Latency::Constant(1),
+                loss: 0.0,
+                duplication: 0.0,
+                bandwidth: None,
+                is_realistic: false,
+            };
             let rng = ChaCha8Rng::from_seed(seed_of(seed, NETWORK, 0));
             let network = Rc::new(Network::new(Arc::new(Recorder::new(0)), conditions, rng, Tracing::Off, tasks));
             tokio::task::spawn_local(network.clone().run());
@@ -152,9 +158,18 @@ impl Testbed {
         prepare(&mut environment);
         environment.settings.scripts.inline.get_or_insert(SHIPPED);
         let (process, node) = Process::run(|| node::start(environment));
-        let (state, entered) = (NodeState::Up, Rc::default());
-        let slot =
-            NodeSlot { node: node.clone(), process, state, life, incarnation, entered, remembers: life, skipped: 0 };
+        let slot = NodeSlot {
+            node: node.clone(),
+            process,
+            server: Rc::default(),
+            clock: Arc::new(WallClock::new(Skew::none(index), self.network.started)),
+            state: NodeState::Up,
+            has_stopped: false,
+            life,
+            incarnation,
+            entered: Rc::default(),
+            past: Past::default(),
+        };
         let mut slots = self.network.slots.borrow_mut();
         match slots.get_mut(index) {
             Some(former) => *former = slot,

@@ -38,6 +38,8 @@ pub(super) enum Outcome {
     Lost,
     /// The sender and the receiver are not connected.
     Cut,
+    /// A call was given to a link.
+    OnLink,
     /// A call arrived.
     Arrived,
     /// A call arrived a second time.
@@ -59,6 +61,7 @@ impl Outcome {
         match self {
             Outcome::Lost => "lost",
             Outcome::Cut => "cut",
+            Outcome::OnLink => "on a link",
             Outcome::Arrived => "arrived",
             Outcome::Again => "arrived again",
             Outcome::Refused => "refused",

@@ -85,10 +85,11 @@ pub(crate) struct SimulateArgs {
     /// Draw this many networks with failures from seeds, and check each after it has healed, instead of spreading a rumor
     #[arg(long, value_name = "SEEDS", allow_negative_numbers = true, conflicts_with_all = MEASURED)]
     #[arg(conflicts_with = "scenario")]
-    pub(super) swarm: Option<u64>,
+    pub(crate) swarm: Option<u64>,
     /// Kinds of failures that a swarm draws besides losses, partitions and crashes: usual, all, none, or a
     /// comma-separated list of silent, restarts, clocks, puts, late-puts, early, returns, joins, large-joins, clusters,
-    /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing
+    /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing, and for an operator's day rolls, drains,
+    /// outages, leaves, jumps, cuts, splits
     #[arg(long, value_name = "KINDS", requires = "swarm", value_parser = kinds, default_value = "usual")]
     pub(super) kinds: Kinds,
     /// Run the scenario in this JSON file, instead of spreading a rumor

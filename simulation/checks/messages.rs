@@ -1,8 +1,12 @@
 //! Checks of messages: nodes perform them once, and connected nodes have the same ones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use chinwag_actors::metrics::Metrics;
+use chinwag_protocol::call::DEFAULT_DEADLINE;
 
 use super::future::CheckFuture;
 use crate::{
@@ -113,7 +117,7 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
             let remembers = net.remembers(node);
             net.heard(node).iter().any(|heard| heard.life >= remembers && *heard.message == *message)
         };
-        let mut skipped: Vec<u64> = (0..net.len()).map(|node| net.skipped(node)).collect();
+        let mut skipped: Vec<u64> = (0..net.len()).map(|node| net.skipped_in_crashes(node)).collect();
         let mut done = BTreeSet::new();
         // newcomers may or may not hear messages that are older than their entry
         let counts = |node: usize| net.is_up(node) && history.joined(net, node).is_none();
@@ -128,7 +132,9 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                 let (with, mut without): (Vec<usize>, Vec<usize>) =
                     same_cluster.iter().copied().partition(|&node| has[node].contains(told.message.as_str()));
                 without.retain(|&node| {
-                    let in_group = net.entered_at(node).is_some_and(|entered| entered.is_zero() || entered < told.at);
+                    // clocks that disagree on the age of a rumor can make it look older than a newcomer
+                    let is_due = |entered: Duration| entered.is_zero() || entered < told.at && !history.has_wrong_rates;
+                    let in_group = net.entered_at(node).is_some_and(is_due);
                     in_group && !has_performed(node, &told.message)
                 });
                 if !with.is_empty() {
@@ -170,7 +176,8 @@ pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> Chec
             let mut last = BTreeMap::new();
             net.heard(node).into_iter().find_map(|heard| {
                 let (place, sender) = *sent.get(&*heard.message)?;
-                let (before, earlier) = last.insert((heard.life, sender), (place, heard.message.clone()))?;
+                let (before, earlier) =
+                    last.insert((heard.life.min(net.remembers(node)), sender), (place, heard.message.clone()))?;
                 (before > place)
                     .then(|| format!("node {node} has heard {:?} after {:?}", shown(&heard.message), shown(&earlier)))
             })
@@ -178,25 +185,42 @@ pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> Chec
     })
 }
 
-/// Finds a node that has reported more missed rumors than it has missed.
+/// How many messages a node has reported as gaps in its present life.
+pub(super) async fn reported_gaps(net: &Net, node: usize) -> u64 {
+    let metrics =
+        net.node(node).status().get("metrics").await.and_then(|metrics| Ok(metrics.deserialize::<Metrics>()?));
+    let failures = metrics.map(|metrics| metrics.message_failures).unwrap_or_default();
+    failures.iter().filter(|of| of.reason == "gap").map(|of| of.count).sum()
+}
+
+/// Finds a node that has reported more missed rumors than it has missed of those that were due to it. None is due that had started before
+/// the first life that the node remembers. A node that performs a rumor after its gap fails this check, too.
 pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         for node in (0..net.len()).filter(|node| net.is_up(*node)) {
-            let metrics =
-                net.node(node).status().get("metrics").await.and_then(|metrics| Ok(metrics.deserialize::<Metrics>()?));
-            let failures = metrics.map(|metrics| metrics.message_failures).unwrap_or_default();
-            let reported: u64 = failures.iter().filter(|of| of.reason == "gap").map(|of| of.count).sum();
-            let heard: BTreeSet<_> = net
-                .heard(node)
-                .into_iter()
-                .filter(|heard| heard.life == net.life(node))
-                .map(|heard| heard.message)
-                .collect();
+            let reported = reported_gaps(net, node).await;
+            if reported == 0 {
+                continue;
+            }
+            let heard = net.heard(node).into_iter().filter(|heard| heard.life >= net.remembers(node));
+            let heard: BTreeSet<_> = heard.map(|heard| heard.message).collect();
+            let is_due = |started: Duration| started >= net.remembers_since(node);
+            let is_missed = |message: &str| {
+                !heard.contains(message) && net.reach(message).curve.first().is_none_or(|(first, _)| is_due(*first))
+            };
+            let (ledger, journal) = (history.ledger.borrow(), history.journal.borrow());
+            let told = history.told.iter().filter(|told| is_missed(&told.message));
+            // nobody performs these
+            let sent = history
+                .sent
+                .iter()
+                .filter(|sent| sent.how == Sending::Gossip && is_due(sent.told.at + DEFAULT_DEADLINE));
             // a write to a shared value is a rumor, too
-            let unperformed = history.sent.iter().filter(|sent| sent.how == Sending::Gossip).count()
-                + history.ledger.borrow().writes as usize;
-            let missed =
-                history.told.iter().filter(|told| !heard.contains(told.message.as_str())).count() + unperformed;
+            let old_writes = ledger.written.iter().filter(|at| !is_due(**at - net.0.network.started));
+            let of_clients = journal.entries.iter().filter(|entry| {
+                is_due(entry.end) && (entry.what.is_write() || entry.what.is_rumor() && is_missed(&entry.message()))
+            });
+            let missed = told.count() + sent.count() + ledger.writes as usize - old_writes.count() + of_clients.count();
             if reported > missed as u64 {
                 return Some(format!("node {node} has reported a gap of {reported} rumors, and has missed {missed}"));
             }

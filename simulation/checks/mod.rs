@@ -1,5 +1,6 @@
 //! The properties that must hold after a network has healed.
 
+mod clients;
 mod future;
 mod groups;
 mod load;
@@ -16,7 +17,7 @@ use serde::Serialize;
 use super::{
     Net,
     history::History,
-    scenario::{Action, Scenario},
+    scenario::{Action, Operation, Scenario},
 };
 
 pub(super) use messages::PADDING;
@@ -193,7 +194,77 @@ pub(super) const SHARED: [Check; 4] = [
     },
 ];
 
-/// The check of scenarios with seeds. It has to hold [`SEEDED_WITHIN`] after healing.
+/// The checks of a cluster with seeds, and of what its clients have seen. They run only after healing.
+pub(super) const CLIENTS: [Check; 11] = [
+    Check {
+        name: "no member performs a rumor from before its start",
+        applies: |scenario| scenario.has_client(|what| what.is_rumor()),
+        is_final: true,
+        find: clients::old_rumors,
+    },
+    Check {
+        name: "the rumors of a client keep their order",
+        applies: |scenario| scenario.has_client(|what| what.is_rumor()),
+        is_final: true,
+        find: clients::swapped_rumors,
+    },
+    Check {
+        name: "gossip waits for nobody while all members run",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Gossip),
+        is_final: true,
+        find: clients::slow_sends,
+    },
+    Check {
+        name: "no call fails because a node drains",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Call),
+        is_final: true,
+        find: clients::failed_calls,
+    },
+    Check {
+        name: "a read does not answer absent for unknown",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Read),
+        is_final: true,
+        find: clients::empty_reads,
+    },
+    Check {
+        name: "a subscriber learns of a loss within the stall time",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Publish),
+        is_final: true,
+        find: clients::silent_subscriptions,
+    },
+    Check {
+        name: "nodes start and drain in time",
+        applies: |scenario| !scenario.seeds.is_empty(),
+        is_final: true,
+        find: clients::slow_starts_and_drains,
+    },
+    Check {
+        name: "every node becomes ready",
+        applies: |scenario| !scenario.seeds.is_empty(),
+        is_final: false,
+        find: clients::unready_nodes,
+    },
+    Check {
+        name: "every member performs each rumor that is due to it",
+        applies: |scenario| scenario.has_client(|what| what.is_rumor()),
+        is_final: false,
+        find: clients::missing_rumors,
+    },
+    Check {
+        name: "no acknowledged write is lost",
+        applies: |scenario| scenario.has_client(|what| what.is_write()),
+        is_final: false,
+        find: clients::lost_writes,
+    },
+    Check {
+        name: "the later write wins",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Replace),
+        is_final: false,
+        find: clients::earlier_winners,
+    },
+];
+
+/// The check of scenarios in which nodes join. It has to hold [`SEEDED_WITHIN`] after healing.
 pub(super) const SEEDED: Check = Check {
     name: "nodes that reach a common seed are one cluster within 30 s",
     applies: |scenario| scenario.has_joins(),

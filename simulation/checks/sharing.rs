@@ -6,7 +6,8 @@ use super::future::CheckFuture;
 use crate::{
     history::History,
     net::Net,
-    sharing::{Ledger, Process, Subscriber},
+    sharing::{Ledger, Subscriber},
+    timeline::Process,
 };
 
 /// For each node that runs, the nodes in its view of the group.
@@ -36,7 +37,7 @@ fn follow(net: &Net, ledger: &Ledger, subscriber: &Subscriber) -> Result<BTreeMa
         publishers.map(|of| (of, Some(subscriber.begun.get(&of).copied().unwrap_or(0)))).collect();
     let (mut last, who) =
         (BTreeMap::new(), format!("a subscriber of {} on node {}", subscriber.topic, subscriber.process.0));
-    for item in &subscriber.got {
+    for (_, item) in &subscriber.got {
         match item {
             Err(gap) => {
                 let is_meant = |(node, _): &Process| gap.publisher.is_none_or(|nid| nid == net.addr(*node).nid());
@@ -73,12 +74,14 @@ pub(super) fn missing_publications<'a>(net: &'a Net, history: &'a History) -> Ch
         if !ledger.is_settled() {
             return Some("a publisher or a writer still waits".to_owned());
         }
-        let mut subscribers =
-            ledger.subscribers.iter().filter(|of| !of.has_ended && are_together(net, &views, of.process, of.process.0));
+        let mut subscribers = ledger
+            .subscribers
+            .iter()
+            .filter(|of| of.ended.is_none() && are_together(net, &views, of.process, of.process.0));
         subscribers.find_map(|subscriber| {
             let node = subscriber.process.0;
             follow(net, &ledger, subscriber).ok()?.into_iter().find_map(|(publisher, next)| {
-                let has_had = || subscriber.got.iter().flatten().any(|(of, _)| *of == publisher);
+                let has_had = || subscriber.got.iter().flat_map(|(_, item)| item).any(|(of, _)| *of == publisher);
                 let is_owed = are_together(net, &views, publisher, node) || history.watched && has_had();
                 let missed = next.filter(|next| {
                     is_owed && *next < ledger.publishers[&(subscriber.topic.clone(), publisher)].published

@@ -1,10 +1,8 @@
 //! What a test does to the nodes of a simulation, and to the network between them.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
-use chinwag_actors::local::membership::FAREWELL;
 use chinwag_protocol::identity::Gid;
-use tokio::time::timeout;
 
 use super::Net;
 use crate::{
@@ -13,10 +11,8 @@ use crate::{
     network::Conditions,
     skew::Skew,
     slot::NodeState,
+    timeline::Fault,
 };
-
-/// How long a program that stops its node waits at most until the node has saved its state.
-const SAVING: Duration = Duration::from_millis(6_500);
 
 impl Net {
     /// Ends a node at once, like a process that is killed. Its tasks and timers end, and calls to it are refused.
@@ -50,20 +46,6 @@ impl Net {
         self.0.network.drop_connections(index);
     }
 
-    /// Runs a task that pauses and ends with a node.
-    pub(crate) fn spawn_on(
-        &self,
-        index: usize,
-        task: impl Future<Output = ()> + 'static,
-    ) -> Option<tokio::task::JoinHandle<()>> {
-        self.slot(index, |slot| slot.process.clone()).spawn(task)
-    }
-
-    fn end(&self, index: usize, state: NodeState) {
-        self.slot(index, |_| ());
-        self.0.network.end(index, state);
-    }
-
     /// Stops a node as its program does when it is told to: the node says farewell, saves its state if it has a disk, and then
     /// ends. This returns at once, and the node [lives](Net::lives) for up to two more seconds. A node that is paused or killed
     /// meanwhile does not finish.
@@ -72,31 +54,17 @@ impl Net {
             return;
         }
         self.0.network.event(format_args!("stop {index}"));
-        let (node, life) = (self.node(index), self.life(index));
-        let process = self.slot(index, |slot| slot.process.clone());
-        let Some(stopping) = process.spawn(async move {
-            node.refuse_calls();
-            // a program does not wait for longer
-            let _ = timeout(FAREWELL, node.farewell()).await;
-            let _ = timeout(SAVING, node.finish_saving()).await;
-        }) else {
-            return;
-        };
-        let net = self.clone();
-        tokio::task::spawn_local(async move {
-            if stopping.await.is_ok() && net.life(index) == life && net.lives(index) {
-                net.0.network.event(format_args!("stopped {index}"));
-                net.end(index, NodeState::Crashed);
-                net.0.network.close_connections(index);
-            }
-        });
+        self.0.timeline.borrow_mut().stop(self.now(), (index, self.life(index)), false);
+        self.end_when_stopped(index);
+        self.slot(index, |slot| slot.server.told_to_stop.notify_one());
     }
 
     /// Restarts a node at the same address. A node that runs crashes first.
     ///
     /// A node with a [disk](crate::Simulation::disk) continues with what it has saved. Any other knows its group as at the start,
     /// and nothing of its previous life. It is new in the group's gossip, and performs messages that are sent after it has
-    /// [entered](Net::entered_at).
+    /// [entered](Net::entered_at). A node with [seeds](crate::Simulation::seeds) joins through them, and knows no members unless its
+    /// disk has them.
     pub fn restart(&self, index: usize) {
         if self.lives(index) {
             self.crash(index);
@@ -125,12 +93,17 @@ impl Net {
     }
 
     fn boot_again(&self, index: usize, through: &[usize], groups: &[Gid]) {
-        let life = self.slot(index, |slot| slot.life + 1);
+        let (life, state) = self.slot(index, |slot| (slot.life + 1, slot.state));
+        if state == NodeState::Vanished {
+            // a host that is back resets the connections that it does not know
+            self.0.network.break_links(index);
+        }
         let booted = self.boot(index, life, through, groups);
         self.slot(index, |slot| *slot = booted);
+        self.attend(index);
     }
 
-    /// Sets a node's clock for its next life. A clock does not jump while its node runs.
+    /// Sets a node's clock for its next life. [`jump_clock`](Net::jump_clock) sets that of a node that runs.
     ///
     /// # Errors
     /// If the rate or the offset is out of range.
@@ -150,6 +123,7 @@ impl Net {
                 slot.process.stop();
             }
         });
+        self.note(Fault::Pause(index), self.lives(index));
     }
 
     /// Resumes a paused node, which then receives all calls that wait for it.
@@ -161,6 +135,7 @@ impl Net {
                 slot.process.resume();
             }
         });
+        self.note(Fault::Pause(index), false);
         self.0.network.changed.notify_waiters();
     }
 
@@ -193,12 +168,14 @@ impl Net {
         }
         self.0.network.event(format_args!("partition {}", shown(&side_of)));
         *self.0.network.sides.borrow_mut() = side_of;
+        self.note(Fault::Partition, true);
     }
 
     /// Loses every message from one node to another. The opposite direction still works.
     pub fn cut(&self, from: usize, to: usize) {
         self.0.network.event(format_args!("cut {from}>{to}"));
         self.0.network.links.borrow_mut().entry((from, to)).or_default().cut = true;
+        self.note(Fault::Cut(from.min(to), from.max(to)), true);
     }
 
     /// Breaks the links of a node, in the middle of whatever they carry. There are none without a
@@ -206,12 +183,15 @@ impl Net {
     pub fn break_links(&self, index: usize) {
         self.slot(index, |_| ());
         self.0.network.event(format_args!("break {index}"));
+        self.note(Fault::Reset, true);
+        self.note(Fault::Reset, false);
         self.0.network.break_links(index);
     }
 
     /// Ends every partition and every cut.
     pub fn heal(&self) {
         self.0.network.event("heal");
+        self.0.timeline.borrow_mut().heal(self.now());
         self.0.network.sides.borrow_mut().clear();
         self.0.network.links.borrow_mut().values_mut().for_each(|link| link.cut = false);
     }
@@ -223,6 +203,7 @@ impl Net {
     pub fn set_loss(&self, share: f64) -> Result<(), SimulationError> {
         check_share("loss", share)?;
         self.0.network.event(format_args!("loss {share}"));
+        self.note(Fault::Loss(None), share > 0.0);
         let conditions = self.0.network.conditions.get();
         self.0.network.conditions.set(Conditions { loss: share, ..conditions });
         Ok(())
@@ -262,6 +243,7 @@ impl Net {
             check_share("loss", share)?;
         }
         self.0.network.event(format_args!("loss {from}>{to} {share}"));
+        self.note(Fault::Loss(Some((from, to))), share > 0.0);
         self.0.network.links.borrow_mut().entry((from, to)).or_default().loss = Some(share);
         Ok(())
     }

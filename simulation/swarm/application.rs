@@ -68,6 +68,7 @@ pub struct Swarm {
     application: Application,
     kinds: BTreeSet<Kind>,
     nodes: usize,
+    is_realistic: bool,
     adjust: Rc<dyn Fn(&mut Scenario)>,
     command: String,
 }
@@ -88,16 +89,25 @@ impl Default for Swarm {
 }
 
 impl Swarm {
-    /// Networks of at most eight nodes, with the usual failures, and no application yet.
+    /// Networks of at most eight nodes, with the usual failures other than those of an operator's day, and no application yet. The nodes
+    /// have no encodings, and restart without seeds. An application needs [`realistic`](Swarm::realistic) ones.
     pub fn new() -> Swarm {
         Swarm {
             application: Application::default(),
             // the application takes the place of the built-in one
-            kinds: usual().into_iter().filter(|kind| *kind != Kind::Applications).collect(),
+            kinds: usual().into_iter().filter(|kind| *kind != Kind::Applications && kind.episode().is_none()).collect(),
             nodes: MOST_NODES,
+            is_realistic: false,
             adjust: Rc::new(|_| {}),
             command: String::new(),
         }
+    }
+
+    /// Clusters of three to five nodes that behave as [real ones](crate::Simulation::realistic) do, and no application yet. Each seed
+    /// draws an operator's day: rolling restarts, drains, outages, leaving, wrong clocks, cut links and partitions.
+    pub fn realistic() -> Swarm {
+        let kinds = usual().into_iter().filter(|kind| kind.episode().is_some()).collect();
+        Swarm { kinds, is_realistic: true, ..Swarm::new() }
     }
 
     /// Sets the largest number of nodes. Shrinking a failure takes many runs, and more of them with more nodes.
@@ -138,14 +148,23 @@ impl Swarm {
     }
 
     /// Sets what the application does when a node has started, also when it starts again: it starts its actors and offers them.
-    /// They end with the node.
-    pub fn on_start<F: Future<Output = ()> + 'static>(mut self, start: impl Fn(NodeHandle) -> F + 'static) -> Swarm {
+    /// They end with the node, as the tasks of `actix::spawn` do. A task of `tokio::spawn` does not.
+    pub fn on_start<F: Future<Output = ()> + 'static>(self, start: impl Fn(NodeHandle) -> F + 'static) -> Swarm {
+        self.on_node_start(move |net, node| start(net.node(node)))
+    }
+
+    /// Does what [`on_start`](Swarm::on_start) does, with the number of the node and the network. That has the node's
+    /// [handle](Net::node), and the [state](Net::state) of the run.
+    pub fn on_node_start<F: Future<Output = ()> + 'static>(
+        mut self,
+        start: impl Fn(Net, usize) -> F + 'static,
+    ) -> Swarm {
         self.application.on_start.push(on_start(start));
         self
     }
 
     /// Adds an action of the application: an event that happens at random times on random nodes, which are up. In a scenario it is
-    /// `{"at": 100, "do": "act", "name": NAME, "node": 0}`.
+    /// `{"at": 100, "do": "act", "name": NAME, "node": 0}`. Like a client, an action goes on when its node ends.
     pub fn action<F: Future<Output = ()> + 'static>(
         mut self,
         name: impl Into<String>,
@@ -186,11 +205,17 @@ impl Swarm {
         let mut scenario = Scenario::drawn_with(seed, &self.kinds);
         scenario.limit_nodes(self.nodes);
         scenario.watch.get_or_insert(PERIOD);
+        scenario.realistic = self.is_realistic || !scenario.seeds.is_empty();
+        let last = scenario.events.last().filter(|_| !scenario.seeds.is_empty()).map_or(0, |event| event.at);
+        if !self.application.actions.is_empty() {
+            // the application takes the place of the built-in clients
+            scenario.events.retain(|event| !matches!(event.what, Action::Client { .. }));
+        }
         let mut rng = ChaCha8Rng::from_seed(seed_of(seed, SCENARIO, 2));
         for name in self.application.actions.keys() {
             for _ in 0..rng.random_range(1..=MOST_ACTIONS) {
                 let what = Action::Act { name: name.clone(), node: rng.random_range(0..scenario.nodes) };
-                scenario.events.push(ScenarioEvent { at: rng.random_range(0..WITHIN), what });
+                scenario.events.push(ScenarioEvent { at: rng.random_range(0..last + WITHIN), what });
             }
         }
         scenario.events.sort_by_key(|event| event.at);

@@ -23,6 +23,7 @@ use super::{
     Latency, SCENARIO, SimulationError, Skew, Tracing,
     application::Application,
     checks::{NO_PANICS, Violation},
+    day,
     kinds::{Kind, WITHIN, usual},
     net::seed_of,
     panics,
@@ -51,8 +52,15 @@ impl Scenario {
         Scenario::drawn_with(seed, &usual())
     }
 
-    /// The scenario of a seed, with these kinds.
+    /// The scenario of a seed, with these kinds. Its nodes are [realistic](Scenario::realistic).
     pub fn drawn_with(seed: u64, kinds: &BTreeSet<Kind>) -> Scenario {
+        let episodes: Vec<_> = kinds.iter().filter_map(|kind| kind.episode()).collect();
+        let mut rng = ChaCha8Rng::from_seed(seed_of(seed, SCENARIO, 3));
+        // the seed has the same day with and without other kinds
+        let is_day = rng.random::<bool>() || episodes.len() == kinds.len();
+        if is_day && !episodes.is_empty() {
+            return day::draw(seed, &episodes, rng);
+        }
         let mut scenario = Scenario::plain(seed);
         Kind::ALL.iter().copied().filter(|kind| kinds.contains(kind)).for_each(|kind| kind.draw(&mut scenario));
         scenario
@@ -104,6 +112,8 @@ impl Scenario {
             loss,
             duplication,
             bandwidth: None,
+            realistic: true,
+            seeds: Vec::new(),
             watch,
             early,
             demands,
@@ -339,6 +349,8 @@ mod tests {
             loss: 0.1,
             duplication: 0.1,
             bandwidth: None,
+            realistic: false,
+            seeds: Vec::new(),
             clocks: vec![Skew { rate: 1.1, ..Skew::none(6) }],
             disks: vec![Disk::new(5, Latency::Constant(40))],
             events: vec![

@@ -57,7 +57,9 @@ pub fn shrink(
 /// without a disk does not return to its groups, and only membership contradicts lies.
 fn is_fair(scenario: &Scenario) -> bool {
     scenario.events.iter().all(|event| match event.what {
-        Action::Stop { node } => scenario.disks.iter().any(|disk| disk.node == node),
+        Action::Stop { node } | Action::Drain { node } if scenario.seeds.is_empty() => {
+            scenario.disks.iter().any(|disk| disk.node == node)
+        }
         Action::Lie { .. } => scenario.watch.is_some(),
         _ => true,
     })
@@ -108,6 +110,11 @@ fn smaller(scenario: &Scenario) -> Vec<Scenario> {
             }
         }
     });
+    for at in 0..count {
+        for change in [shorten, thin_out] {
+            with(&|smaller| change(&mut smaller.events[at].what));
+        }
+    }
     with(&|smaller| smaller.loss = 0.0);
     with(&|smaller| smaller.duplication = 0.0);
     with(&|smaller| smaller.clocks.clear());
@@ -127,6 +134,24 @@ fn smaller(scenario: &Scenario) -> Vec<Scenario> {
     with(&|smaller| smaller.overlay = Overlay::Clique);
     with(&|smaller| smaller.latency = Latency::Constant(1));
     tried
+}
+
+/// Makes a client or a roll end earlier.
+fn shorten(action: &mut Action) {
+    match action {
+        Action::Client { every, lasts, .. } => *lasts = if *lasts > *every { *lasts / 2 } else { 0 },
+        Action::Roll { nodes, .. } => nodes.truncate((nodes.len() - 1).max(1)),
+        _ => {}
+    }
+}
+
+/// Makes a client do less, or a roll begin with its second node.
+fn thin_out(action: &mut Action) {
+    match action {
+        Action::Client { every, lasts, .. } if *every < *lasts => *every *= 4,
+        Action::Roll { nodes, .. } if nodes.len() > 1 => *nodes = nodes.split_off(1),
+        _ => {}
+    }
 }
 
 impl Scenario {
@@ -171,6 +196,11 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
                 }
                 return !on.is_empty();
             }
+            Action::Roll { nodes, .. } => {
+                nodes.retain(|node| kept.contains(node));
+                nodes.iter_mut().for_each(number);
+                return !nodes.is_empty();
+            }
             what if !all_kept(&what.nodes()) => return false,
             Action::Tell { node, .. }
             | Action::Act { node, .. }
@@ -183,6 +213,11 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             | Action::Stop { node }
             | Action::Restart { node }
             | Action::Pause { node }
+            | Action::Drain { node }
+            | Action::Leave { node }
+            | Action::Rejoin { node }
+            | Action::Jump { node, .. }
+            | Action::Client { node, .. }
             | Action::Resume { node } => number(node),
             Action::Join { node, through, .. } => {
                 number(node);
@@ -197,6 +232,12 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
         }
         true
     });
+    if !scenario.seeds.is_empty() {
+        scenario.seeds.retain(|seed| kept.contains(seed));
+        scenario.seeds.iter_mut().for_each(number);
+        // a cluster with seeds keeps one
+        scenario.seeds.resize(scenario.seeds.len().max(1), 0);
+    }
     scenario.links.retain(|link| all_kept(&[link.from, link.to]));
     for link in &mut scenario.links {
         number(&mut link.from);
@@ -226,7 +267,7 @@ mod tests {
 
     #[test]
     fn shrinking_removes_what_a_failure_does_not_need() {
-        let scenario = (0..).map(Scenario::drawn).find(|scenario| {
+        let scenario = (0..).map(Scenario::drawn).filter(|scenario| scenario.seeds.is_empty()).find(|scenario| {
             scenario.events.len() > 10 && scenario.events.iter().any(|e| matches!(e.what, Action::Crash { node: 3.. }))
         });
         let needed = |what: &Action| matches!(what, Action::Crash { .. });

@@ -1,6 +1,7 @@
 //! An application under the simulator: its own actors, offers and services, with the handles that real nodes have.
 
 use std::{
+    cell::RefCell,
     sync::{
         Arc,
         atomic::{AtomicU32, Ordering},
@@ -10,11 +11,11 @@ use std::{
 
 use actix::{Actor, Context, Handler, Message};
 use chinwag::{
-    Gid, NodeHandle, Offer, Remote, RemoteRecipient, Scope, Service, Value,
+    ErrorKind, Gid, NodeHandle, Offer, Remote, RemoteRecipient, Scope, Service, Value,
     actors::{offer::Term, settings::Settings},
     membership,
 };
-use chinwag_simulation::{GROUP, Latency, Net, Simulation, Swarm, scenario::Scenario};
+use chinwag_simulation::{GROUP, Latency, Net, Simulation, Swarm, kinds::Kind, scenario::Scenario};
 use serde::{Deserialize, Serialize};
 
 use super::simulator::ms;
@@ -263,4 +264,125 @@ fn an_actor_that_panics_fails_its_scenario() {
     });
     let violations = swarm.replay(&serde_json::from_str(text).unwrap(), false).unwrap().violations;
     assert!(violations.iter().any(|violation| violation.what.contains("on purpose")), "{violations:?}");
+}
+
+/// Asks for this many bytes.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Vec<u8>")]
+struct Fetch(usize);
+
+impl Handler<Fetch> for Counter {
+    type Result = Vec<u8>;
+
+    fn handle(&mut self, Fetch(bytes): Fetch, _: &mut Context<Counter>) -> Vec<u8> {
+        vec![7; bytes]
+    }
+}
+
+#[test]
+fn realistic_nodes_know_offers_and_have_the_real_limits_of_size() {
+    let echo = Service::new("echo", |_| ()).method("repeat", |(): &mut (), (text, n): (String, usize)| text.repeat(n));
+    let cluster = Simulation::realistic(1).service(echo).on_node_start(async |net, index| {
+        if index == 1 {
+            let files = Counter { node: String::new(), count: 0 }.start();
+            net.node(index).offer(Offer::new("files", files).handles::<Fetch>("fetch")).await.unwrap();
+        }
+    });
+    let run = cluster.run(async |net| {
+        let files = net.node(0).group(GROUP).actor::<Fetch>("files", "fetch");
+        files.offered().await.unwrap();
+        assert_eq!(files.by_key("a").send(Fetch(2_000_000)).await.unwrap().len(), 2_000_000);
+        let (node, remote) = (net.node(0), Remote::new("echo", "repeat").on(net.addr(1)));
+        let repeat = async |text: &str, n: u32| node.comm().send((text, n), &remote).await;
+        assert_eq!(repeat("x", 9 << 20).await.unwrap_err().kind.name(), "LimitExceeded");
+        assert_eq!(repeat(&"x".repeat(9 << 20), 0).await.unwrap_err().kind, ErrorKind::BadArgument);
+    });
+    run.unwrap();
+}
+
+#[test]
+fn gossip_and_membership_of_realistic_nodes_take_links_and_a_seed_repeats_the_run() {
+    let run = || {
+        let run = Simulation::realistic(2).nodes(3).loss(0.05).traced().run(async |net| {
+            net.advance(ms(5_000)).await;
+            net.tell(0, "news");
+            assert!(net.until_all_heard("news", ms(10_000)).await);
+            net.trace()
+        });
+        run.unwrap()
+    };
+    let trace = run();
+    assert!(trace.contains("local.gossip.ping on a link") && trace.contains("local.gossip.recv on a link"), "{trace}");
+    assert_eq!(trace, run());
+}
+
+#[test]
+fn a_drain_ends_a_node_with_its_tasks_and_the_next_life_joins_through_seeds() {
+    /// Each task holds a clone.
+    #[derive(Default)]
+    struct Tasks(Arc<()>);
+    let cluster = Simulation::realistic(3).nodes(3).seeds([0]).on_node_start(async |net, index| {
+        let task = || {
+            let held = net.state::<Tasks>().0.clone();
+            async move {
+                let _held = held;
+                std::future::pending().await
+            }
+        };
+        actix::spawn(task());
+        net.node(index).spawn_task(task()).unwrap();
+    });
+    let run = cluster.run(async |net| {
+        let tasks = || Arc::strong_count(&net.state::<Tasks>().0) - 1;
+        assert_eq!(tasks(), 6);
+        net.drain(2);
+        assert!(net.until_ended(2, ms(10_000)).await);
+        assert_eq!(tasks(), 4);
+        // the application can drain its node, too
+        net.node(1).begin_drain().await.unwrap();
+        assert!(net.until_ended(1, ms(10_000)).await);
+        net.pause(0);
+        net.restart(2);
+        assert!(!net.until_ready(2, ms(3_000)).await, "its seed hangs");
+        net.resume(0);
+        assert!(net.until_ready(2, ms(30_000)).await);
+        net.crash(2);
+        assert_eq!(tasks(), 2);
+    });
+    run.unwrap();
+}
+
+#[test]
+fn a_node_can_crash_itself() {
+    let simulation = Simulation::new(1).on_node_start(async |net, index| {
+        if index == 1 {
+            net.crash(index);
+            net.advance(ms(1)).await;
+            net.crash(0);
+        }
+    });
+    let lives = simulation.run(async |net| {
+        net.advance(ms(10)).await;
+        [net.lives(0), net.lives(1)]
+    });
+    assert_eq!(lives.unwrap(), [true, false]);
+}
+
+#[test]
+fn each_run_of_a_swarm_has_state_of_its_own() {
+    #[derive(Default)]
+    struct Starts(RefCell<Vec<(usize, u32)>>);
+    let swarm = Swarm::realistic()
+        .nodes(2)
+        .kinds([Kind::Rolls])
+        .on_node_start(async |net, index| net.state::<Starts>().0.borrow_mut().push((index, net.life(index))))
+        .action("nothing", async |_, _| {})
+        .check("each life has started once", async |net| {
+            let mut starts = net.state::<Starts>().0.borrow().clone();
+            starts.sort_unstable();
+            let lives = (0..2).flat_map(|node| (0..=net.life(node)).map(move |life| (node, life)));
+            if starts.len() > 2 && lives.eq(starts.clone()) { Ok(()) } else { Err(format!("{starts:?}")) }
+        });
+    let report = swarm.run([1, 2]).unwrap();
+    assert!(report.shown.is_empty(), "{:?}", report.shown);
 }

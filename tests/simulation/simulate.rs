@@ -223,6 +223,7 @@ fn every_seed_of_a_swarm_keeps_the_guarantees() {
     let (code, out, error) = simulate(&["--swarm", "6", "--seed", "10", "--json"]);
     let report: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(code, Some(0), "{report:#} {error}");
+    assert_eq!(error, "", "a swarm does not warn of the failures that it has drawn");
     assert_eq!((&report["seeds"], &report["failed"]), (&6.into(), &0.into()));
     assert!(report["checked"].as_u64().unwrap() >= 300 && report["told"].as_u64().unwrap() >= 30, "{report:#}");
 }
@@ -314,6 +315,9 @@ fn a_scenario_is_replayed_from_a_file() {
         (r#"{"at": 10, "do": "join", "node": 1, "through": []}"#, "through at least one node"),
         (r#"{"at": 10, "do": "put", "group": "g", "on": [], "members": [1]}"#, "on at least one node"),
         (r#"{"at": 10, "do": "put", "group": "all", "on": [1], "members": [1]}"#, "cannot put the group \"all\""),
+        (r#"{"at": 10, "do": "roll", "nodes": [1]}"#, "needs \"seeds\""),
+        (r#"{"at": 10, "do": "client", "node": 1, "what": "set", "every": 0}"#, "at least 1 ms"),
+        (r#"{"at": 10, "do": "jump", "node": 1, "offset": 315360000001}"#, "at most 315360000000 ms off"),
         (r#"{"at": 10, "do": "loss", "share": 1}"#, "less than 1, not 1"),
         (r#"{"at": 10, "do": "latency", "latency": "constant:600000"}"#, "at most 60000 ms on average"),
         (r#"{"at": 10, "do": "tell", "node": 0, "bytes": 8388609}"#, "at most 8388608 bytes"),

@@ -1,0 +1,240 @@
+//! The clients of a scenario, and the [`Journal`] of what they have asked and were answered.
+//!
+//! A client uses one node, one operation at a time, through all lives of that node. Like a load balancer, it sends nothing to a process
+//! that has not been ready yet. Only a client that reads does not wait, because a node must never answer "absent" for "unknown".
+
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
+
+use chinwag_protocol::call::{CallError, ErrorKind, Remote};
+use serde::{Deserialize, Serialize};
+use tokio::{task::JoinHandle, time::timeout};
+
+use super::{
+    handlers::{Handler, Work},
+    net::Net,
+    sharing::{self, Ledger, Share},
+    timeline::Process,
+};
+
+/// The topic of clients.
+pub(super) const TOPIC: &str = "news";
+
+/// How long clients write to one key until they take the next, so that many keys have their last writes during a fault.
+const KEY_TIME: Duration = Duration::from_secs(3);
+
+/// How long a client waits for an operation that has no deadline.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// What a client does again and again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Operation {
+    /// It starts a rumor by `gossip.send`.
+    Gossip,
+    /// It starts a typed rumor for an actor.
+    Stream,
+    /// The same, for an actor that takes three seconds for each.
+    Backlog,
+    /// The same, for an actor that each node offers up to twenty seconds after its start.
+    Late,
+    /// It calls an actor by a new key.
+    Call,
+    /// It sets a new key of a map.
+    Set,
+    /// It adds 1 to a counter.
+    Add,
+    /// It reads that map and that counter, as a client over HTTP does.
+    Read,
+    /// It reads a key that other clients use at the same time, and replaces its value.
+    Replace,
+    /// It publishes five messages on a topic.
+    Publish,
+    /// It subscribes to that topic, unless its subscription lasts.
+    Subscribe,
+}
+
+impl Operation {
+    pub(super) const fn is_rumor(self) -> bool {
+        matches!(self, Operation::Gossip | Operation::Stream | Operation::Backlog | Operation::Late)
+    }
+
+    /// The actor that the nodes need for it.
+    pub(super) const fn handler(self) -> Option<Handler> {
+        match self {
+            Operation::Stream | Operation::Call => Some(Handler::Quick),
+            Operation::Backlog => Some(Handler::Slow),
+            Operation::Late => Some(Handler::Late),
+            _ => None,
+        }
+    }
+
+    pub(super) const fn is_write(self) -> bool {
+        matches!(self, Operation::Set | Operation::Add | Operation::Replace)
+    }
+}
+
+/// What a client has seen in an operation that has succeeded.
+#[derive(Clone, Debug)]
+pub(super) enum Seen {
+    Nothing,
+    Values(Values),
+    /// The operation whose value it has replaced.
+    Replaced(Option<usize>),
+    /// The number of messages that its process has published so far.
+    Published(u32),
+}
+
+/// What a node has of the map and the counter that only grow. A key, and its value, is the number of an operation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Values {
+    pub keys: BTreeMap<String, usize>,
+    pub count: usize,
+}
+
+/// An operation that a client has begun.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    /// Its place in the journal.
+    pub number: usize,
+    pub what: Operation,
+    /// The number of the client.
+    pub client: usize,
+    pub process: Process,
+    pub start: Duration,
+    /// [`Duration::MAX`] until there is a result.
+    pub end: Duration,
+    /// `None` if there is no answer.
+    pub result: Option<Result<Seen, CallError>>,
+}
+
+impl Entry {
+    pub(super) fn is_acknowledged(&self) -> bool {
+        matches!(self.result, Some(Ok(_)))
+    }
+
+    /// What the nodes record when they perform the operation.
+    pub(super) fn message(&self) -> String {
+        format!("operation {}", self.number)
+    }
+
+    /// The key whose value the operation replaces.
+    pub(super) fn key(&self) -> String {
+        (self.start.as_secs() / KEY_TIME.as_secs()).to_string()
+    }
+}
+
+impl std::fmt::Display for Entry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "operation {} ({:?} on node {} at {:?})", self.number, self.what, self.process.0, self.start)
+    }
+}
+
+/// The operations of all clients, in the order in which they began.
+#[derive(Debug, Default)]
+pub(super) struct Journal {
+    pub entries: Vec<Entry>,
+    clients: usize,
+}
+
+impl Journal {
+    /// Returns the operation that a node has recorded by this message.
+    pub(super) fn find(&self, message: &str) -> Option<&Entry> {
+        self.entries.get(message.strip_prefix("operation ")?.parse::<usize>().ok()?)
+    }
+}
+
+pub(super) struct Client {
+    pub net: Net,
+    pub journal: Rc<RefCell<Journal>>,
+    pub ledger: Rc<RefCell<Ledger>>,
+    pub node: usize,
+    pub what: Operation,
+}
+
+impl Client {
+    /// Makes a first attempt at once, and further ones after pauses until the time is over.
+    pub(super) async fn run(self, pause: Duration, lasts: Duration) {
+        let (net, node, end) = (&self.net, self.node, self.net.now() + lasts);
+        self.journal.borrow_mut().clients += 1;
+        let (number, mut subscription) = (self.journal.borrow().clients, None::<JoinHandle<_>>);
+        loop {
+            let process = (node, net.life(node));
+            let was_ready = net.timeline().lives.get(&process).is_some_and(|life| life.ready <= net.now());
+            if self.what == Operation::Subscribe {
+                if was_ready && subscription.as_ref().is_none_or(JoinHandle::is_finished) {
+                    subscription = net.spawn_on(node, share(net, &self.ledger, process, Share::Subscribe));
+                }
+            } else if net.lives(node) && (was_ready || self.what == Operation::Read) {
+                self.attempt(number, process).await;
+            }
+            if net.now() + pause > end {
+                return;
+            }
+            net.advance(pause).await;
+        }
+    }
+
+    async fn attempt(&self, client: usize, process: Process) {
+        let (net, number) = (&self.net, self.journal.borrow().entries.len());
+        let entry =
+            Entry { number, what: self.what, client, process, start: net.now(), end: Duration::MAX, result: None };
+        net.0.network.event(format_args!("client {} {:?} {number}", self.node, self.what));
+        self.journal.borrow_mut().entries.push(entry.clone());
+        let Some(task) = net.spawn_on(self.node, operate(net.clone(), self.ledger.clone(), entry)) else { return };
+        if let Ok(Ok(result)) = timeout(PATIENCE, task).await {
+            let entry = &mut self.journal.borrow_mut().entries[number];
+            (entry.end, entry.result) = (net.now(), Some(result));
+        }
+    }
+}
+
+fn share(
+    net: &Net,
+    ledger: &Rc<RefCell<Ledger>>,
+    process: Process,
+    what: Share,
+) -> impl Future<Output = Result<(), CallError>> + use<> {
+    sharing::act(net.node(process.0).group(net.group()), ledger.clone(), process, what, TOPIC.to_owned())
+}
+
+async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<Seen, CallError> {
+    let (group, message, number) = (net.node(entry.process.0).group(net.group()), entry.message(), entry.number as u32);
+    let (service, method) = entry.what.handler().map_or(("record", "hear"), Handler::names);
+    let actor = group.actor::<Work>(service, method);
+    match entry.what {
+        // the reply has the errors of the first peers, and the rumor has started in any case
+        Operation::Gossip => drop(group.gossip().send((message,), &Remote::new(service, method)).await?),
+        Operation::Stream | Operation::Backlog | Operation::Late => actor.gossip(Work(message)).await?,
+        Operation::Call => actor.by_key(&number).send(Work(message)).await?,
+        Operation::Set => drop(group.call_untyped("maps", "set", ("keys", number.to_string(), number)).await?),
+        Operation::Add => drop(group.call_untyped("counters", "add", ("count",)).await?),
+        Operation::Read => return read(&net, entry.process.0).await.map(Seen::Values),
+        Operation::Replace => {
+            let former = match group.call("maps", "get", ("replaced", entry.key())).await {
+                Err(why) if why.kind == ErrorKind::NotFound => None,
+                former => Some(former?),
+            };
+            group.call_untyped("maps", "set", ("replaced", entry.key(), number)).await?;
+            return Ok(Seen::Replaced(former));
+        }
+        Operation::Publish => {
+            share(&net, &ledger, entry.process, Share::Publish).await?;
+            return Ok(Seen::Published(ledger.borrow().publishers[&(TOPIC.to_owned(), entry.process)].published));
+        }
+        Operation::Subscribe => {}
+    }
+    Ok(Seen::Nothing)
+}
+
+/// Reads the map and the counter that only grow.
+pub(super) async fn read(net: &Net, node: usize) -> Result<Values, CallError> {
+    let group = net.node(node).group(net.group());
+    let keys = group.call("maps", "entries", ("keys",)).await?;
+    Ok(Values { keys, count: group.call("counters", "get", ("count",)).await? })
+}
+
+/// Reads which operation has written the value of each key that clients replace.
+pub(super) async fn read_replaced(net: &Net, node: usize) -> Result<BTreeMap<String, usize>, CallError> {
+    net.node(node).group(net.group()).call("maps", "entries", ("replaced",)).await
+}

@@ -1,0 +1,280 @@
+//! An operator's day: a small cluster with seeds and default settings, whose clients go on while one to three things happen to it.
+
+use rand::{
+    RngExt as _,
+    rngs::ChaCha8Rng,
+    seq::{IndexedRandom as _, SliceRandom as _},
+};
+
+use super::{
+    Disk, Latency,
+    clients::Operation,
+    scenario::{Action, Scenario, ScenarioEvent},
+};
+
+/// When the first episode begins. The first writes have spread by then.
+const MORNING: u64 = 5_000;
+
+const HOUR: i64 = 3_600_000;
+
+/// Adds events that begin at [`Day::now`], and returns how long they last.
+pub(super) type Episode = fn(&mut Day) -> u64;
+
+/// A scenario that is being drawn.
+pub(super) struct Day {
+    scenario: Scenario,
+    rng: ChaCha8Rng,
+    /// When the present episode begins.
+    now: u64,
+    /// The nodes, in an order that is drawn for each episode.
+    order: Vec<usize>,
+}
+
+/// Draws a day with some of these episodes.
+pub(super) fn draw(seed: u64, episodes: &[Episode], mut rng: ChaCha8Rng) -> Scenario {
+    let nodes = rng.random_range(3..=5);
+    let mut day = Day { scenario: Scenario::new(seed, nodes), rng, now: 0, order: (0..nodes).collect() };
+    day.set_up();
+    day.now = MORNING;
+    for _ in 0..day.rng.random_range(1..=3) {
+        day.order.shuffle(&mut day.rng);
+        let lasts = episodes.choose(&mut day.rng).map_or(0, |episode| episode(&mut day));
+        for _ in 0..day.rng.random_range(0..=3) {
+            use Operation::{Add, Call, Gossip, Late, Publish, Read, Replace, Set, Stream};
+            let what = day.pick(&[Gossip, Gossip, Stream, Late, Call, Set, Add, Read, Replace, Publish]);
+            let node = day.rng.random_range(0..nodes);
+            day.load(node, what, lasts);
+        }
+        // some episodes overlap
+        day.now += day.pick(&[lasts / 2, lasts + 200, lasts + 3_000, lasts + 8_000, lasts + 18_000]);
+    }
+    let Day { mut scenario, now, .. } = day;
+    for event in &mut scenario.events {
+        if let Action::Client { what: Operation::Subscribe, lasts, .. } = &mut event.what {
+            *lasts = now.saturating_sub(event.at);
+        }
+    }
+    scenario.events.sort_by_key(|event| event.at);
+    scenario
+}
+
+impl Day {
+    fn pick<T: Copy>(&mut self, of: &[T]) -> T {
+        of[self.rng.random_range(0..of.len())]
+    }
+
+    fn one_in(&mut self, count: u32) -> bool {
+        self.rng.random_ratio(1, count)
+    }
+
+    /// Adds an event this long after the beginning of the episode.
+    fn add(&mut self, after: u64, what: Action) {
+        self.scenario.events.push(ScenarioEvent { at: self.now + after, what });
+    }
+
+    /// Adds a client that begins shortly before an episode, ends shortly after it, and makes some dozen attempts at most.
+    fn load(&mut self, node: usize, what: Operation, lasts: u64) {
+        let (before, lasts) = (self.rng.random_range(200..1_500), lasts + 3_000);
+        let every = lasts / self.rng.random_range(3..=24);
+        let what = Action::Client { node, what, every, lasts };
+        self.scenario.events.push(ScenarioEvent { at: self.now - before, what });
+    }
+
+    fn subscribe(&mut self, node: usize) {
+        let what = Action::Client { node, what: Operation::Subscribe, every: 500, lasts: 0 };
+        if !self.scenario.events.iter().any(|event| event.what == what) {
+            self.scenario.events.push(ScenarioEvent { at: 0, what });
+        }
+    }
+
+    /// Drains a node, and starts it again once it has been down for a time.
+    fn replace(&mut self, after: u64, node: usize, down: u64) {
+        self.add(after, Action::Roll { nodes: vec![node], down, rest: 0 });
+    }
+
+    /// Draws the cluster, and what it holds from the morning on.
+    fn set_up(&mut self) {
+        let nodes = self.scenario.nodes;
+        (self.scenario.realistic, self.scenario.watch) = (true, Some(1_000));
+        self.scenario.seeds = (0..self.pick(&[1, 2, 2, 2, 3, 3, 3, 3])).collect();
+        self.scenario.latency = self.pick(&[Latency::Constant(1), Latency::Uniform(1, 5), Latency::Uniform(1, 20)]);
+        self.scenario.retained = self.one_in(8).then(|| self.rng.random_range(4..=16));
+        let disks = self.pick(&[0, 0, 0, 0, nodes / 2, nodes, nodes, nodes]);
+        let write = self.pick(&[Latency::Constant(1), Latency::Uniform(1, 20), Latency::Uniform(20, 200)]);
+        self.order.shuffle(&mut self.rng);
+        self.scenario.disks = self.order[..disks].iter().map(|node| Disk::new(*node, write)).collect();
+        self.scenario.disks.sort_by_key(|disk| disk.node);
+        for what in [Operation::Set, Operation::Add, Operation::Gossip] {
+            let node = self.rng.random_range(0..nodes);
+            self.add(0, Action::Client { node, what, every: 100, lasts: 250 });
+        }
+        for node in 0..nodes {
+            if self.one_in(4) {
+                self.subscribe(node);
+            }
+        }
+    }
+
+    /// All nodes restart in turn, each once the one before is ready.
+    pub(super) fn roll(&mut self) -> u64 {
+        let rest = self.pick(&[0, 0, 500, 2_000]);
+        self.add(0, Action::Roll { nodes: self.order.clone(), down: 0, rest });
+        self.order.len() as u64 * (1_000 + rest)
+    }
+
+    /// One or two nodes drain while another one calls them, or while they have rumors to perform.
+    pub(super) fn drain(&mut self) -> u64 {
+        if self.one_in(4) {
+            return self.end_while_rumor_waits();
+        }
+        let (down, user) = (self.pick(&[0, 0, 1_000, 5_000]), self.order[2]);
+        let at = self.rng.random_range(500..1_000);
+        self.replace(at, self.order[0], down);
+        if self.one_in(4) {
+            let at = at + self.rng.random_range(0..300);
+            self.replace(at, self.order[1], down);
+        }
+        let mut client = |node, what, every, lasts| {
+            self.scenario.events.push(ScenarioEvent { at: self.now, what: Action::Client { node, what, every, lasts } })
+        };
+        match self.rng.random_range(0..5) {
+            0 | 1 => {
+                client(user, Operation::Call, 60, 3_000);
+                if self.rng.random() {
+                    // the caller's thread is busy
+                    let at = at - self.rng.random_range(0..100);
+                    self.add(at, Action::Pause { node: user });
+                    self.add(at + 1_500, Action::Resume { node: user });
+                }
+            }
+            2 => client(user, Operation::Backlog, 60, 400),
+            3 => {
+                client(user, Operation::Late, 400, 4_000 + down);
+                client(user, Operation::Set, 700, 4_000 + down);
+            }
+            _ => {
+                let what = [Operation::Gossip, Operation::Stream, Operation::Add][self.rng.random_range(0..3)];
+                client(self.order[0], what, 50, 1_800);
+            }
+        }
+        3_000 + down
+    }
+
+    /// A node ends while a rumor waits for an actor that it has yet to offer. The origin's next rumor arrives just after the restart.
+    fn end_while_rumor_waits(&mut self) -> u64 {
+        let (node, origin) = (self.order[0], self.order[1]);
+        self.add(0, Action::Restart { node });
+        let every = 3_000 + self.rng.random_range(0..150);
+        self.add(2_000, Action::Client { node: origin, what: Operation::Late, every, lasts: 3_500 });
+        let what = self.pick(&[Operation::Set, Operation::Stream]);
+        self.add(2_200, Action::Client { node: origin, what, every: 1_000, lasts: 0 });
+        let end = if self.one_in(3) { Action::Crash { node } } else { Action::Stop { node } };
+        self.add(2_500, end);
+        self.add(5_000, Action::Restart { node });
+        6_000
+    }
+
+    /// Several nodes end and start together, and another one may hang while they start.
+    pub(super) fn outage(&mut self) -> u64 {
+        let count = self.pick(&[1, 2, 2, 2, 3, self.order.len()]);
+        let down = self.pick(&[10, 10, 1_000, 3_000, 8_000]);
+        let how = self.rng.random_range(0..5);
+        for node in self.order[..count].to_vec() {
+            match how {
+                0 | 1 => self.replace(0, node, down),
+                2 => self.add(0, Action::Vanish { node }),
+                _ => self.add(0, Action::Crash { node }),
+            }
+            if how > 1 {
+                let late = self.pick(&[0, 0, 5, 500]);
+                self.add(down + late, Action::Restart { node });
+            }
+        }
+        let mut lasts = down + 2_000;
+        if let Some(&node) = self.order.get(count)
+            && self.rng.random()
+        {
+            lasts += self.pick(&[0, 3_000, 8_000]);
+            self.add(down - 5, Action::Pause { node });
+            self.add(lasts, Action::Resume { node });
+        }
+        self.add(down, Action::Client { node: self.order[0], what: Operation::Read, every: 400, lasts: 3_000 });
+        lasts
+    }
+
+    /// A node leaves while clients use it, and takes part again.
+    pub(super) fn leave(&mut self) -> u64 {
+        let (node, other, lasts) = (self.order[0], self.order[1], self.pick(&[1_000, 5_000, 16_000]));
+        self.add(0, Action::Leave { node });
+        self.add(lasts, Action::Rejoin { node });
+        let (subscriber, publisher) = self.pick(&[(node, other), (other, node)]);
+        self.subscribe(subscriber);
+        self.load(publisher, Operation::Publish, lasts);
+        lasts
+    }
+
+    /// A clock is wrong for a time, mostly from the start of a process. Later, the two sides of a partition write to the same keys.
+    pub(super) fn wrong_clock(&mut self) -> u64 {
+        let (node, wrong) = (self.order[0], self.pick(&[3_000, 6_000, 13_000]));
+        let offset = self.pick(&[20_000, HOUR / 2, HOUR, 3 * HOUR, 24 * HOUR]) * self.pick(&[-1, 1]);
+        self.add(0, Action::Jump { node, offset });
+        if !self.one_in(4) {
+            self.replace(0, node, 0);
+        }
+        self.add(wrong - 500, Action::Client { node, what: Operation::Set, every: 1_000, lasts: 0 });
+        self.add(wrong, Action::Jump { node, offset: 0 });
+        if self.one_in(3) {
+            self.replace(wrong, node, 0);
+        }
+        if self.one_in(3) {
+            return wrong + 2_000;
+        }
+        let (split, first) = (wrong + 3_000, self.rng.random_range(0..2));
+        self.add(split, Action::Partition { sides: vec![vec![self.order[first]]] });
+        for node in [self.order[first], self.order[2]] {
+            let at = split + self.rng.random_range(0..1_000);
+            self.add(at, Action::Client { node, what: Operation::Replace, every: 300, lasts: 5_000 });
+        }
+        self.add(split + 7_000, Action::Heal {});
+        split + 7_000
+    }
+
+    /// Two members cannot reach each other, and all others reach both.
+    pub(super) fn cut(&mut self) -> u64 {
+        let (from, to, lasts) = (self.order[0], self.order[1], self.pick(&[3_000, 10_000, 18_000]));
+        self.add(0, Action::Cut { from, to });
+        if !self.one_in(4) {
+            self.add(0, Action::Cut { from: to, to: from });
+        }
+        self.add(lasts, Action::Heal {});
+        let what = self.pick(&[Operation::Gossip, Operation::Publish]);
+        if what == Operation::Publish {
+            self.subscribe(to);
+        }
+        self.load(from, what, lasts);
+        lasts
+    }
+
+    /// The network divides, loses messages or breaks links, or a node hangs. A node may restart meanwhile.
+    pub(super) fn split(&mut self) -> u64 {
+        let (node, lasts) = (self.order[0], self.pick(&[1_000, 2_000, 4_000, 7_000, 12_000]));
+        let (fault, repair) = match self.rng.random_range(0..6) {
+            0 => (Action::Pause { node }, Action::Resume { node }),
+            1 => (Action::Loss { share: self.pick(&[0.05, 0.15, 0.3]) }, Action::Loss { share: 0.0 }),
+            2 => (Action::Disconnect { node }, Action::Disconnect { node: self.order[1] }),
+            side => (Action::Partition { sides: vec![self.order[..1 + side % 2].to_vec()] }, Action::Heal {}),
+        };
+        self.add(0, fault);
+        self.add(lasts, repair);
+        let what = self.pick(&[Operation::Gossip, Operation::Stream, Operation::Set, Operation::Publish]);
+        self.load(node, what, lasts);
+        if self.rng.random() {
+            let (at, node) = (self.rng.random_range(0..lasts), self.rng.random_range(0..self.order.len()));
+            match self.rng.random() {
+                true => self.replace(at, node, 0),
+                false => self.add(at, Action::Restart { node }),
+            }
+        }
+        lasts
+    }
+}

@@ -1,0 +1,36 @@
+//! Arguments and replies as the bytes that real nodes send, within the default limits.
+
+use chinwag_actors::link::Bytes;
+use chinwag_protocol::{
+    call::{Call, CallError, ErrorKind, Reply, reply_from_pair, reply_to_pair},
+    link::Parcel,
+    value::Value,
+    wire::{self, Form, Limits},
+};
+
+/// Returns a call whose arguments are bytes.
+pub(super) fn write_call(call: &Call) -> Result<Parcel, CallError> {
+    let body = wire::encode_arguments(&call.arguments, &Limits::default())
+        .map_err(|why| CallError::unwritten_arguments(call, &why))?;
+    let head = Call::new(call.gid.clone(), call.service.clone(), call.method.clone(), Vec::new());
+    Ok(Parcel { call: head.within(call.context.clone()), body: body.into(), is_packed: false })
+}
+
+pub(super) fn read_arguments(body: &[u8]) -> Result<Vec<Value>, CallError> {
+    let read = wire::decode_arguments(body, &Limits::default());
+    read.map(|arguments| arguments.values).map_err(|why| CallError::new(ErrorKind::BadCall, why.to_string()))
+}
+
+/// Returns a reply as bytes. One that is too long is replaced by an error that says so.
+pub(super) fn write_reply(reply: Reply) -> Bytes {
+    let write = |(error, value)| wire::encode_pair(&error, &value, Form::Typed, &Limits::default());
+    let written = write(reply_to_pair(reply));
+    // the error is short, so it fits
+    written.or_else(|why| write(reply_to_pair(Err(CallError::unwritten_answer(&why))))).unwrap_or_default().into()
+}
+
+pub(super) fn read_reply(bytes: &[u8]) -> Reply {
+    let (error, value) = wire::decode_pair(bytes, &Limits::default())
+        .map_err(|why| CallError::new(ErrorKind::BadAnswer, format!("the answer is no [error, value]: {why}")))?;
+    reply_from_pair(error, value)
+}
