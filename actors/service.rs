@@ -324,11 +324,27 @@ impl<S: 'static> Service<S> {
         E: Into<CallError>,
         F: Future<Output = Result<R, E>> + 'static,
     {
+        self.refusing_method(name, move |state, scope, arguments| {
+            let future = method(state, scope, arguments);
+            async move { future.await.map_err(|why| why.into().of_handler()) }
+        })
+    }
+
+    /// Does the same for a built-in method whose errors say themselves whether it has changed anything.
+    pub(crate) fn refusing_method<
+        A: FromArguments,
+        R: Serialize,
+        F: Future<Output = Result<R, CallError>> + 'static,
+    >(
+        self,
+        name: impl Into<String>,
+        method: impl Fn(&mut S, Scope, A) -> F + Send + Sync + 'static,
+    ) -> Service<S> {
         self.raw(name, move |state, scope, arguments, name| match A::from_arguments(name, arguments) {
             Err(error) => ready(Err(error)),
             Ok(arguments) => {
                 let future = method(state, scope, arguments);
-                Box::pin(async move { reply_of(future.await) })
+                Box::pin(async move { reply_of(Ok::<R, CallError>(future.await?)) })
             }
         })
     }

@@ -1,6 +1,7 @@
 //! How the requests of topics and shared values travel: as postcard bytes, with their group and their sender.
 //!
-//! A request is a [blob](Packed::blob) and an answer is Base64, so both also pass a transport that takes only values.
+//! A request is a [blob](Packed::blob) and an answer is Base64, so both also pass a transport that takes only values. A later release
+//! *extends* a request or an answer by appending to it, because readers ignore what follows.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Serialize, de::DeserializeOwned};
@@ -22,9 +23,21 @@ pub fn seal<T: Serialize>(gid: &Gid, from: &Nid, request: &T) -> Packed {
 /// # Errors
 /// [`ErrorKind::BadArgument`] if they are malformed.
 pub fn open<T: DeserializeOwned>(blob: &[u8]) -> Result<(Gid, Nid, T), CallError> {
-    let read = postcard::from_bytes::<(&str, [u8; 32], T)>(blob).ok();
-    read.and_then(|(gid, from, request)| Some((Gid::new(gid).ok()?, Nid::from_bytes(from), request)))
-        .ok_or_else(|| CallError::new(ErrorKind::BadArgument, "the request of a member is malformed"))
+    open_extended(blob).map(|(gid, from, request, _): (_, _, _, Option<()>)| (gid, from, request))
+}
+
+/// Reads the bytes of a request, and its extension if it has one.
+///
+/// # Errors
+/// As [`open`].
+pub fn open_extended<T: DeserializeOwned, E: DeserializeOwned>(
+    blob: &[u8],
+) -> Result<(Gid, Nid, T, Option<E>), CallError> {
+    let read = postcard::take_from_bytes::<(&str, [u8; 32], T)>(blob).ok();
+    read.and_then(|((gid, from, request), rest)| {
+        Some((Gid::new(gid).ok()?, Nid::from_bytes(from), request, postcard::from_bytes(rest).ok()))
+    })
+    .ok_or_else(|| CallError::new(ErrorKind::BadArgument, "the request of a member is malformed"))
 }
 
 /// Writes an answer.
@@ -37,7 +50,17 @@ pub fn write_answer<T: Serialize>(answer: &T) -> String {
 /// # Errors
 /// [`ErrorKind::BadAnswer`] if it is malformed.
 pub fn read_answer<T: DeserializeOwned>(text: &str) -> Result<T, CallError> {
-    let answer = BASE64_STANDARD.decode(text).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
+    read_extended_answer(text).map(|(answer, _): (_, Option<()>)| answer)
+}
+
+/// Reads an answer, and its extension if it has one.
+///
+/// # Errors
+/// As [`read_answer`].
+pub fn read_extended_answer<T: DeserializeOwned, E: DeserializeOwned>(text: &str) -> Result<(T, Option<E>), CallError> {
+    let bytes = BASE64_STANDARD.decode(text).ok();
+    let answer = bytes.as_deref().and_then(|bytes| postcard::take_from_bytes(bytes).ok());
+    let answer = answer.map(|(answer, rest)| (answer, postcard::from_bytes(rest).ok()));
     answer.ok_or_else(|| CallError::new(ErrorKind::BadAnswer, "the answer of a member is malformed"))
 }
 

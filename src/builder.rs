@@ -6,7 +6,10 @@ mod start;
 
 use std::{fmt, path::PathBuf};
 
-use chinwag_actors::{local::membership, offer::AnyOffer, service::AnyService, settings::Settings};
+use chinwag_actors::{
+    environment::NewPart, handle::NodeHandle, lifecycle::Part, local::membership, offer::AnyOffer, service::AnyService,
+    settings::Settings,
+};
 use chinwag_protocol::{identity::NodeAddr, value::Value, wire::Limits};
 
 use crate::{config::Config, launcher::Children, node::Node, server_handle::ServerHandle};
@@ -56,6 +59,7 @@ pub struct Builder {
     services: Vec<AnyService>,
     distributed: Vec<AnyService>,
     offers: Vec<AnyOffer>,
+    parts: Vec<NewPart>,
     children: Children,
     seed: Option<u64>,
     on_start: Option<OnStart>,
@@ -90,6 +94,31 @@ impl Builder {
     /// ```
     pub fn config(mut self, config: Config) -> Builder {
         self.config = config;
+        self
+    }
+
+    /// Adds a [`Part`] to the node's lifecycle: the node is not ready until the part has caught up, and a drain waits until it has handed
+    /// over. `make` gets the node's handle, and runs on the node's thread.
+    ///
+    /// ```
+    /// use chinwag::{Node, NodeHandle, Part, Progress};
+    ///
+    /// struct Prices(NodeHandle);
+    ///
+    /// impl Part for Prices {
+    ///     async fn catch_up(&self, progress: &Progress) {
+    ///         progress.waits_for(format!("the prices of {}", self.0.sid()));
+    ///     }
+    /// }
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// let node = Node::builder().port(0).part("prices", Prices).start().await?;
+    /// node.ready().await?;
+    /// # node.stop().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn part<P: Part>(mut self, name: &str, make: impl FnOnce(NodeHandle) -> P + Send + 'static) -> Builder {
+        self.parts.push(NewPart::new(name, make));
         self
     }
 

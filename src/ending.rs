@@ -5,12 +5,17 @@ use std::{
     time::Duration,
 };
 
+use chinwag_actors::local::membership;
+use chinwag_protocol::lifecycle::STOP_TIME;
 use tokio::{
     sync::{mpsc, watch},
     time::{Instant, sleep, timeout_at},
 };
 
 use crate::http::state::ServerState;
+
+/// How long a node that stops takes at most to hand over and to say farewell.
+pub(crate) const FAREWELL: Duration = STOP_TIME.saturating_add(membership::FAREWELL);
 
 /// How long a node that stops takes at most to say farewell and to let the calls under way finish.
 pub(crate) const DRAIN: Duration = Duration::from_millis(1_500);

@@ -29,7 +29,6 @@ use chinwag_actors::{
     handle::NodeHandle,
     local::membership,
     node,
-    offer::AnyOffer,
     settings::{MembershipSettings, Settings},
     transport::Transport as _,
 };
@@ -49,12 +48,12 @@ use tokio::{
 
 use crate::{
     data,
-    ending::{RuntimeGuard, SAVING, drain},
+    ending::{FAREWELL, RuntimeGuard, SAVING, drain},
     http::{HttpTransport, gate::Gate, hosted::Guest, hosts::Hosts, state::ServerState},
     keys::Keys,
     mount::{Mount, REPLACEMENT},
     node::Node,
-    plan::{Plan, enter_groups, incarnation, offer_all, seed_of},
+    plan::{Offers, Plan, enter_groups, incarnation, seed_of},
     serve::{Setup, StartError, checked_address, say_open},
     server_handle::ServerHandle,
     tls::Tls,
@@ -111,7 +110,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let entry = setup.open_keys()?;
     let tls = setup.open_tls()?;
     let faults = setup.allow_faults();
-    let Setup { mut config, services, distributed, children, seed, .. } = setup;
+    let Setup { mut config, services, distributed, parts, children, seed, .. } = setup;
     // the same rules apply as if the node bound the address itself
     (config.ip, config.port) = (Some(me.ip().to_owned()), Some(me.port()));
     config.advertise = Some(me.clone());
@@ -138,6 +137,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
         settings: config.settings.clone(),
         services,
         distributed,
+        parts,
         children,
         seed: seed_of(seed),
         keys: keys.clone(),
@@ -175,11 +175,7 @@ pub(crate) async fn start(setup: Setup, me: NodeAddr) -> Result<Node, StartError
 }
 
 /// Makes the first worker that serves a node start it.
-pub(crate) async fn start_on_worker(
-    setup: Setup,
-    me: NodeAddr,
-    offers: Vec<AnyOffer>,
-) -> Result<WorkerNode, StartError> {
+pub(crate) async fn start_on_worker(setup: Setup, me: NodeAddr, offers: Offers) -> Result<WorkerNode, StartError> {
     let Ready { mut plan, mount, server, end } = prepare(setup, me)?;
     let (say, lost) = oneshot::channel();
     plan.lost = Some(say);
@@ -229,7 +225,7 @@ impl End {
         node.refuse_calls();
         let began = Instant::now();
         // the server still answers the peers that ask for rumors that they lack
-        let has_left = timeout(membership::FAREWELL, node.farewell()).await.unwrap_or(true);
+        let has_left = timeout(FAREWELL, node.farewell()).await.unwrap_or(true);
         state.closed.store(true, Ordering::Release);
         drain(state, began).await;
         let _ = timeout(SAVING, node.finish_saving()).await;
@@ -248,7 +244,7 @@ impl End {
     async fn wait_on_worker(
         mut self,
         mut lost: oneshot::Receiver<Arc<Group>>,
-        offers: Vec<AnyOffer>,
+        offers: Offers,
         offered: watch::Sender<Option<Offered>>,
     ) {
         let served = tokio::select! {
@@ -263,7 +259,7 @@ impl End {
             return self.over();
         };
         enter_groups(&node, &self.settings.membership).await;
-        let outcome = offer_all(offers, &node).await;
+        let outcome = offers.offer(&node).await;
         if let Err(why) = &outcome {
             log::error!(
                 target: "chinwag::node", cause:% = why;
@@ -307,7 +303,7 @@ impl End {
         let MembershipSettings { detection, cluster, .. } = self.settings.membership.clone();
         (environment.settings.membership.detection, environment.settings.membership.cluster) = (detection, cluster);
         let successor = node::start(environment);
-        let _ = timeout(membership::FAREWELL, successor.farewell()).await;
+        let _ = timeout(FAREWELL, successor.farewell()).await;
         successor.close().await;
     }
 }

@@ -186,8 +186,9 @@ impl Node {
     }
 
     /// Drains the node, and waits until it is gone. The node leaves the members that get messages for
-    /// [any member or by key](crate::GroupActor), finishes the work that it has, and then stops. So no message is lost when nodes are
-    /// restarted one after another. The program `chinwag` does this at SIGTERM. See [`NodeHandle::begin_drain`].
+    /// [any member or by key](crate::GroupActor), finishes the work that it has, hands its state over, and then stops. So nothing is
+    /// lost when nodes are restarted one after another. The program `chinwag` does this at SIGTERM. [`not_handed_over`](Node::not_handed_over) then
+    /// says what the node had to take with it.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {

@@ -4,8 +4,9 @@ use std::{rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_actors::{
     durable::Durable,
-    environment::{Environment, GroupServices},
+    environment::{Environment, GroupServices, NewPart},
     handle::NodeHandle,
+    lifecycle::{Part, Progress},
     load::CERTIFICATE,
     node,
     offer::AnyOffer,
@@ -30,7 +31,7 @@ use crate::{
 };
 
 /// How long a node may take to create a group that it starts in. A guess: it takes less than a millisecond.
-const ENTRY: Duration = Duration::from_secs(1);
+pub(crate) const ENTRY: Duration = Duration::from_secs(1);
 
 /// What a thread needs to start the actors of a node. It is sent there once.
 pub(crate) struct Plan {
@@ -41,6 +42,7 @@ pub(crate) struct Plan {
     pub settings: Settings,
     pub services: Vec<AnyService>,
     pub distributed: Vec<AnyService>,
+    pub parts: Vec<NewPart>,
     pub children: Children,
     pub seed: [u8; 32],
     /// The keys with which the node signs its requests, if it has any.
@@ -94,6 +96,7 @@ impl Plan {
         environment.durable = durable.map(|(durable, _)| durable);
         environment.settings = settings;
         environment.services = services;
+        environment.parts = self.parts;
         environment.group_services = GroupServices::with(distributed);
         environment.reachable = reachable;
         environment.on_lost = lost.map(|lost| -> Box<dyn FnOnce(Arc<Group>)> {
@@ -123,12 +126,39 @@ pub(crate) async fn enter_groups(node: &NodeHandle, settings: &MembershipSetting
     }
 }
 
-/// Makes a node offer the actors that it starts with.
-pub(crate) async fn offer_all(offers: Vec<AnyOffer>, node: &NodeHandle) -> Result<(), Box<CallError>> {
-    for offer in offers {
-        node.offer(offer).await?;
+/// The actors that a node starts with. It is not ready until it offers them.
+pub(crate) struct Offers {
+    actors: Vec<AnyOffer>,
+    /// Dropping this ends the wait of [`Offering`].
+    pending: watch::Sender<()>,
+}
+
+struct Offering(watch::Receiver<()>);
+
+impl Offers {
+    /// Returns the actors, and the part that waits for them if there are any.
+    pub(crate) fn new(actors: Vec<AnyOffer>) -> (Offers, Option<NewPart>) {
+        let (pending, offering) = watch::channel(());
+        let part = (!actors.is_empty()).then(|| NewPart::new("offers", |_| Offering(offering)));
+        (Offers { actors, pending }, part)
     }
-    Ok(())
+
+    /// Makes a node offer the actors.
+    pub(crate) async fn offer(self, node: &NodeHandle) -> Result<(), Box<CallError>> {
+        for offer in self.actors {
+            node.offer(offer).await?;
+        }
+        drop(self.pending);
+        Ok(())
+    }
+}
+
+impl Part for Offering {
+    async fn catch_up(&self, progress: &Progress) {
+        progress.waits_for("the actors that the node starts with");
+        // nothing is ever sent
+        let _ = self.0.clone().changed().await;
+    }
 }
 
 /// The seed of a node's generator. `None` draws it from the operating system.

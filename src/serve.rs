@@ -15,7 +15,7 @@ use std::{
 };
 
 use actix_web::dev::ServerHandle as HttpHandle;
-use chinwag_actors::{crossing::Crossing, handle::NodeHandle, local::membership, service::AnyService};
+use chinwag_actors::{crossing::Crossing, environment::NewPart, handle::NodeHandle, service::AnyService};
 use chinwag_protocol::{
     call::CallError,
     host,
@@ -34,7 +34,7 @@ use crate::tls::TlsError;
 use crate::{
     config::{Config, ConfigError},
     data::{self, DataError},
-    ending::{DRAIN, RuntimeGuard, SAVING, drain},
+    ending::{DRAIN, FAREWELL, RuntimeGuard, SAVING, drain},
     faults::Faults,
     http::{
         gate::{Entry, Gate},
@@ -66,6 +66,7 @@ pub(crate) struct Setup {
     pub config: Config,
     pub services: Vec<AnyService>,
     pub distributed: Vec<AnyService>,
+    pub parts: Vec<NewPart>,
     pub children: Children,
     /// Seeds the node's generator; `None` draws the seed from the operating system.
     pub seed: Option<u64>,
@@ -149,7 +150,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let entry = setup.open_keys()?;
     let tls = setup.open_tls()?;
     let faults = setup.allow_faults();
-    let Setup { mut config, services, distributed, children, seed, report } = setup;
+    let Setup { mut config, services, distributed, parts, children, seed, report } = setup;
     let asked = checked_address(&mut config, &entry)?;
     let bind = |why| not_bound(asked, why);
     let listener = open_listener(asked).map_err(bind)?;
@@ -190,6 +191,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
         settings: config.settings.clone(),
         services,
         distributed,
+        parts,
         children,
         seed: seed_of(seed),
         keys,
@@ -304,7 +306,7 @@ async fn until_stopped(
             // nobody has told the node itself if it stops because its runtime ends
             node.refuse_calls();
             // the server is still open, because peers that hear the farewell may ask for rumors that they lack
-            let _ = tokio::time::timeout(membership::FAREWELL, node.farewell()).await;
+            let _ = tokio::time::timeout(FAREWELL, node.farewell()).await;
         }
         handle.pause().await;
         state.closed.store(true, Ordering::Release);

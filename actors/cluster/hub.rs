@@ -50,7 +50,10 @@ impl Machine for Topics {
 pub(crate) struct Values {
     pub replica: Replica,
     pub schedule: Schedule,
-    pub is_member: bool,
+    /// Since when the node is a member of the group, or `None` if it is none.
+    pub member_since: Option<Duration>,
+    /// Whether the application has had a handle, and so may read at any time.
+    pub is_used: bool,
 }
 
 impl Machine for Values {
@@ -59,7 +62,7 @@ impl Machine for Values {
     }
 
     fn is_member(&self) -> bool {
-        self.is_member
+        self.member_since.is_some()
     }
 }
 
@@ -213,6 +216,10 @@ impl<M> ByGroup<M> {
         (hubs.entry(gid.clone()).or_insert_with(|| Arc::new(make())).clone(), is_new)
     }
 
+    pub(crate) fn find(&self, gid: &Gid) -> Option<Arc<Hub<M>>> {
+        lock(&self.0).get(gid).cloned()
+    }
+
     pub(crate) fn all(&self) -> Vec<Arc<Hub<M>>> {
         lock(&self.0).values().cloned().collect()
     }
@@ -235,6 +242,8 @@ pub(crate) struct Hubs {
     pub epoch: u64,
     /// Notified when values have changed, on a node that saves its state.
     pub unsaved: Option<Notify>,
+    /// The groups whose values the node has had in full, which may be none: true while it has been a member ever since.
+    whole: Mutex<BTreeMap<Gid, bool>>,
 }
 
 impl Hubs {
@@ -242,7 +251,26 @@ impl Hubs {
         let mut config = TopicsConfig::default();
         (config.stall_time, config.most_bytes) = (settings.stall_time, settings.fitted(config.most_bytes));
         let (topics, values) = (ByGroup(Mutex::default()), ByGroup(Mutex::default()));
-        Hubs { topics, values, config, removal_time: settings.retained_age, epoch, unsaved: saves.then(Notify::new) }
+        let (unsaved, whole) = (saves.then(Notify::new), Mutex::default());
+        Hubs { topics, values, config, removal_time: settings.retained_age, epoch, unsaved, whole }
+    }
+
+    /// Returns `None` unless the node has had the values of a group in full, and else whether it has been a member ever since.
+    pub(crate) fn was_whole(&self, gid: &Gid) -> Option<bool> {
+        lock(&self.whole).get(gid).copied()
+    }
+
+    /// Sets what [`was_whole`](Hubs::was_whole) returns.
+    pub(crate) fn note_whole(&self, gid: &Gid, whole: Option<bool>) {
+        match whole {
+            Some(whole) => lock(&self.whole).insert(gid.clone(), whole),
+            None => lock(&self.whole).remove(gid),
+        };
+    }
+
+    /// Notes that the node misses writes from now on, because it leaves its groups.
+    pub(crate) fn note_absence(&self) {
+        lock(&self.whole).values_mut().for_each(|whole| *whole = false);
     }
 
     /// Notes that values may have changed.
@@ -273,10 +301,5 @@ impl Hubs {
                 self.value_figures().into_values().map(|figures| fill("values.heldBytes", figures.bytes, MOST_BYTES)),
             )
             .collect()
-    }
-
-    /// Whether messages of topics wait for members that answer.
-    pub(crate) fn has_messages(&self) -> bool {
-        self.topics.all().iter().any(|hub| !hub.with(|topics| topics.is_flushed(hub.now())))
     }
 }

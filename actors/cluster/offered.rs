@@ -38,7 +38,7 @@ pub(crate) const MAX_ABANDONED: usize = 4_096;
 pub(crate) struct Offers {
     offered: RwLock<BTreeMap<Text, Arc<Offered>>>,
     /// How many calls of this node each member has under way.
-    calls: Mutex<BTreeMap<Nid, Arc<AtomicUsize>>>,
+    calls: Mutex<BTreeMap<(Nid, bool), Arc<AtomicUsize>>>,
     draws: AtomicU64,
     is_closed: AtomicBool,
 }
@@ -101,7 +101,9 @@ impl Offers {
     }
 
     /// Returns the counter of the calls that this node has under way on a member.
-    pub(crate) fn calls_on(&self, member: Nid) -> Arc<AtomicUsize> {
+    /// Calls that go to a member although it `drains` count apart, so that its drain does not wait for them.
+    pub(crate) fn calls_on(&self, member: Nid, drains: bool) -> Arc<AtomicUsize> {
+        let member = (member, drains);
         let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(calls) = calls.get(&member) {
             return calls.clone();

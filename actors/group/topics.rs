@@ -51,7 +51,7 @@ struct TrackOptions {
 /// Returns the definition of the service.
 pub(super) fn service() -> AnyService {
     Service::new("topics", |_| State::default())
-        .async_method("publish", |_, scope, (topic, message): (String, Value)| async move {
+        .refusing_method("publish", |_, scope, (topic, message): (String, Value)| async move {
             scope.group().topic(topic).publish(data(message)?).await
         })
         .raw("subscribe", |state, scope, arguments, _| Box::pin(subscribe(state.clone(), scope, arguments)))
@@ -69,9 +69,9 @@ pub(super) fn service() -> AnyService {
             }
         })
         .try_method("untrack", |state, (name,)| state.entries.end(name))
-        .async_method("present", |_, scope, (topic,): (String,)| async move {
+        .refusing_method("present", |_, scope, (topic,): (String,)| async move {
             let topic = scope.group().topic::<Value>(topic);
-            topic.synced().await.map(|()| topic.present().iter().map(Present::to_value).collect::<Vec<_>>())
+            topic.caught_up().await.map(|()| topic.present().iter().map(Present::to_value).collect::<Vec<_>>())
         })
         .into()
 }

@@ -2,14 +2,15 @@
 //!
 //! | method | answers |
 //! |---|---|
-//! | `maps.set(map, key, value)`, `maps.remove(map, key)` | null |
+//! | `maps.set(map, key, value[, options])`, `maps.remove(map, key[, options])` | null |
 //! | `maps.get(map, key)` | the value, or the error `NotFound` |
 //! | `maps.entries(map)` | an object |
 //! | `maps.watch(map, function)` | a name; the function gets the entries, and then each change |
 //! | `maps.unwatch(name)` | the name |
-//! | `counters.add(counter[, amount])`, `counters.get(counter)` | the sum on this node |
+//! | `counters.add(counter[, amount[, options]])`, `counters.get(counter)` | the sum on this node |
 //!
-//! A key is a text or a whole number. A read waits until the node has caught up with the members.
+//! A key is a text or a whole number. A read waits until the node has caught up with the members, and is refused with `Busy` if its
+//! deadline comes first. The option `{replicated: true}` makes a write fail unless another member holds it.
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, FromArguments as _},
@@ -40,27 +41,47 @@ impl From<Key> for String {
     }
 }
 
-async fn synced(scope: &Scope, name: String) -> Result<Map<String, Value>, CallError> {
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WriteOptions {
+    #[serde(default)]
+    replicated: bool,
+}
+
+fn is_replicated(options: Option<WriteOptions>) -> bool {
+    options.is_some_and(|options| options.replicated)
+}
+
+fn written(scope: &Scope, name: String, options: Option<WriteOptions>) -> Map<String, Value> {
     let map = scope.group().map(name);
-    map.synced().await.map(|()| map)
+    if is_replicated(options) { map.replicated() } else { map }
+}
+
+async fn caught_up(scope: &Scope, name: String) -> Result<Map<String, Value>, CallError> {
+    let map = scope.group().map(name);
+    map.caught_up().await.map(|()| map)
 }
 
 /// Returns the definition of `maps`.
 pub(super) fn maps() -> AnyService {
     Service::new("maps", |_| Held::<()>::default())
-        .async_method("set", |_, scope, (map, key, value): (String, Key, Value)| async move {
-            scope.group().map::<String, Value>(map).set(key, data(value)?).await
+        .refusing_method("set", |_, scope, (map, key, value, options): (String, Key, Value, _)| async move {
+            written(&scope, map, options).set(key, data(value)?).await
         })
-        .async_method("remove", |_, scope, (map, key): (String, Key)| {
-            scope.group().map::<String, Value>(map).remove(key)
+        .refusing_method("remove", |_, scope, (map, key, options): (String, Key, _)| {
+            written(&scope, map, options).remove(key)
         })
-        .async_method("get", |_, scope, (map, key): (String, Key)| async move {
+        .refusing_method("get", |_, scope, (map, key): (String, Key)| async move {
             let key = String::from(key);
-            let missing = CallError::new(ErrorKind::NotFound, format!("the map {map:?} has no key {key:?}"));
-            synced(&scope, map).await?.get(key)?.ok_or(missing)
+            let missing =
+                CallError::new(ErrorKind::NotFound, format!("the map {map:?} has no key {key:?}")).of_handler();
+            caught_up(&scope, map).await?.get(key)?.ok_or(missing)
         })
-        .async_method("entries", |_, scope, (map,)| async move {
-            synced(&scope, map).await?.entries().map(|entries| Value::Object(entries.into_iter().collect::<Object>()))
+        .refusing_method("entries", |_, scope, (map,)| async move {
+            caught_up(&scope, map)
+                .await?
+                .entries()
+                .map(|entries| Value::Object(entries.into_iter().collect::<Object>()))
         })
         .raw("watch", |watchers, scope, arguments, _| {
             let watchers = watchers.clone();
@@ -68,7 +89,12 @@ pub(super) fn maps() -> AnyService {
                 let function = function_at("maps.watch", &arguments, 1)?.clone();
                 let (map,) = <(String,)>::from_arguments("maps.watch", arguments)?;
                 watchers
-                    .follow(&scope, (), &function, synced(&scope, map).await?.watch().map(|change| change.to_value()))
+                    .follow(
+                        &scope,
+                        (),
+                        &function,
+                        caught_up(&scope, map).await?.watch().map(|change| change.to_value()),
+                    )
                     .await
             })
         })
@@ -79,15 +105,16 @@ pub(super) fn maps() -> AnyService {
 /// Returns the definition of `counters`.
 pub(super) fn counters() -> AnyService {
     Service::new("counters", |_| ())
-        .async_method("add", |(), scope, (name, amount): (String, Option<i64>)| async move {
+        .refusing_method("add", |(), scope, (name, amount, options): (String, Option<i64>, _)| async move {
             let counter = scope.group().counter(name);
+            let counter = if is_replicated(options) { counter.replicated() } else { counter };
             // an error after the write would look as if nothing had been added
-            counter.synced().await?;
+            counter.caught_up().await?;
             counter.add(amount.unwrap_or(1)).await.map(|()| counter.get())
         })
-        .async_method("get", |(), scope, (name,): (String,)| async move {
+        .refusing_method("get", |(), scope, (name,): (String,)| async move {
             let counter = scope.group().counter(name);
-            counter.synced().await.map(|()| counter.get())
+            counter.caught_up().await.map(|()| counter.get())
         })
         .into()
 }

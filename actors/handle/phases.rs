@@ -55,6 +55,12 @@ impl NodeHandle {
         self.doors().phase.borrow().kept().clone()
     }
 
+    /// Waits until the node has left its cluster and has handed over.
+    #[doc(hidden)]
+    pub async fn until_left(&self) {
+        self.doors().until(|machine| machine.phase() == Phase::Left && machine.has_departed()).await;
+    }
+
     /// Declares the node ready although it has not caught up, because the seeds or members that it waits for are gone. Reads then take what
     /// the node lacks for absent. `status.ready` does the same.
     ///

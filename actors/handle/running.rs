@@ -7,7 +7,8 @@ use std::time::Duration;
 use chinwag_protocol::{
     call::{Call, CallError, Client, Reply},
     identity::NodeAddr,
-    lifecycle, peer,
+    lifecycle::{self, Lifecycle},
+    peer,
     swim::Input,
 };
 
@@ -15,7 +16,6 @@ use super::node::NodeHandle;
 use crate::{
     cluster::events::Events,
     dispatch::rights::check_rights,
-    outbound::hubs,
     request::{FromPeer, Origin, Source},
     wiring::messages::{Advance, Close, Farewell, FinishSaving, Inputs, Stop, Subscribe},
 };
@@ -175,8 +175,8 @@ impl NodeHandle {
     }
 
     /// Begins to drain the node, and returns at once. The node leaves the members that get messages for any member or by key, finishes
-    /// the work that it has, for 7 s at the most, and then stops as after [`begin_stop`](NodeHandle::begin_stop). `status.drain` does
-    /// the same.
+    /// the work that it has, and hands its state over. When all that is acknowledged, or after 8.5 s, it stops as after
+    /// [`begin_stop`](NodeHandle::begin_stop). [`not_handed_over`](NodeHandle::not_handed_over) has the result. `status.drain` does the same.
     ///
     /// # Errors
     /// [`ErrorKind::Crashed`] or [`ErrorKind::Stopping`] if the node has ended.
@@ -195,9 +195,9 @@ impl NodeHandle {
         self.doors().lifecycle.deliver(Advance(lifecycle::Input::Drain)).await
     }
 
-    /// Says farewell to the other members, if the node takes part in membership. A node that stops does this first. Returns
-    /// within [`FAREWELL`](crate::local::membership::FAREWELL); afterwards the subscribers' events have ended. Returns false if
-    /// there was no farewell, because the node has ended or takes no part in membership.
+    /// Says farewell to the other members, if the node takes part in membership. A node that stops does this first. Its parts hand over
+    /// before that, and the farewell itself takes at most [`FAREWELL`](crate::local::membership::FAREWELL); afterwards the subscribers'
+    /// events have ended. Returns false if there was no farewell, because the node has ended or takes no part in membership.
     ///
     /// ```
     /// # use chinwag_actors::{environment::Environment, node};
@@ -209,7 +209,10 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn farewell(&self) -> bool {
-        hubs::topics::end(self.doors()).await;
+        let input = if self.is_stopping() { lifecycle::Input::Stop } else { lifecycle::Input::Leave };
+        if self.doors().lifecycle.deliver(Advance(input)).await.is_ok() {
+            self.doors().until(Lifecycle::has_departed).await;
+        }
         self.doors().ask_membership(Farewell).await.is_ok()
     }
 

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `send(args, {node, service, method[, gid]})` | the answer of the called method | its error |
 //! | `post(letters)` | used between chinwag nodes, see [`posts`](chinwag_protocol::link::posts) | |
+//! | `drain` | used between chinwag nodes, see `node/draining.rs` | |
 //! | `relay`, `deliver` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
 //! | `feed`, `merge`, `compare` | used between chinwag nodes, see [`topics`](chinwag_protocol::topics) and [`values`](chinwag_protocol::values) | |
 
@@ -24,6 +25,7 @@ use tokio::{
 };
 
 use super::{
+    drains,
     relay::{self, Relay},
     sharing::{self, Sharing},
 };
@@ -36,7 +38,7 @@ use crate::{
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 7] = ["compare", "deliver", "feed", "merge", "post", "relay", "send"];
+pub(crate) const METHODS: [&str; 8] = ["compare", "deliver", "drain", "feed", "merge", "post", "relay", "send"];
 
 /// How often a post looks for room in the inbox.
 const ROOM_PAUSE: Duration = Duration::from_millis(5);
@@ -68,9 +70,17 @@ pub(crate) fn service(state: Rc<NodeState>, doors: Arc<Doors>, lanes: Rc<Lanes>,
 
 impl Invoke for Comm {
     fn invoke(&self, request: Request) -> Response {
+        let blob = || request.call.arguments.first().and_then(Packed::blob_of_value);
         if sharing::METHODS.contains(&request.call.method.as_str()) {
-            let blob = request.call.arguments.first().and_then(Packed::blob_of_value).unwrap_or_default();
-            return Response::Now(self.sharing.answer(&request.call.method, &blob).and_then(value));
+            return Response::Now(
+                self.sharing.answer(&request.call.method, &blob().unwrap_or_default()).and_then(value),
+            );
+        }
+        if request.call.method == "drain" {
+            return Response::Later(Box::pin(drains::acknowledge(
+                self.sharing.doors.clone(),
+                blob().unwrap_or_default(),
+            )));
         }
         if matches!(request.call.method.as_str(), "relay" | "deliver") {
             let caller =
@@ -81,7 +91,7 @@ impl Invoke for Comm {
             });
         }
         if request.call.method == "post" {
-            let blob = request.call.arguments.first().and_then(Packed::blob_of_value);
+            let blob = blob();
             let receiving = self.posts.clone().receive(request, blob);
             return Response::Later(Box::pin(async move { value(Value::from(receiving.await?)) }));
         }

@@ -1,7 +1,7 @@
 //! A node's own services, which are found under the group `local`.
 
 pub mod comm;
-
+mod drains;
 pub mod gossip;
 pub mod groups;
 pub(crate) mod load_sources;

@@ -37,7 +37,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     }
     let heap = (state.heap)();
     Metrics {
-        started: state.incarnation,
+        started: state.time_of_start,
         calls: state.meters.read(),
         gossip: sources.gossip.heard.borrow().traffic(),
         requests: state.requests.borrow().iter().map(|(method, count)| ((*method).to_owned(), *count)).collect(),
@@ -98,7 +98,7 @@ pub(super) fn offers(state: &NodeState, known: &KnownFacts) -> Object {
 
 /// How the last messages of gossip came to this node, or how the one with this id did.
 pub(super) fn rumors(state: &NodeState, heard: &Heard, mid: Option<&str>) -> Value {
-    let began = state.incarnation as f64;
+    let began = state.time_of_start as f64;
     let milliseconds = |time: std::time::Duration| time.as_secs_f64() * 1_000.0;
     let entries =
         heard.iter().map(|heard| (heard.id.to_string(), heard)).filter(|(id, _)| mid.is_none_or(|mid| mid == id));

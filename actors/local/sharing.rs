@@ -4,9 +4,10 @@ use std::{rc::Rc, sync::Arc};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
-    envelope::{open, write_answer},
+    envelope::{open, open_extended, write_answer},
     identity::{Gid, Nid},
-    values::{Entry, Key, Question, Saved},
+    lifecycle::Phase,
+    values::{Answer, Entry, Key, Purpose, Question, Replica, Saved},
 };
 
 use crate::{
@@ -31,7 +32,10 @@ impl Sharing {
                 let (gid, from, request) = open(blob)?;
                 self.check_member(&gid, &self.state.nid)?;
                 let hub = topics::hub(&self.doors, &gid);
-                let answer = hub.with(|topics| topics.receive(hub.now(), from, request));
+                let answer = hub.with(|topics| {
+                    let now = hub.now();
+                    (topics.receive(now, from, request), topics.undelivered(now, &from))
+                });
                 hub.work.notify_one();
                 hub.note_progress();
                 Ok(write_answer(&answer))
@@ -47,20 +51,40 @@ impl Sharing {
                 Ok(String::new())
             }
             _ => {
-                let (gid, from, question) = open::<Question>(blob)?;
-                self.check_member(&gid, &self.state.nid).and_then(|()| self.check_member(&gid, &from))?;
-                let hub = values::hub(&self.doors, &gid, Saved::default());
-                let answer = hub.with(|values| {
-                    let answer = values.replica.answer(question);
-                    if answer.shows_difference() {
-                        values.schedule.differs(from);
-                    }
-                    (answer, values.schedule.has_caught_up())
-                });
-                hub.work.notify_one();
-                Ok(write_answer(&answer))
+                let (gid, from, question, purpose) = open_extended(blob)?;
+                // a node of an earlier release waits for any member to catch up
+                Ok(write_answer(&self.compare(&gid, from, question, purpose.unwrap_or(Purpose::Follow))))
             }
         }
+    }
+
+    /// Answers a question of a comparison. Also says whether this node has caught up, and whether it stays in the group.
+    fn compare(&self, gid: &Gid, from: Nid, question: Question, purpose: Purpose) -> (Answer, bool, bool) {
+        let (hubs, phase) = (&self.doors.hubs, self.doors.phase());
+        let is_member = self.check_member(gid, &self.state.nid).is_ok();
+        // a newcomer may read before this node has heard of it
+        let is_known = self.check_member(gid, &from).is_ok();
+        let stays =
+            is_member && is_known && !self.doors.is_stopping() && !matches!(phase, Phase::Draining | Phase::Left);
+        if !is_member || hubs.values.find(gid).is_none() {
+            let answer = Replica::new(0, None).answer(question.clone());
+            let has_caught_up = is_member && hubs.was_whole(gid) == Some(true);
+            if !is_member || !answer.shows_difference() && (has_caught_up || purpose == Purpose::Compare) {
+                return (answer, has_caught_up, stays);
+            }
+        }
+        let hub = values::hub(&self.doors, gid, Saved::default());
+        let answer = hub.with(|values| {
+            let answer = values.replica.answer(question);
+            match purpose {
+                Purpose::HandOver => values.schedule.urges(from),
+                _ if answer.shows_difference() => values.schedule.differs(from),
+                _ => {}
+            }
+            (answer, values.schedule.has_caught_up(), stays)
+        });
+        hub.work.notify_one();
+        answer
     }
 
     fn check_member(&self, gid: &Gid, node: &Nid) -> Result<(), CallError> {

@@ -7,6 +7,7 @@
 //! | `get("lifecycle")` | `{phase, waitsFor}`: the phase of the node, and what each part waits for | |
 //! | `ready()` | the node's configuration; the node stops waiting for what it has not caught up with | |
 //! | `drain()` | the node's configuration; then it gets no more messages that others can take, finishes its work, and stops | |
+//! | `drain({wait: true})` | `{notHandedOver}`, by part, when the drain has ended | |
 //! | `stop()` | the node's configuration; then it stops | |
 //! | `spawn(config)` | the new node's configuration, once it is up | no ip or port, port 0 from outside, too many spawned nodes run, or the new node did not start |
 //!
@@ -25,7 +26,7 @@ use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Reply},
     identity::NodeAddr,
-    lifecycle::Input,
+    lifecycle::{Input, Lifecycle},
     value::{Function, Object, Value},
 };
 use tokio::{
@@ -245,6 +246,19 @@ impl Handler<Request> for Status {
                 Response::Now(self.get(arguments.first().unwrap_or(&Value::Undefined), arguments.get(1)))
             }
             "spawn" => Response::Later(self.spawn(request)),
+            "drain"
+                if request.call.arguments.first().and_then(|options| options.get("wait"))
+                    == Some(&Value::Boolean(true)) =>
+            {
+                let doors = self.caller.doors().clone();
+                Response::Later(Box::pin(async move {
+                    doors.lifecycle.deliver(Advance(Input::Drain)).await?;
+                    doors.until(Lifecycle::has_departed).await;
+                    let kept: Object =
+                        doors.phase.borrow().kept().iter().map(|(part, what)| (part.as_str(), what.as_str())).collect();
+                    value(Object::from_iter([("notHandedOver", kept)]))
+                }))
+            }
             change @ ("drain" | "ready" | "stop") => {
                 let (me, lifecycle) = (self.state.me.to_value(), &self.caller.doors().lifecycle);
                 let delivery = match change {

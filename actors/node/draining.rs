@@ -1,38 +1,112 @@
 //! The two tasks of a drain that belong to no part: its announcement, and the calls under way.
+//!
+//! ```text
+//! the node that drains                    each member
+//! the fact `draining`, by gossip     ->   chooses other members from now on
+//! comm.drain(Announced)              ->   answers once it has the fact, and its earlier one-way messages to the node have arrived
+//! refuses further calls
+//! comm.drain(Answered)               ->   answers once every call that it has routed to the node has its answer, on every thread
+//! ```
+//!
+//! A refused call goes to another member, but a call on a connection that has closed cannot. So the node stays until the second answer.
 
-use std::{sync::Arc, time::Duration};
+use std::{cell::RefCell, collections::BTreeSet, sync::Arc, time::Duration};
 
-use chinwag_protocol::{identity::Gid, routing::DRAINING};
+use chinwag_protocol::{
+    call::{Call, CallContext, CallError},
+    envelope,
+    identity::{Gid, NodeAddr},
+    lifecycle::Acknowledgement,
+    packed::Packed,
+    routing::DRAINING,
+};
+use futures_util::{StreamExt as _, stream};
 
 use crate::{
     lifecycle::Progress,
-    wiring::{doors::Doors, state::NodeState},
+    wiring::{caller::Caller, doors::Doors, state::NodeState},
 };
 
+/// How many members are asked at a time. A guess.
+const AT_ONCE: usize = 128;
+
+/// How long a member may take to acknowledge, and the pause before it is asked again. Both are guesses.
+const ANSWER_TIME: Duration = Duration::from_secs(3);
+const AGAIN: Duration = Duration::from_millis(50);
+
+/// How long a member of an earlier release gets, which acknowledges nothing. A guess: facts take less than half a second.
+const NOTICE: Duration = Duration::from_millis(500);
+
+/// How often the node looks whether its calls have finished.
+const LOOK: Duration = Duration::from_millis(5);
+
+/// The members that have acknowledged the announcement. The others are silent, and have had their part of the time.
+#[derive(Default)]
+pub(super) struct Acknowledged(RefCell<Vec<NodeAddr>>);
+
 /// Takes the node out of the members that get messages for any member or by key.
-pub(super) async fn announce(state: &NodeState, doors: &Arc<Doors>, _: &Progress) {
+pub(super) async fn announce(state: &NodeState, doors: &Arc<Doors>, acknowledged: &Acknowledged, progress: &Progress) {
     let facts = doors.facts.known();
-    let offers =
-        facts.members.get(&state.nid).is_some_and(|own| own.entries.keys().any(|key| key.starts_with("offer/")));
-    let has_company = state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1);
-    if offers && has_company {
-        if let Err(why) = doors.set_fact(DRAINING, Some(true.into())).await {
-            log::warn!(
-                target: "chinwag::node", cause:% = why;
-                "the other members do not hear that this node drains: {why}"
-            );
-        }
-        state.clock.sleep(Duration::from_millis(500)).await;
+    if !facts.members.get(&state.nid).is_some_and(|own| own.entries.keys().any(|key| key.starts_with("offer/"))) {
+        return;
+    }
+    if let Err(why) = doors.set_fact(DRAINING, Some(true.into())).await {
+        return log::warn!(target: "chinwag::node", cause:% = why; "the other members do not hear that this node drains: {why}");
+    }
+    // facts spread only through the membership
+    let all = state.groups.borrow().get(&Gid::all()).ok().filter(|_| doors.membership.is_some()).unwrap_or_default();
+    let unheard = Caller::new(doors.clone()).unreachable().await;
+    let members = all.iter().filter(|(_, member)| member.nid != state.nid && !unheard.contains(&member.nid));
+    let members = members.map(|(_, member)| member.node.bare()).collect();
+    let noted = |member: &NodeAddr| acknowledged.0.borrow_mut().push(member.clone());
+    ask_all(state, members, Acknowledgement::Announced, progress, noted).await;
+}
+
+/// Refuses further calls, and waits for those under way and for the one-way messages that have yet to leave.
+pub(super) async fn finish_calls(state: &NodeState, doors: &Doors, acknowledged: &Acknowledged, progress: &Progress) {
+    doors.refuse_calls();
+    ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, progress, |_| {}).await;
+    progress.waits_for("calls under way, and one-way messages to other nodes");
+    while state.admission.under_way() != (0, 0) || state.budgets.posted.held() > 0 {
+        state.clock.sleep(LOOK).await;
     }
 }
 
-/// Refuses further calls, and waits for those under way.
-pub(super) async fn finish_calls(state: &NodeState, doors: &Doors, _: &Progress) {
-    doors.refuse_calls();
-    while state.admission.under_way() != (0, 0) || state.budgets.has_messages() || doors.hubs.has_messages() {
-        if let Some(saving) = state.saving.as_ref().filter(|_| state.admission.under_way() == (0, 0)) {
-            saving.freeze();
+/// Asks members until each has acknowledged or is gone. `noted` gets those that have.
+async fn ask_all(
+    state: &NodeState,
+    members: Vec<NodeAddr>,
+    asked: Acknowledgement,
+    progress: &Progress,
+    noted: impl Fn(&NodeAddr),
+) {
+    let mut awaited: BTreeSet<String> = members.iter().map(NodeAddr::to_string).collect();
+    let asking = stream::iter(members).map(async |member| (ask(state, &member, asked).await, member));
+    let mut answers = asking.buffer_unordered(AT_ONCE);
+    while let Some(first) = awaited.first() {
+        let more = if awaited.len() > 1 { format!(" and {} more", awaited.len() - 1) } else { String::new() };
+        progress.waits_for(format!("the acknowledgement of {first}{more}"));
+        let Some((answer, member)) = answers.next().await else { return };
+        awaited.remove(&member.to_string());
+        answer.iter().for_each(|()| noted(&member));
+    }
+}
+
+async fn ask(state: &NodeState, member: &NodeAddr, asked: Acknowledgement) -> Result<(), CallError> {
+    let request = envelope::seal(&Gid::all(), &state.nid, &asked).as_blob().unwrap_or_default();
+    let call = Call::new(Gid::local(), "comm", "drain", vec![Packed::from(request).to_text()]);
+    let is_member = || state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&member.key()));
+    loop {
+        match state.transport.call(member, call.clone().within(CallContext::new(ANSWER_TIME))).await {
+            Ok(_) => return Ok(()),
+            Err(why) if why.lacks_method() => {
+                state.clock.sleep(NOTICE).await;
+                return Err(why);
+            }
+            Err(why) if why.is_refusal() || why.kind == CallError::stopping("").kind || !is_member() => {
+                return Err(why);
+            }
+            Err(_) => state.clock.sleep(AGAIN).await,
         }
-        state.clock.sleep(Duration::from_millis(5)).await;
     }
 }

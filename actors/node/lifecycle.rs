@@ -129,6 +129,7 @@ impl Handler<Reconcile> for Lifecycle {
             });
         }
         self.table.borrow_mut().remove_group(&gid);
+        self.node.caller().doors().hubs.note_whole(&gid, None);
         let supervisor = self.running.borrow_mut().groups.remove(&gid);
         if let Some(supervisor) = supervisor {
             supervisor.close();

@@ -64,7 +64,10 @@ use crate::{
         phases::Phases,
     },
     outbound::{
-        hubs,
+        hubs::{
+            self,
+            parts::{TopicsPart, ValuesPart},
+        },
         lanes::{Comm, Lanes},
         threads::CommHere,
     },
@@ -226,15 +229,19 @@ pub fn start(environment: Environment) -> NodeHandle {
         state.clone(),
         doors.clone(),
         Rc::new(MembershipPart { state: state.clone(), doors: doors.clone(), membership: membership_state.clone() }),
-        vec![(
-            "gossip".into(),
-            Rc::new(GossipPart {
-                state: state.clone(),
-                doors: doors.clone(),
-                gossip: gossip_state.clone(),
-                inbox: inbox.clone(),
-            }),
-        )],
+        vec![
+            (
+                "gossip".into(),
+                Rc::new(GossipPart {
+                    state: state.clone(),
+                    doors: doors.clone(),
+                    gossip: gossip_state.clone(),
+                    inbox: inbox.clone(),
+                }),
+            ),
+            ("topics".into(), Rc::new(TopicsPart(doors.clone()))),
+            ("values".into(), Rc::new(ValuesPart { state: state.clone(), doors: doors.clone() })),
+        ],
     );
 
     let owner = TableOwner(methods);
@@ -249,7 +256,7 @@ pub fn start(environment: Environment) -> NodeHandle {
             Membership::new(s.clone(), c.clone(), own.clone(), membership_state.clone(), gossip_state.clone())
         });
         start();
-        add("membership", &membership::METHODS, through_mailbox(members, start));
+        add("membership", &membership::METHODS, phases.around_membership(through_mailbox(members, start)));
     }
     let running = Rc::new(RefCell::new(Running::new(on_stop)));
     let (s, n, t, r) = (state.clone(), node.clone(), table.clone(), running.clone());
@@ -287,6 +294,11 @@ pub fn start(environment: Environment) -> NodeHandle {
         running.borrow_mut().close_with([close]);
     }
     lifecycle.start(make);
+    for gid in
+        state.returning.iter().flat_map(|returning| &returning.groups).map(|config| &config.gid).chain(values.keys())
+    {
+        caller.doors().hubs.note_whole(gid, Some(false));
+    }
     for (gid, saved) in values {
         hubs::values::hub(caller.doors(), &gid, saved);
     }

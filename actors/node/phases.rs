@@ -14,12 +14,13 @@ use chinwag_protocol::{
     value::Text,
 };
 use futures_util::FutureExt as _;
-use tokio::task::AbortHandle;
+use tokio::{sync::oneshot, task::AbortHandle};
 
-use super::draining;
+use super::draining::{self, Acknowledged};
 use crate::{
     lifecycle::{Progress, part::AnyPart},
-    runtime::task::spawn,
+    request::{Invoke, Request, Response},
+    runtime::{errors::stopping, task::spawn},
     wiring::{doors::Doors, messages::Stop, state::NodeState},
 };
 
@@ -29,6 +30,7 @@ pub(crate) struct Phases {
     doors: Arc<Doors>,
     membership: Rc<dyn AnyPart>,
     parts: RefCell<Vec<(Text, Rc<dyn AnyPart>)>>,
+    acknowledged: Acknowledged,
     /// The key `None` is that of the timer.
     tasks: RefCell<BTreeMap<Option<Task>, Running>>,
 }
@@ -51,7 +53,8 @@ impl Phases {
         parts: Vec<(Text, Rc<dyn AnyPart>)>,
     ) -> Rc<Phases> {
         doors.phase.send_replace(Lifecycle::new(parts.iter().map(|(name, _)| name.clone()).collect()));
-        Rc::new(Phases { state, doors, membership, parts: RefCell::new(parts), tasks: RefCell::default() })
+        let (acknowledged, tasks) = Default::default();
+        Rc::new(Phases { state, doors, membership, parts: RefCell::new(parts), acknowledged, tasks })
     }
 
     /// Adds a part.
@@ -65,6 +68,34 @@ impl Phases {
         self.parts.borrow_mut().push((name.clone(), part));
         self.give(Input::Add(name));
         Ok(())
+    }
+
+    /// Returns the service `membership` with the lifecycle's share of two methods: the parts hand over before `leave`, and catch up again
+    /// after `rejoin`.
+    pub(crate) fn around_membership(self: &Rc<Phases>, membership: Rc<dyn Invoke>) -> Rc<dyn Invoke> {
+        let phases = self.clone();
+        Rc::new(move |request: Request| {
+            let (phases, membership) = (phases.clone(), membership.clone());
+            match request.call.method.as_str() {
+                "leave" => {
+                    phases.give(Input::Leave);
+                    let (say, left) = oneshot::channel();
+                    // a caller that gives up must not leave the node halfway
+                    spawn(async move {
+                        phases.doors.until(|machine| machine.has_departed()).await;
+                        drop(say.send(membership.invoke(request).reply().await));
+                    });
+                    Response::Later(Box::pin(left.map(|reply| reply.unwrap_or_else(|_| Err(stopping(&"this call"))))))
+                }
+                "rejoin" if phases.doors.phase() == Phase::Left => Response::Later(Box::pin(async move {
+                    phases.doors.until(|machine| machine.has_departed()).await;
+                    let reply = membership.invoke(request).reply().await;
+                    phases.give(Input::Start);
+                    reply
+                })),
+                _ => membership.invoke(request),
+            }
+        })
     }
 
     /// Gives the machine an input, and carries out what it says.
@@ -123,8 +154,8 @@ impl Phases {
         let part = |name: &Text| self.parts.borrow().iter().find(|(own, _)| own == name).map(|(_, part)| part.clone());
         match task {
             Task::Join => self.membership.catch_up(progress).await,
-            Task::Announce => draining::announce(&self.state, &self.doors, progress).await,
-            Task::FinishCalls => draining::finish_calls(&self.state, &self.doors, progress).await,
+            Task::Announce => draining::announce(&self.state, &self.doors, &self.acknowledged, progress).await,
+            Task::FinishCalls => draining::finish_calls(&self.state, &self.doors, &self.acknowledged, progress).await,
             Task::CatchUp(name) => {
                 if let Some(part) = part(name) {
                     part.catch_up(progress).await;
@@ -145,6 +176,7 @@ impl Phases {
         for (part, kept) in self.doors.phase.borrow().kept() {
             log::warn!(target: "chinwag::node", "this node goes without having handed over everything; {part}: {kept}");
         }
+        self.doors.hubs.note_absence();
         if self.doors.phase() == Phase::Draining {
             let stopping = self.doors.lifecycle.deliver(Stop);
             // an error means that the node has ended

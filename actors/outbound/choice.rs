@@ -128,7 +128,7 @@ impl<A> Offering<A> {
         let offerer = |provider: Provider| Offerer {
             address: address(&provider),
             has_method: provider.methods.iter().any(|offered| *offered == *method),
-            calls: doors.offers.calls_on(provider.key),
+            calls: doors.offers.calls_on(provider.key, provider.draining),
             provider,
         };
         let known = doors.facts.known();

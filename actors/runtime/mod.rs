@@ -2,6 +2,7 @@
 
 pub mod clock;
 pub(crate) mod errors;
+pub(crate) mod hedge;
 pub(crate) mod supervise;
 pub(crate) mod task;
 pub(crate) mod thread_bound;

@@ -10,7 +10,7 @@ use crate::runtime::clock::Clock;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WallClock {
     pub clock: Clock,
-    /// The time of day when the node started, in Unix milliseconds. It is also the incarnation of the node.
+    /// The time of day when the node started, in Unix milliseconds.
     start: u64,
     started: tokio::time::Instant,
 }

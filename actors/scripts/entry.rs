@@ -42,21 +42,21 @@ impl fmt::Debug for Scripts {
 
 #[cfg_attr(not(feature = "scripts"), allow(unused_variables))]
 impl Scripts {
-    /// `incarnation` is that of the node. A simulated node takes it for the time of day at which it started. `starter`
+    /// `time_of_start` is in milliseconds since 1970, and a simulated node counts its time of day from it. `starter`
     /// starts the processes of engines; without one they run on threads.
     pub(crate) fn new(
         me: NodeAddr,
         settings: ScriptSettings,
         seed: [u8; 32],
         clock: Clock,
-        incarnation: u64,
+        time_of_start: u64,
         starter: Option<Rc<dyn EngineStarter>>,
     ) -> Scripts {
         let directory = Directory::new(settings.enabled);
         Scripts {
             #[cfg(feature = "scripts")]
             runner: settings.enabled.then(|| {
-                let clock = WallClock::new(clock, incarnation);
+                let clock = WallClock::new(clock, time_of_start);
                 Runner::new(me, settings.clone(), directory.clone(), seed, clock, starter)
             }),
             settings,

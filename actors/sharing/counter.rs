@@ -5,7 +5,7 @@ use std::sync::Arc;
 use chinwag_protocol::{call::CallError, value::Text};
 
 use super::place::Place;
-use crate::{cluster::hub::Values, handle::Group, outbound::hubs::values};
+use crate::{cluster::hub::Values, handle::Group};
 
 /// A counter of a group, on which all members converge. Returned by [`Group::counter`]. What a node has added stays when the node is gone.
 ///
@@ -36,12 +36,26 @@ impl Counter {
     /// As [`Map::set`](super::Map::set), and `BadArgument` if the sum would overflow.
     pub fn add(&self, amount: i64) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
         let place = self.0.clone();
-        async move {
-            values::write(&place.caller, place.hub()?, |replica, now, time_of_day| {
-                replica.add(now, time_of_day, &place.name, amount)
-            })
-            .await
-        }
+        async move { place.write(|replica, now, time_of_day| replica.add(now, time_of_day, &place.name, amount)).await }
+    }
+
+    /// Returns the same counter, whose writes succeed as those of [`Map::replicated`](super::Map::replicated) do.
+    #[must_use]
+    pub fn replicated(&self) -> Counter {
+        Counter(self.0.replicated())
+    }
+
+    /// Returns whether the sum includes what the members had added when this node came.
+    pub fn has_caught_up(&self) -> bool {
+        self.0.has_caught_up()
+    }
+
+    /// Waits until it does, within the handle's deadline.
+    ///
+    /// # Errors
+    /// As [`Map::caught_up`](super::Map::caught_up).
+    pub async fn caught_up(&self) -> Result<(), CallError> {
+        self.0.caught_up().await
     }
 
     /// Returns the sum, as far as this node knows it. This asks no other node.

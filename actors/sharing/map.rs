@@ -6,20 +6,24 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     packed::Packed,
     value::{Text, Value},
-    values::Saved,
+    values::{Entry, Key, Replica, Saved},
     watcher::Difference,
 };
 use futures_util::Stream;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::place::{Place, event};
+use super::place::{Place, catching_up, event};
 use crate::{cluster::hub::Values, handle::Group, outbound::hubs::values};
+
+/// How long `synced` waits for silent members.
+const SYNCING: Duration = Duration::from_secs(2);
 
 /// A map of a group, of which every member has a copy. Returned by [`Group::map`].
 ///
@@ -62,11 +66,40 @@ impl Group {
 
 impl Place<Values> {
     pub(super) fn of_values(group: &Group, name: Text) -> Arc<Place<Values>> {
-        Place::new(group, name, |doors, gid| values::hub(doors, gid, Saved::default()))
+        let place = Place::new(group, name, |doors, gid| values::hub(doors, gid, Saved::default()));
+        place.hub().into_iter().for_each(|hub| hub.with(|values| values.is_used = true));
+        place
+    }
+
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.hub().is_ok_and(|hub| hub.with(|values| values.member_since.is_some() && values.schedule.has_caught_up()))
+    }
+
+    pub(super) async fn caught_up(&self) -> Result<(), CallError> {
+        let hub = self.hub()?;
+        let end = hub.now() + self.caller.doors().clock.until(self.caller.time_limit().instant());
+        self.joined_hub().await?;
+        hub.until(|values, now| match values.schedule.has_caught_up() {
+            false if now >= end => Err(catching_up(&self.caller, &format_args!("the values of {}", hub.gid))),
+            has_caught_up => Ok(has_caught_up.then_some(())),
+        })
+        .await
+    }
+
+    /// Makes a write, as [`values::write`] does.
+    pub(super) async fn write(
+        &self,
+        write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
+    ) -> Result<(), CallError> {
+        values::write(&self.caller, (self.hub()?, self.is_replicated), write).await
     }
 
     pub(super) async fn synced(&self) -> Result<(), CallError> {
-        self.joined_hub().await?.until(|values, _| Ok(values.schedule.has_caught_up().then_some(()))).await
+        let is_over = |values: &Values, now: Duration| {
+            let has_waited = values.member_since.is_none_or(|since| now.saturating_sub(since) >= SYNCING);
+            values.schedule.has_caught_up() || !values.schedule.has_had_company() || has_waited
+        };
+        self.joined_hub().await?.until(|values, now| Ok(is_over(values, now).then_some(()))).await
     }
 
     fn write_key(&self, key: &impl Serialize) -> Result<Text, CallError> {
@@ -115,13 +148,19 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V>
         value: Result<Option<Packed>, CallError>,
     ) -> Result<(), CallError> {
         let (key, value) = (key?, value?);
-        values::write(&place.caller, place.hub()?, |replica, now, time_of_day| {
-            replica.set(now, time_of_day, &place.name, key, value)
-        })
-        .await
+        place.write(|replica, now, time_of_day| replica.set(now, time_of_day, &place.name, key, value)).await
     }
 
-    /// Returns the value of a key. This asks no other node; see [`synced`](Map::synced).
+    /// Returns the same map, whose writes succeed only once another member holds them that is not draining. Such a write outlives this
+    /// node. It fails with [`ErrorKind::Unreachable`] if there is no such member, and with [`ErrorKind::DeadlineExceeded`] if none answers
+    /// within the handle's deadline. If the error says that it was [performed](CallError::performed), this node has the value, and spreads
+    /// it when it can.
+    #[must_use]
+    pub fn replicated(&self) -> Map<K, V> {
+        Map(self.0.replicated(), PhantomData)
+    }
+
+    /// Returns the value of a key, as this node has it. `None` means "absent" only once it has [caught up](Map::caught_up).
     ///
     /// # Errors
     /// [`ErrorKind::BadArgument`] if the value is no `V`.
@@ -150,8 +189,20 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V>
         MapChanges(self.clone(), id)
     }
 
-    /// Waits until this node has caught up with the members. Call this once after the start: until then, reads can miss keys. It gives up
-    /// on members that stay silent for two seconds.
+    /// Returns whether this node has what the members had when it came. Until then, a missing key is unknown, and not absent.
+    pub fn has_caught_up(&self) -> bool {
+        self.0.has_caught_up()
+    }
+
+    /// Waits until this node [has caught up](Map::has_caught_up), within the handle's deadline.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Busy`] if it has not by then, [`ErrorKind::UnknownGroup`] if it is no member of the group, and [`ErrorKind::Stopping`].
+    pub async fn caught_up(&self) -> Result<(), CallError> {
+        self.0.caught_up().await
+    }
+
+    /// Waits as [`caught_up`](Map::caught_up) does, but gives up without an error on seeds or members that stay silent for two seconds.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, and [`ErrorKind::Stopping`].

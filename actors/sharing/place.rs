@@ -23,6 +23,8 @@ use crate::{
 pub(super) struct Place<M> {
     pub caller: Caller,
     pub name: Text,
+    /// Whether writes wait until another member holds them.
+    pub is_replicated: bool,
     /// An error if the name of the group is not valid.
     hub: Result<Arc<Hub<M>>, CallError>,
 }
@@ -42,7 +44,16 @@ impl<M> fmt::Debug for Place<M> {
 impl<M: Machine> Place<M> {
     pub(super) fn new(group: &Group, name: Text, hub: impl FnOnce(&Arc<Doors>, &Gid) -> Arc<Hub<M>>) -> Arc<Place<M>> {
         let caller = group.caller().clone();
-        Arc::new(Place { hub: group.gid().map(|gid| hub(caller.doors(), gid)), caller, name })
+        Arc::new(Place { hub: group.gid().map(|gid| hub(caller.doors(), gid)), caller, name, is_replicated: false })
+    }
+
+    pub(super) fn replicated(&self) -> Arc<Place<M>> {
+        Arc::new(Place {
+            caller: self.caller.clone(),
+            name: self.name.clone(),
+            is_replicated: true,
+            hub: self.hub.clone(),
+        })
     }
 
     pub(super) fn hub(&self) -> Result<&Arc<Hub<M>>, CallError> {
@@ -83,6 +94,15 @@ impl Drop for InTopic {
             hub.remove(self.id, |topics| topics.remove(&self.place.name, self.id));
         }
     }
+}
+
+/// Returns the error for a read whose answer the node does not know yet.
+pub(super) fn catching_up(caller: &Caller, what: &dyn fmt::Display) -> CallError {
+    let me = &caller.doors().me;
+    let why = format!(
+        "{me} does not know {what} yet, because it is catching up; try again, or ask `chinwag doctor` what it waits for"
+    );
+    CallError::new(ErrorKind::Busy, why)
 }
 
 /// Returns an event as JavaScript and server-sent events have it.

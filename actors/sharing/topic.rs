@@ -5,12 +5,12 @@ use std::{fmt, marker::PhantomData, sync::Arc};
 use actix::{Message, Recipient};
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
-use chinwag_protocol::{call::CallError, topics::Topics, value::Text};
+use chinwag_protocol::{call::CallError, lifecycle::Phase, topics::Topics, value::Text};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::task::coop::consume_budget;
 
 use super::{
-    place::Place,
+    place::{Place, catching_up},
     presence::{PresenceChanges, Present, Tracked},
     subscription::{Gap, Messages, Subscription},
 };
@@ -152,6 +152,21 @@ impl<M> Topic<M> {
     /// Returns the joins and leaves as a stream, which begins with a join for each entry that there is.
     pub fn changes<S: DeserializeOwned>(&self) -> PresenceChanges<S> {
         PresenceChanges::new(self.0.clone())
+    }
+
+    /// Waits until this node knows who the members are, within the handle's deadline, and then does what [`synced`](Topic::synced) does.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Busy`] if the node is still starting by then, and those of `synced`.
+    pub async fn caught_up(&self) -> Result<(), CallError> {
+        let (caller, hub) = (&self.0.caller, self.0.hub()?);
+        let end = hub.now() + caller.doors().clock.until(caller.time_limit().instant());
+        hub.until(|_, now| match caller.doors().phase() {
+            Phase::Starting if now >= end => Err(catching_up(caller, &format_args!("who is in {}", self.0))),
+            phase => Ok((phase != Phase::Starting).then_some(())),
+        })
+        .await?;
+        self.synced().await
     }
 
     /// Waits until this node has the entries of every member that answers. Only a node that has just started may lack some.

@@ -182,10 +182,11 @@ impl Doors {
         self.routes.deliver(Dispatch(source, Request::new(call, self.clock))).await?
     }
 
-    /// Checks that the node is not stopping, unless the call belongs to work that it has begun, or to gossip or membership.
+    /// Checks that the node is not stopping, unless the call belongs to work that it has begun, or to gossip, membership or a
+    /// hand-over.
     pub(crate) fn check_admits(&self, source: Source, call: &Call) -> Result<(), CallError> {
         let is_new = matches!(source, Source::Server | Source::Handle);
-        if is_new && self.is_stopping() && !call.is_protocol() { Err(stopping(call)) } else { Ok(()) }
+        if is_new && self.is_stopping() && !call.outlasts_calls() { Err(stopping(call)) } else { Ok(()) }
     }
 
     /// Passes a request of a peer to gossip or membership, whose state machines bound these requests themselves.

@@ -164,6 +164,14 @@ impl Outboxes {
         outbox.marks.back().map(|(.., mark)| mark.clone())
     }
 
+    /// Returns the same for every outbox of the actors of a node.
+    pub(crate) fn marks_of(&self, node: &NodeAddr) -> Vec<Mark> {
+        let first = Key::of_node(node, Text::default());
+        let is_of_node = |key: &&Key| key.port == first.port && key.place == first.place;
+        let keys: Vec<Key> = self.lock().range(&first..).map(|(key, _)| key).take_while(is_of_node).cloned().collect();
+        keys.iter().filter_map(|key| self.mark(key)).collect()
+    }
+
     /// Returns the next step, after the last batch has been sent. Removes the outbox and returns `None` if it is empty.
     pub(crate) fn next(&self, key: &Key) -> Option<Next> {
         let mut boxes = self.lock();

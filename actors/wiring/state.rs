@@ -70,6 +70,8 @@ pub(crate) struct NodeState {
     pub founded: RefCell<Vec<Gid>>,
     pub clock: Clock,
     pub wall_clock: WallClock,
+    /// The time of day at the start, in milliseconds since 1970. The life can be later, if a former process had a fast clock.
+    pub time_of_start: u64,
     /// The real time at which the node started.
     pub started: Instant,
     /// The number of calls served.
@@ -99,8 +101,11 @@ impl NodeState {
         let Given { transport, launcher, engines, heap, about, load, incarnation, reachable, groups, .. } = given;
         let (founded, group_services) = (given.founded, given.group_services);
         let (returning, saving, permanent) = (given.returning, given.saving, RefCell::new(given.permanent));
+        let wall_clock =
+            given.time_of_day.map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given);
+        let time_of_start = wall_clock.read() / 1_000;
         NodeState {
-            scripts: Scripts::new(me.clone(), settings.scripts.clone(), seed, clock, incarnation, engines),
+            scripts: Scripts::new(me.clone(), settings.scripts.clone(), seed, clock, time_of_start, engines),
             nid: me.key(),
             groups: GroupMap { map: RefCell::new(groups), changes: Arc::default() },
             me,
@@ -125,9 +130,8 @@ impl NodeState {
             life: Cell::new(incarnation),
             founded: RefCell::new(founded),
             clock,
-            wall_clock: given
-                .time_of_day
-                .map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given),
+            wall_clock,
+            time_of_start,
             started: Instant::now(),
             chance: RefCell::new(Chance::from_seed(seed)),
             settings,

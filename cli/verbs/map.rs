@@ -1,6 +1,6 @@
 //! `chinwag map` and `chinwag counter`: the values that the members of a group share.
 
-use chinwag::{Call, Gid, Value};
+use chinwag::{Call, Gid, Value, protocol::value::Object};
 use clap::{Args, Subcommand};
 
 use super::following::{follow, json, text};
@@ -30,6 +30,20 @@ struct Which {
     connect: ConnectArgs,
 }
 
+#[derive(Debug, Args)]
+struct Write {
+    /// Fail unless another member has the write, so that it outlives the node
+    #[arg(long)]
+    replicated: bool,
+}
+
+impl Write {
+    /// Returns the last argument of the call, if it has one.
+    fn options(&self) -> Vec<Value> {
+        Vec::from_iter(self.replicated.then(|| Value::Object(Object::from_iter([("replicated", true)]))))
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum MapVerb {
     /// Set a key on all members
@@ -42,6 +56,8 @@ enum MapVerb {
         /// Value, as an argument of `chinwag call`
         #[arg(allow_negative_numbers = true)]
         value: String,
+        #[command(flatten)]
+        write: Write,
     },
     /// Print the value of a key; fails if there is none
     #[command(after_help = "Examples:\n  chinwag map get shop flags dark-mode")]
@@ -58,6 +74,8 @@ enum MapVerb {
         which: Which,
         /// Key
         key: String,
+        #[command(flatten)]
+        write: Write,
     },
     /// Print all entries
     #[command(after_help = "Examples:\n  chinwag map ls shop flags")]
@@ -75,9 +93,11 @@ enum MapVerb {
 
 pub(super) async fn run(args: MapArgs) -> Result<(), Failure> {
     let (Which { gid, map, connect }, method, given) = match args.verb {
-        MapVerb::Set { which, key, value } => (which, "set", [vec![key.into()], arguments(&[value])?].concat()),
+        MapVerb::Set { which, key, value, write } => {
+            (which, "set", [vec![key.into()], arguments(&[value])?, write.options()].concat())
+        }
         MapVerb::Get { which, key } => (which, "get", vec![key.into()]),
-        MapVerb::Rem { which, key } => (which, "remove", vec![key.into()]),
+        MapVerb::Rem { which, key, write } => (which, "remove", [vec![key.into()], write.options()].concat()),
         MapVerb::Ls(which) => (which, "entries", Vec::new()),
         MapVerb::Watch { which, count } => return watch(which, count).await,
     };
@@ -113,11 +133,20 @@ pub(crate) struct CounterArgs {
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     add: Option<i32>,
     #[command(flatten)]
+    write: Write,
+    #[command(flatten)]
     connect: ConnectArgs,
 }
 
-pub(super) async fn count(CounterArgs { gid, counter, add, connect }: CounterArgs) -> Result<(), Failure> {
-    let (is_json, given) = (connect.json, [counter.into()].into_iter().chain(add.map(Value::from)).collect());
+pub(super) async fn count(CounterArgs { gid, counter, add, write, connect }: CounterArgs) -> Result<(), Failure> {
+    let (is_json, given) = (
+        connect.json,
+        [counter.into()]
+            .into_iter()
+            .chain(add.map(Value::from))
+            .chain(add.iter().flat_map(|_| write.options()))
+            .collect(),
+    );
     let sum = Client::new(connect)?
         .call(Call::new(gid, "counters", if add.is_some() { "add" } else { "get" }, given))
         .await?;

@@ -1,13 +1,14 @@
 //! `chinwag stop` and `chinwag drain`: end a node, and wait until it has ended.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use chinwag::{Call, ErrorKind, Gid};
+use chinwag::{Call, ErrorKind, Gid, Value, protocol::value::Object};
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     client::{Client, ConnectArgs, Failure, print},
+    escape::plain,
     listing::print_json,
     waiting::waiting,
 };
@@ -15,15 +16,15 @@ use crate::{
 /// How often the node is asked whether it still answers.
 const POLL: Duration = Duration::from_millis(20);
 
-/// How long a node may take beyond the timeout of the call: it finishes its work within 6 s, and says farewell.
+/// How long a node may take beyond the timeout of the call: it drains within 8.5 s, and says farewell.
 const WORK: Duration = Duration::from_secs(10);
 
 /// The examples of `chinwag drain`.
 pub(super) const DRAIN: &str = "Examples:
   chinwag drain --connect 10.0.0.2:8080 --secret-file town.key
 
-Others send their messages elsewhere from then on, so that none is lost. The command returns once the node has ended. A node that other \
-machines reach takes this from them only with --remote-stop; otherwise send its process SIGTERM, which does the same.";
+Others send their messages elsewhere from then on, so that none is lost. The command returns once the node has ended, and lists \
+what it could not hand over. A node that other machines reach takes this from them only with --remote-stop; otherwise send its process SIGTERM, which does the same.";
 
 /// The examples of `chinwag stop`.
 pub(super) const STOP: &str = "Examples:
@@ -53,9 +54,17 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
         End::Drain => ("drain", "drains"),
         End::Stop => ("stop", "stops"),
     };
-    client.ask("status", method, Vec::new()).await?;
     let _shown = waiting(format!("{} {doing}", client.node));
     let until = Instant::now() + client.timeout + WORK;
+    let options = Value::Object(Object::from_iter([("wait", true)]));
+    let call = Call::new(Gid::local(), "status", method, vec![options]);
+    let answer =
+        match client.try_call(call, client.timeout + if let End::Drain = end { WORK } else { Duration::ZERO }).await {
+            Ok(answer) => answer.into_value(),
+            Err(why) => return Err(client.failure(&why).await),
+        };
+    let kept = answer.get("notHandedOver").and_then(Value::as_object).into_iter().flat_map(Object::iter);
+    let kept: BTreeMap<_, _> = kept.map(|(part, what)| (part.to_string(), what.as_str().unwrap_or_default())).collect();
     let probe = || Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
     // a node that is stopping still answers
     while !matches!(client.try_call(probe(), client.timeout).await, Err(why) if why.kind == ErrorKind::Unreachable) {
@@ -65,7 +74,11 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
         sleep(POLL).await;
     }
     match json {
-        true => print_json(&serde_json::json!({"ended": client.node.to_string()})),
-        false => print(&format!("{} has ended", client.node)),
+        true if kept.is_empty() => print_json(&serde_json::json!({"ended": client.node.to_string()})),
+        true => print_json(&serde_json::json!({"ended": client.node.to_string(), "notHandedOver": kept})),
+        false => {
+            let lines = kept.iter().map(|(part, what)| format!("\nnot handed over, {}: {}", plain(part), plain(what)));
+            print(&format!("{} has ended{}", client.node, lines.collect::<String>()))
+        }
     }
 }

@@ -39,6 +39,12 @@ impl Call {
             && PROTOCOL_METHODS.iter().chain(&LATER_METHODS).any(|method| self.method == *method)
     }
 
+    /// Returns whether a node that refuses calls still answers this one. Members need it to take over what the node holds.
+    pub fn outlasts_calls(&self) -> bool {
+        self.is_protocol()
+            || self.gid.is_local() && self.service == "comm" && matches!(&*self.method, "compare" | "drain")
+    }
+
     /// The rights that the call needs, beside those for what its arguments name. `log.read` is a method of the program `chinwag`.
     ///
     /// ```
@@ -50,9 +56,11 @@ impl Call {
     /// ```
     pub fn needs(&self) -> Rights {
         match (self.service.as_str(), self.method.as_str()) {
-            ("keyring", _) | ("comm", "compare" | "feed" | "merge") if self.gid.is_local() => Rights::PROTOCOL,
+            ("keyring", _) | ("comm", "compare" | "drain" | "feed" | "merge") if self.gid.is_local() => {
+                Rights::PROTOCOL
+            }
             ("status", "spawn") => Rights::CALL.or(Rights::SPAWN),
-            ("status", "drain" | "stop") => Rights::CALL.or(Rights::STOP),
+            ("status", "drain" | "ready" | "stop") => Rights::CALL.or(Rights::STOP),
             _ if self.is_protocol() => Rights::PROTOCOL,
             ("status" | "groups" | "routes", "get") | ("gossip", "list") => Rights::READ,
             ("membership", "list") | ("log", "read") | ("comm", "relay") if self.gid.is_local() => Rights::READ,

@@ -109,6 +109,16 @@ impl Task {
     }
 }
 
+/// What a node that drains asks each member to acknowledge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Acknowledgement {
+    /// The member routes nothing further to the node, and its earlier one-way messages have arrived.
+    Announced,
+    /// The calls that the member has routed to the node have their answers.
+    Answered,
+}
+
 /// What happens to a node.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -165,14 +175,14 @@ pub struct Lifecycle {
     running: BTreeMap<Task, String>,
     departure: Option<Departure>,
     kept: BTreeMap<String, String>,
-    is_overridden: bool,
+    overrides: u64,
 }
 
 impl Lifecycle {
     /// Returns the lifecycle of a node with these parts, which then needs [`Input::Start`].
     pub fn new(parts: Vec<Text>) -> Lifecycle {
         let (running, kept) = Default::default();
-        Lifecycle { phase: Phase::Starting, parts, running, departure: None, kept, is_overridden: false }
+        Lifecycle { phase: Phase::Starting, parts, running, departure: None, kept, overrides: 0 }
     }
 
     /// Returns the phase.
@@ -185,9 +195,9 @@ impl Lifecycle {
         self.parts.iter().any(|part| **part == *name)
     }
 
-    /// Returns whether an operator has declared the node ready since its start.
-    pub fn is_overridden(&self) -> bool {
-        self.is_overridden
+    /// Returns how often an operator has declared the node ready. That also ends the waits in groups that it has entered since its start.
+    pub fn overrides(&self) -> u64 {
+        self.overrides
     }
 
     /// Returns whether the node has finished handing over, after it was told to leave, to drain or to stop.
@@ -214,7 +224,6 @@ impl Lifecycle {
             (_, Input::End) => self.enter(Ended, &mut out),
             (Starting | Left, Input::Start) => {
                 self.enter(Starting, &mut out);
-                self.is_overridden = false;
                 self.run(Task::Join, &mut out);
             }
             (phase, Input::Add(part)) => {
@@ -228,9 +237,9 @@ impl Lifecycle {
                 drop(self.running.get_mut(&task).map(|said| std::mem::replace(said, text)))
             }
             (_, Input::Done(task, failure)) => self.done(task, failure, &mut out),
-            (Starting | CatchingUp, Input::Override) => {
+            (Starting | CatchingUp | Ready, Input::Override) => {
                 self.enter(Ready, &mut out);
-                self.is_overridden = true;
+                self.overrides += 1;
             }
             (Starting | CatchingUp | Ready, Input::Leave) => {
                 self.depart(Left, now, LEAVE_TIME, &mut out);

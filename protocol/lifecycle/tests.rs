@@ -71,9 +71,9 @@ fn a_node_is_ready_once_it_has_joined_and_every_part_has_caught_up() {
     node.give(Input::Add("c".into()));
     assert_eq!(node.machine.phase(), Phase::CatchingUp);
     node.give(Input::Done(Task::CatchUp("c".into()), Some("a restart".to_owned())));
-    assert_eq!((node.machine.phase(), node.machine.is_overridden()), (Phase::CatchingUp, false));
+    assert_eq!((node.machine.phase(), node.machine.overrides()), (Phase::CatchingUp, 0));
     node.give(Input::Override);
-    assert_eq!((node.machine.phase(), node.machine.is_overridden()), (Phase::Ready, true));
+    assert_eq!((node.machine.phase(), node.machine.overrides()), (Phase::Ready, 1));
 }
 
 #[test]

@@ -91,8 +91,22 @@ impl Feed {
 
     /// Returns whether nobody waits for the member any more, if the wait may take this long.
     pub(super) fn is_left_behind(&self, now: Duration, patience: Duration) -> bool {
-        matches!(self.failure, Some(Failure::Gone | Failure::Unable))
-            || self.silent_since.is_some_and(|since| now.saturating_sub(since) >= patience)
+        matches!(self.failure, Some(Failure::Gone | Failure::Unable)) || self.is_silent(now, patience)
+    }
+
+    /// Returns whether the member has taken no batch for this long.
+    pub(super) fn is_silent(&self, now: Duration, time: Duration) -> bool {
+        self.silent_since.is_some_and(|since| now.saturating_sub(since) >= time)
+    }
+
+    /// Returns the topics on which the member has yet to take messages or gaps.
+    pub(super) fn topics(&self) -> BTreeSet<&Text> {
+        let unanswered = self.open.iter().flat_map(|open| &open.unanswered).flat_map(|batch| batch.items.iter());
+        let topics = unanswered.chain(&self.queue).filter_map(|item| match item {
+            Item::Message(topic, _) | Item::Gap(topic, _) => Some(topic),
+            _ => None,
+        });
+        topics.chain(self.lost.keys()).collect()
     }
 
     pub(super) fn has_confirmed(&self, version: u64) -> bool {

@@ -37,7 +37,7 @@ pub const MOST_STATE_BYTES: usize = 64 << 10;
 /// The most changes that are kept for a feed. One that is further behind begins again. This is twice the most statements.
 const MOST_CHANGES: u64 = 2 * (MOST_STATED_BYTES / ITEM_BYTES) as u64;
 
-/// How often a node with statements contacts the next member, in case that was restarted unnoticed. A guess.
+/// How often a node with statements contacts the next member, in case that was restarted unnoticed or cannot reach this node. A guess.
 const ROUND: Duration = Duration::from_secs(5);
 
 /// The number of bits in which a node remembers the topics that it has published on. Two topics with one bit can cause a needless gap.
@@ -163,6 +163,10 @@ impl Topics {
         let was_member = self.is_member;
         self.is_member = members.remove(&self.me);
         members.retain(|_| self.is_member);
+        if was_member && !self.is_member {
+            self.leave();
+            self.is_ending = false;
+        }
         for gone in self.peers.keys().filter(|peer| !members.contains(peer)).copied().collect::<Vec<_>>() {
             self.forget(now, gone, true);
             self.peers.remove(&gone);
@@ -403,6 +407,37 @@ impl Topics {
         }
     }
 
+    /// Does the same for a node that leaves the group and runs on. Its subscribers get a gap, because they hear nothing more.
+    pub fn leave(&mut self) {
+        if !self.is_ending {
+            for topic in self.directory.topics.values() {
+                self.queues.push_gap(&topic.subscribers, Gap { publisher: None, missed: None });
+            }
+        }
+        self.end();
+    }
+
+    /// Iterates over the members that may still run, and have yet to take messages.
+    pub fn behind(&self) -> impl Iterator<Item = &Nid> {
+        let is_behind =
+            |peer: &Peer| !peer.feed.is_left_behind(Duration::ZERO, Duration::MAX) && !peer.feed.topics().is_empty();
+        self.peers.iter().filter(move |(_, peer)| is_behind(peer)).map(|(member, _)| member)
+    }
+
+    /// Returns the topics whose messages do not get through to a member. The answers to its own requests name them, for
+    /// [`cut_off`](Topics::cut_off).
+    pub fn undelivered(&self, now: Duration, member: &Nid) -> Vec<Text> {
+        let feed = self.peers.get(member).map(|peer| &peer.feed).filter(|feed| feed.is_silent(now, PATIENCE));
+        feed.into_iter().flat_map(Feed::topics).take(receiving::MOST_NAMED).cloned().collect()
+    }
+
+    /// Gives the subscribers of these topics a gap, because a member says that its messages do not get through.
+    pub fn cut_off(&mut self, member: Nid, topics: &[Text]) {
+        for topic in topics.iter().filter_map(|name| self.directory.topics.get(name)) {
+            self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(member), missed: None });
+        }
+    }
+
     /// Returns whether every member that answers has taken all messages.
     pub fn is_flushed(&self, now: Duration) -> bool {
         self.peers.values().all(|peer| !peer.feed.has_messages() || peer.feed.is_left_behind(now, PATIENCE))
@@ -411,13 +446,14 @@ impl Topics {
     /// Returns the requests to make now, and when to call this again at the latest.
     pub fn requests(&mut self, now: Duration) -> (Vec<Sending>, Option<Duration>) {
         let (version, has_statements) = (self.directory.version, self.directory.has_statements());
-        if has_statements && now >= self.round.1 + ROUND {
+        let round = ROUND.min(self.config.stall_time / 2).max(ROUND / 10);
+        if has_statements && now >= self.round.1 + round {
             let next = self.peers.keys().find(|peer| Some(**peer) > self.round.0).or(self.peers.keys().next()).copied();
             next.iter().for_each(|member| self.contact(member));
             self.round = (next, now);
         }
         let (mut requests, mut wake, mut oldest) =
-            (Vec::new(), has_statements.then_some(self.round.1 + ROUND), version);
+            (Vec::new(), has_statements.then_some(self.round.1 + round), version);
         for (member, peer) in &mut self.peers {
             if peer.feed.sent().is_some_and(|sent| version - sent > MOST_CHANGES) {
                 peer.feed.reopen();

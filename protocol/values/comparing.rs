@@ -23,6 +23,26 @@ const MOST_DOTS: usize = 1 << 16;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Question(Asked);
 
+impl Question {
+    /// Returns the question whose answer [covers](Answer::covers) all dots that the peer has seen. It shows the peer a difference, so the
+    /// peer then pulls from the node that has asked.
+    pub fn everything() -> Question {
+        Question(Asked::Summary(u64::MAX, [0; SEEN_PARTS]))
+    }
+}
+
+/// Why a member asks. It follows the question on the wire, where earlier releases ignore it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// It pulls what it lacks.
+    Compare,
+    /// It also waits for the peer to catch up, which the peer has to do even if it does not use values.
+    Follow,
+    /// It waits until the peer has its values.
+    HandOver,
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Asked {
     /// The hash of all entries, and those of the seen dots.
@@ -107,6 +127,11 @@ impl Answer {
     /// Returns whether the replicas have been found to differ.
     pub fn shows_difference(&self) -> bool {
         matches!(self.told, Told::Summary(..))
+    }
+
+    /// Returns whether the answer to [`Question::everything`] shows that the peer has these writes, or what has replaced them.
+    pub fn covers(&self, writes: &Seen) -> bool {
+        matches!(&self.told, Told::Summary(seen, _) if seen.covers(writes))
     }
 }
 

@@ -15,7 +15,8 @@
 //! A has now seen all that B had seen at first
 //! ```
 //!
-//! Of two writes to a key, the one with the later stamp wins. A stamp is the time of day, and later than any stamp that its node has seen.
+//! Of two writes to a key, the one with the later stamp wins. A stamp is the time of day, and later than that of the entry which the write
+//! replaces on its node. A wrong clock therefore affects only the keys that it writes.
 //! A counter has one entry for each writer, with the sum of what that has added.
 //!
 //! # What is not here
@@ -25,13 +26,15 @@
 mod comparing;
 mod replica;
 mod schedule;
+mod search;
 mod seen;
 #[cfg(test)]
 mod tests;
 
 pub use self::{
-    comparing::{Answer, Comparison, Question, Step},
+    comparing::{Answer, Comparison, Purpose, Question, Step},
     replica::{Entry, Key, MOST_BYTES, MOST_KEY_BYTES, MOST_VALUE_BYTES, Replica, Saved, Slot, Unsaved, ValueFigures},
     schedule::Schedule,
+    search::Outcome,
     seen::{Dot, Ranges, Seen},
 };

@@ -126,8 +126,8 @@ pub struct ValueFigures {
 pub struct Replica {
     pub(super) writer: u64,
     written: u64,
-    /// The latest stamp that the replica has seen.
-    latest: u64,
+    /// The latest stamp among the dropped entries of each bucket. Other members may still hold these, and a write has to replace them.
+    dropped: BTreeMap<u16, u64>,
     pub(super) buckets: BTreeMap<u16, Bucket>,
     /// Contains the dot of every entry.
     pub(super) seen: Seen,
@@ -147,7 +147,7 @@ impl Replica {
         let mut replica = Replica {
             writer,
             written: 0,
-            latest: 0,
+            dropped: BTreeMap::new(),
             buckets,
             seen,
             watchers,
@@ -167,6 +167,7 @@ impl Replica {
     /// Drops everything, because the group was deleted, and goes on as another writer.
     pub fn clear(&mut self, writer: u64) {
         self.drop_if(None, |_, _| true);
+        self.dropped.clear();
         (self.writer, self.written, self.seen) = (writer, 0, Seen::default());
         self.unsaved.iter_mut().for_each(|unsaved| *unsaved = Unsaved { is_cleared: true, ..Unsaved::default() });
     }
@@ -276,11 +277,20 @@ impl Replica {
         check_length("the name", key.0.len(), MOST_KEY_BYTES)?;
         check_length("the value", value.bytes().len(), MOST_VALUE_BYTES)?;
         let dot = Dot { writer: self.writer, number: self.written + 1 };
-        let entry = Entry { dot, stamp: time_of_day.max(self.latest.saturating_add(1)), value };
+        let entry = Entry { dot, stamp: time_of_day.max(self.earliest_stamp(now, &key)), value };
         self.check_room(&key, &entry, MOST_BYTES)?;
         (self.written, self.figures.writes) = (dot.number, self.figures.writes + 1);
         self.apply(now, key.clone(), entry.clone());
         Ok((key, entry))
+    }
+
+    /// Returns the earliest stamp that replaces the entry of a key. If that is ahead of the clock, writes that do not see each other are still
+    /// ordered by their time, because this rises with the age of the entry. It rises at half the rate, so that the clock catches up.
+    fn earliest_stamp(&self, now: Duration, key: &Key) -> u64 {
+        let held = self.buckets.get(&key.bucket()).and_then(|bucket| bucket.entries.get(key));
+        let held =
+            held.map(|(entry, came)| entry.stamp.saturating_add(now.saturating_sub(*came).as_micros() as u64 / 2));
+        held.max(self.dropped.get(&key.bucket()).copied()).map_or(0, |stamp| stamp.saturating_add(1))
     }
 
     fn check_room(&self, key: &Key, entry: &Entry, most: usize) -> Result<(), CallError> {
@@ -308,7 +318,6 @@ impl Replica {
 
     fn apply(&mut self, now: Duration, key: Key, entry: Entry) {
         self.see_range(entry.dot.writer, entry.dot.number, entry.dot.number);
-        self.latest = self.latest.max(entry.stamp);
         if self.entry(&key).is_none_or(|held| (held.stamp, held.dot) < (entry.stamp, entry.dot)) {
             self.replace(key, Some((entry, now)));
         }
@@ -360,15 +369,24 @@ impl Replica {
     pub(super) fn drop_if(&mut self, bucket: Option<u16>, is_dead: impl Fn(&Entry, Duration) -> bool) {
         let buckets = self.buckets.range(bucket.unwrap_or(0)..=bucket.unwrap_or(u16::MAX));
         let dead = buckets.flat_map(|(_, bucket)| &bucket.entries).filter(|(_, (entry, came))| is_dead(entry, *came));
-        for key in dead.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+        for (key, stamp) in dead.map(|(key, (entry, _))| (key.clone(), entry.stamp)).collect::<Vec<_>>() {
+            self.dropped.entry(key.bucket()).and_modify(|latest| *latest = stamp.max(*latest)).or_insert(stamp);
             self.replace(key, None);
         }
     }
 
     /// Drops the removals that came this long ago. Until then, a removal also wins over earlier writes that its replica had not seen.
     pub fn forget_removals(&mut self, now: Duration, age: Duration) {
+        self.forget_past_removals(now, age, u64::MAX);
+    }
+
+    /// Does the same, but keeps the removals whose stamps are ahead of the time of day, so that a wrong stamp raises those of no
+    /// other key.
+    pub fn forget_past_removals(&mut self, now: Duration, age: Duration, time_of_day: u64) {
         if self.figures.removals > 0 {
-            self.drop_if(None, |entry, came| entry.live().is_none() && now.saturating_sub(came) >= age);
+            self.drop_if(None, |entry, came| {
+                entry.live().is_none() && now.saturating_sub(came) >= age && entry.stamp <= time_of_day
+            });
         }
     }
 

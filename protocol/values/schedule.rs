@@ -1,24 +1,24 @@
 //! [`Schedule`]: when a replica compares, and with whom.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
+use super::search::{Outcome, Search};
 use crate::{group::Group, identity::Nid};
 
 /// The pause between two comparisons. It doubles from the first to the second while they find nothing. Both are guesses.
 const PAUSE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(16)];
 
-/// The pause after a failure while the replica is catching up. Members refuse a newcomer until they have heard of it.
-const SOON: Duration = Duration::from_millis(50);
+/// The first pause of a replica that is catching up, and that between two pulls for members that hand over. A guess.
+const SOON: Duration = Duration::from_millis(25);
 
-/// After how many peers that are catching up themselves, or after what time, a replica takes itself for caught up. Both are guesses.
-const MOST_ASKED: usize = 16;
-const LONGEST: Duration = Duration::from_secs(2);
+/// The most comparisons at a time. A guess.
+const AT_ONCE: usize = 32;
 
 /// When a replica compares, and with whom.
 ///
-/// A new replica *catches up*: it asks one member after another until it has met one that has caught up. From then on it compares with
-/// random members, and sooner with one that is known to differ or to be new.
-#[derive(Debug, Default)]
+/// A new replica *catches up*: it asks the members until it has met one that has caught up, or knows that there is none. From then on it
+/// compares with random members, and sooner with one that is known to differ or to be new.
+#[derive(Debug)]
 pub struct Schedule {
     /// When the next comparison is due, and when the last one has ended.
     due: Duration,
@@ -28,28 +28,100 @@ pub struct Schedule {
     last: Option<Nid>,
     /// The next member on the ring.
     successor: Option<Nid>,
-    /// How many peers have been asked while catching up, and since when.
-    asked: usize,
-    began: Option<Duration>,
-    has_caught_up: bool,
+    /// The peers of the comparisons under way, and the one that brings entries while the replica catches up.
+    asking: BTreeSet<Nid>,
+    source: Option<Nid>,
+    /// A member that waits until this replica has its values, and when such a member can be served next.
+    urging: (Option<Nid>, Duration),
+    /// `None` once the replica has caught up.
+    search: Option<Search>,
+    /// Whether the node knows who the members are.
+    is_settled: bool,
+    has_had_company: bool,
+    /// Whether a member has ever shown other values.
+    is_told: bool,
+}
+
+impl Default for Schedule {
+    fn default() -> Schedule {
+        let (due, ended, pause, preferred, last, successor, asking, source, urging) = Default::default();
+        let search = Some(Search::default());
+        Schedule {
+            due,
+            ended,
+            pause,
+            preferred,
+            last,
+            successor,
+            asking,
+            source,
+            urging,
+            search,
+            is_settled: true,
+            has_had_company: false,
+            is_told: false,
+        }
+    }
 }
 
 impl Schedule {
-    /// Returns whether the replica has what the members had when it began, as far as it can tell.
+    /// Returns whether the replica has what the members had when it began.
     pub fn has_caught_up(&self) -> bool {
-        self.has_caught_up
+        self.search.is_none()
+    }
+
+    /// Returns whether the group has had another member.
+    pub fn has_had_company(&self) -> bool {
+        self.has_had_company
+    }
+
+    /// Returns whether a member is known to hold values that this replica has yet to pull.
+    pub fn expects_values(&self) -> bool {
+        self.urging.0.is_some() || self.is_told
+    }
+
+    /// Iterates over the members that keep the replica from catching up.
+    pub fn awaited(&self) -> impl Iterator<Item = &Nid> {
+        let silent = self.search.iter().flat_map(Search::silent).filter(|member| !self.asking.contains(member));
+        silent.chain(&self.asking)
+    }
+
+    /// Notes that the replica has been whole before, as one from a disk has. It catches up with one round of attempts.
+    pub fn resume(&mut self) {
+        (self.search, self.due, self.pause) = (Some(Search::brief()), Duration::ZERO, Duration::ZERO);
+    }
+
+    /// Takes the replica for caught up, because an operator says so.
+    pub fn declare_caught_up(&mut self) {
+        self.search = None;
+    }
+
+    /// Says whether the node knows who the members are. Until it does, only a member that has caught up ends the search. Default: true.
+    pub fn set_settled(&mut self, is_settled: bool) {
+        if !std::mem::replace(&mut self.is_settled, is_settled) && is_settled {
+            self.search.iter_mut().for_each(Search::doubt_answers);
+        }
     }
 
     /// Returns when the next comparison is due.
     pub fn due(&self) -> Duration {
-        self.due
+        let urged = self.urging.0.filter(|member| !self.asking.contains(member)).map(|_| self.urging.1);
+        urged.map_or(self.due, |urged| urged.min(self.due))
     }
 
     /// Notes the members. A newcomer that does not use values yet gets them, because the member before it on the ring compares with it.
     pub fn set_members(&mut self, me: &Nid, members: &Group) {
         let successor = members.around(me).map(|[_, next]| next);
         if std::mem::replace(&mut self.successor, successor) != successor {
-            self.preferred = successor.filter(|_| self.has_caught_up);
+            self.preferred = successor.filter(|_| self.has_caught_up());
+        }
+        // a node that was alone may meet members that are older than it
+        if successor.is_some() && !std::mem::replace(&mut self.has_had_company, true) && self.has_caught_up() {
+            self.resume();
+        }
+        if let Some(search) = &mut self.search {
+            search.retain(members);
+            search.doubt_answers();
         }
         self.hurry();
     }
@@ -57,60 +129,119 @@ impl Schedule {
     /// Notes that a member was restarted.
     pub fn restarted(&mut self, member: Nid) {
         if self.successor == Some(member) {
-            self.differs(member);
+            self.preferred = Some(member);
+            self.hurry();
         }
     }
 
     /// Notes that a member holds other values.
     pub fn differs(&mut self, member: Nid) {
-        self.preferred = Some(member);
+        (self.preferred, self.is_told) = (Some(member), true);
         self.hurry();
+    }
+
+    /// Notes that a member waits until this replica has its values.
+    pub fn urges(&mut self, member: Nid) {
+        self.urging.0 = Some(member);
     }
 
     fn hurry(&mut self) {
         self.pause = Duration::ZERO;
-        self.due = self.due.min(self.ended.map_or(Duration::ZERO, |ended| ended + PAUSE[0]));
+        if self.asking.is_empty() {
+            self.due = self.due.min(self.ended.map_or(Duration::ZERO, |ended| ended + PAUSE[0]));
+        }
     }
 
     /// Begins a comparison, and returns the peer, unless there is none. `draw` is a random number.
     pub fn begin(&mut self, now: Duration, me: &Nid, members: &Group, draw: u64) -> Option<Nid> {
-        self.began.get_or_insert(now);
-        // nothing is due until this one has ended, unless something asks for it meanwhile
-        (self.due, self.ended) = (now + PAUSE[1], None);
-        let after =
-            |member: &Nid| members.around(member).map(|[_, next]| next).filter(|next| next != me).or(self.successor);
-        let random = || {
-            members
-                .member((draw % members.len().max(1) as u64) as usize)
-                .map(|(_, member)| member.nid)
-                .filter(|nid| nid != me)
-        };
-        let in_turn = self.last.filter(|_| !self.has_caught_up).and_then(|last| after(&last));
-        self.last = self
-            .preferred
-            .take()
-            .filter(|member| members.contains(member))
-            .or(in_turn)
-            .or_else(random)
-            .or(self.successor);
-        self.has_caught_up |= self.last.is_none();
-        self.last
+        self.due = self.due.min(now);
+        self.next(now, me, members, draw)
     }
 
-    /// Notes the end of a comparison. `outcome` says whether the replicas differed and whether the peer had caught up, or is `None` after
-    /// a failure.
+    /// Begins a comparison if one is due, and returns the peer. Call this after every other method, until it returns `None`.
+    pub fn next(&mut self, now: Duration, me: &Nid, members: &Group, draw: u64) -> Option<Nid> {
+        self.conclude(members.len().saturating_sub(1));
+        let (is_due, is_free) = (self.due <= now, |member: &Nid| !self.asking.contains(member));
+        let random = members.member((draw % members.len().max(1) as u64) as usize).map(|(_, member)| member.nid);
+        let random = random.filter(|nid| nid != me).or(self.successor);
+        let urging = if self.urging.1 <= now { self.urging.0.take_if(|member| is_free(member)) } else { None };
+        let peer = match (urging.filter(|member| members.contains(member)), &mut self.search) {
+            (Some(member), _) => {
+                self.urging.1 = now + SOON;
+                Some(member)
+            }
+            (None, Some(search)) => {
+                if is_due {
+                    self.pause = (2 * self.pause).clamp(SOON, PAUSE[0]);
+                    self.due = now + self.pause;
+                }
+                let preferred = self.preferred.take().filter(|member| members.contains(member) && is_free(member));
+                match self.source.is_some() || self.asking.len() >= AT_ONCE {
+                    true => None,
+                    false if self.last.is_none() && !search.has_begun() => preferred.or(random),
+                    false => preferred.or_else(|| search.next((me, members), &self.asking, is_due, draw)),
+                }
+            }
+            (None, None) if is_due => {
+                // nothing is due until this one has ended
+                self.due = now + PAUSE[1];
+                let preferred = || self.preferred.take().filter(|member| members.contains(member));
+                self.asking.is_empty().then(preferred).and_then(|preferred| preferred.or(random))
+            }
+            (None, None) => None,
+        }?;
+        self.asking.insert(peer);
+        self.last = Some(peer);
+        Some(peer)
+    }
+
+    /// Returns whether the search has asked this peer before, and so waits for it to catch up.
+    pub fn waits_for(&self, peer: &Nid) -> bool {
+        self.search.as_ref().is_some_and(|search| search.has_asked(peer))
+    }
+
+    /// Notes that a peer has entries to bring. Returns false if the comparison is to be dropped, because another one brings the same.
+    pub fn pulls_from(&mut self, peer: Nid) -> bool {
+        let pulls = self.has_caught_up() || *self.source.get_or_insert(peer) == peer;
+        if !pulls {
+            self.asking.remove(&peer);
+        }
+        pulls
+    }
+
+    /// Notes the end of the last comparison. `outcome` says whether the replicas differed and whether the peer had caught up, or is `None`
+    /// after a failure.
+    #[deprecated(note = "`ended` tells a peer that is gone from one that is silent")]
     pub fn end(&mut self, now: Duration, peers: usize, outcome: Option<(bool, bool)>) {
-        self.asked += usize::from(outcome.is_some());
-        self.has_caught_up |= outcome.is_some_and(|(_, has_caught_up)| has_caught_up)
-            || self.asked >= peers.min(MOST_ASKED)
-            || self.began.is_some_and(|began| now.saturating_sub(began) >= LONGEST);
-        let differed = outcome.is_some_and(|(differed, _)| differed);
-        self.pause = if differed { PAUSE[0] } else { (2 * self.pause).clamp(PAUSE[0], PAUSE[1]) };
-        let pause = match outcome {
-            _ if self.has_caught_up => self.pause,
-            Some(_) => Duration::ZERO,
-            None => SOON,
-        };
-        (self.due, self.ended) = (now + pause, Some(now));
+        let pulled = |(differed, has_caught_up)| Outcome::Pulled { differed, has_caught_up };
+        if let Some(peer) = self.last {
+            self.note(now, peer, outcome.map_or(Outcome::Silent, pulled));
+        }
+        self.conclude(peers);
+    }
+
+    /// Notes the end of the comparison with a peer.
+    pub fn ended(&mut self, now: Duration, peer: Nid, members: &Group, outcome: Outcome) {
+        self.note(now, peer, outcome);
+        self.search.iter_mut().for_each(|search| search.retain(members));
+    }
+
+    fn note(&mut self, now: Duration, peer: Nid, outcome: Outcome) {
+        self.asking.remove(&peer);
+        self.source.take_if(|source| *source == peer);
+        self.search.take_if(|_| matches!(outcome, Outcome::Pulled { has_caught_up: true, .. }));
+        if let Some(search) = &mut self.search {
+            return search.note(peer, outcome);
+        }
+        let is_wanted = self.preferred.is_some() || matches!(outcome, Outcome::Pulled { differed: true, .. });
+        self.pause = if is_wanted { PAUSE[0] } else { (2 * self.pause).clamp(PAUSE[0], PAUSE[1]) };
+        (self.due, self.ended) = (now + self.pause, Some(now));
+    }
+
+    fn conclude(&mut self, peers: usize) {
+        // the last member can have been removed while it is asked
+        if self.is_settled && (peers > 0 || self.asking.is_empty()) {
+            self.search.take_if(|search| search.is_over(peers));
+        }
     }
 }

@@ -32,9 +32,23 @@ pub type Ranges = BTreeMap<u64, u64>;
 pub struct Seen(pub BTreeMap<u64, Ranges>);
 
 impl Seen {
+    /// Returns the set of one dot.
+    pub fn of(Dot { writer, number }: Dot) -> Seen {
+        Seen(BTreeMap::from([(writer, Ranges::from([(number, number)]))]))
+    }
+
+    /// Returns whether this set contains all dots of another.
+    pub(super) fn covers(&self, other: &Seen) -> bool {
+        other.0.iter().all(|(writer, ranges)| ranges.iter().all(|(first, last)| self.has_range(*writer, *first, *last)))
+    }
+
+    fn has_range(&self, writer: u64, first: u64, last: u64) -> bool {
+        let before = self.0.get(&writer).and_then(|ranges| ranges.range(..=first).next_back());
+        before.is_some_and(|(_, to)| *to >= last)
+    }
+
     pub(super) fn contains(&self, dot: Dot) -> bool {
-        let before = self.0.get(&dot.writer).and_then(|ranges| ranges.range(..=dot.number).next_back());
-        before.is_some_and(|(_, last)| *last >= dot.number)
+        self.has_range(dot.writer, dot.number, dot.number)
     }
 
     /// Adds a range. Returns whether that has changed the set.

@@ -7,8 +7,10 @@ use crate::{
     call::ErrorKind,
     durable::{self, Entries, Memory, Recorder},
     envelope::write_answer,
-    identity::Gid,
+    group::Group,
+    identity::{Gid, Nid, NodeAddr},
     packed::Packed,
+    routing::mix,
     value::Text,
 };
 
@@ -64,6 +66,96 @@ fn a_write_after_a_read_wins_although_the_clock_is_behind() {
     set(&mut behind, 5, 0, Some(2));
     pull(&mut ahead, &behind, 9);
     assert_eq!(ahead.get(&map(), &"0".into()), Some(&Packed::new(&2).unwrap()));
+}
+
+#[test]
+fn a_wrong_stamp_raises_no_other_key_and_later_writes_to_its_own_key_still_win() {
+    const SECOND: u64 = 1_000_000;
+    let [mut fast, mut one, mut other] = [1, 2, 3].map(|writer| Replica::new(writer, None));
+    set(&mut fast, 3_600 * SECOND, 0, Some(0));
+    [&mut one, &mut other].into_iter().for_each(|replica| assert!(pull(replica, &fast, 9) > 0));
+    assert_eq!(set(&mut one, SECOND, 1, Some(1)).1.stamp, SECOND);
+
+    let write = |replica: &mut Replica, seconds: u64| {
+        let value = Some(Packed::new(&seconds).unwrap());
+        replica.set(Duration::from_secs(seconds), seconds * SECOND, &map(), "0".into(), value).unwrap().1.stamp
+    };
+    // the two do not see each other, and the earlier one writes more often
+    let earlier = [1, 2, 3].map(|seconds| write(&mut one, seconds));
+    assert!(write(&mut other, 4) > earlier[2]);
+    assert_eq!(write(&mut one, 7_300), 7_300 * SECOND, "the clock has caught up with the key");
+}
+
+#[test]
+fn a_write_wins_over_a_removal_with_a_wrong_stamp_that_others_still_hold() {
+    let [mut fast, mut one] = [1, 2].map(|writer| Replica::new(writer, None));
+    set(&mut fast, 1_000, 0, None);
+    pull(&mut one, &fast, 9);
+    one.forget_past_removals(NOW, Duration::ZERO, 999);
+    assert_eq!(one.figures().removals, 1);
+    one.forget_past_removals(NOW, Duration::ZERO, 1_000);
+    // the clock is set back
+    set(&mut one, 5, 0, Some(1));
+    pull(&mut fast, &one, 9);
+    assert_eq!((one.figures().removals, fast.entries(&map()).len()), (0, 1));
+}
+
+/// Lets the members of a new group catch up all at once. Returns how many questions they have asked, and how many have caught up.
+fn search_together(size: u16, silent: usize) -> (usize, usize) {
+    let members: Group = (1..=size).map(|port| NodeAddr::new("127.0.0.1", port)).collect();
+    let mut schedules: BTreeMap<Nid, Schedule> =
+        members.iter().skip(silent).map(|(_, member)| (member.nid, Schedule::default())).collect();
+    schedules.iter_mut().for_each(|(me, schedule)| schedule.set_members(me, &members));
+    let (mut questions, mut under_way) = (0, Vec::new());
+    for step in 0..1_000 {
+        let now = Duration::from_millis(2 * step);
+        for (me, peer) in std::mem::take(&mut under_way) {
+            let pulled = |peer: &Schedule| Outcome::Pulled { differed: false, has_caught_up: peer.has_caught_up() };
+            let outcome = schedules.get(&peer).map_or(Outcome::Silent, pulled);
+            schedules.get_mut(&me).unwrap().ended(now, peer, &members, outcome);
+        }
+        for (me, schedule) in schedules.iter_mut().filter(|(_, schedule)| !schedule.has_caught_up()) {
+            while let Some(peer) = schedule.next(now, me, &members, mix(questions as u64)) {
+                questions += 1;
+                under_way.push((*me, peer));
+            }
+        }
+    }
+    (questions, schedules.values().filter(|schedule| schedule.has_caught_up()).count())
+}
+
+#[test]
+fn a_new_group_catches_up_with_few_questions_for_each_member_unless_one_is_silent() {
+    for size in [20, 200] {
+        let (questions, caught_up) = search_together(size, 0);
+        assert!(caught_up == usize::from(size) && questions < 8 * caught_up, "{size}: {questions} {caught_up}");
+    }
+    assert_eq!(search_together(20, 1).1, 0, "the silent member may hold values");
+}
+
+#[test]
+fn a_node_that_has_lost_all_members_before_any_answered_has_not_caught_up() {
+    let nodes = [1, 2].map(|port| NodeAddr::new("127.0.0.1", port));
+    let (me, both, alone) = (nodes[0].key(), Group::from_iter(nodes.clone()), Group::from_iter([nodes[0].clone()]));
+    for (outcome, has_caught_up) in [(Outcome::Silent, false), (Outcome::Absent, true)] {
+        let mut schedule = Schedule::default();
+        schedule.set_members(&me, &both);
+        let peer = schedule.next(NOW, &me, &both, 0).unwrap();
+        schedule.set_members(&me, &alone);
+        schedule.ended(NOW, peer, &alone, outcome);
+        assert_eq!((schedule.next(NOW, &me, &alone, 0), schedule.has_caught_up()), (None, has_caught_up));
+    }
+}
+
+#[test]
+fn the_answer_to_everything_covers_the_writes_that_the_peer_has_pulled() {
+    let [mut one, mut other] = [1, 2].map(|writer| Replica::new(writer, None));
+    let first = Seen::of(set(&mut one, 1, 0, Some(0)).1.dot);
+    assert!(!other.answer(Question::everything()).covers(&first));
+    pull(&mut other, &one, 9);
+    set(&mut one, 2, 1, Some(0));
+    let answer = other.answer(Question::everything());
+    assert!(answer.covers(&first) && !answer.covers(one.seen()));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The start of the node that a [`Builder`] describes.
 
-use chinwag_actors::{handle::NodeHandle, offer::AnyOffer};
+use chinwag_actors::handle::NodeHandle;
 use chinwag_protocol::{
     auth::{KeyRole, Keyring},
     identity::NodeAddr,
@@ -13,7 +13,7 @@ use crate::{
     http::kept::Report,
     keys::SecretError,
     node::Node,
-    plan::{enter_groups, offer_all},
+    plan::{ENTRY, Offers, enter_groups},
     serve::{self, Setup, StartError},
 };
 
@@ -69,16 +69,22 @@ impl Builder {
 
     /// Starts a node that calls `report` when a connection that a peer kept open has ended.
     async fn start_with(self, report: Report) -> Result<Node, StartError> {
+        let has_parts = !self.parts.is_empty();
         let (setup, mounted, on_start, offers) = self.setup(report)?;
         let membership = setup.config.settings.membership.clone();
+        let is_alone = membership.seeds.is_empty() && setup.config.data_dir.is_none();
         let node = match mounted {
             Some(me) => guest::start(setup, me).await?,
             None => serve::start(setup).await?,
         };
         enter_groups(node.handle(), &membership).await;
-        if let Err(why) = offer_all(offers, node.handle()).await {
+        if let Err(why) = offers.offer(node.handle()).await {
             node.stop().await;
             return Err(StartError::Offer(why));
+        }
+        if is_alone && !has_parts {
+            // it has nothing to catch up with, unless the members of its former process have found it already
+            let _ = tokio::time::timeout(ENTRY, node.ready()).await;
         }
         if let Some(on_start) = on_start {
             on_start(node.server());
@@ -108,13 +114,15 @@ impl Builder {
             config.tag(&name, value)?;
         }
         let mounted = self.mounted.map(|address| address.parse().map_err(ConfigError::Mounted)).transpose()?;
-        Ok((Setup { config, services, distributed, children, seed, report }, mounted, on_start, offers))
+        let (offers, offering) = Offers::new(offers);
+        let parts = offering.into_iter().chain(self.parts).collect();
+        Ok((Setup { config, services, distributed, parts, children, seed, report }, mounted, on_start, offers))
     }
 }
 
 /// What a node is started with: its settings, the address at which an application serves it, the closure for its server, and the
 /// actors that it offers.
-type Prepared = (Setup, Option<NodeAddr>, Option<OnStart>, Vec<AnyOffer>);
+type Prepared = (Setup, Option<NodeAddr>, Option<OnStart>, Offers);
 
 #[cfg(test)]
 mod tests {

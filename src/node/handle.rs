@@ -1,12 +1,13 @@
 //! The methods of [`NodeHandle`] that a [`Node`] has, too.
 
-use std::{future::Future, time::Duration};
+use std::{collections::BTreeMap, future::Future, time::Duration};
 
 use chinwag_actors::{
     handle::{
         Group, Health, Lasting, LocalComm, LocalGroups, LocalMembership, LocalRoutes, LocalStatus, Member, NodeHandle,
         Tags,
     },
+    lifecycle::Phase,
     local::membership::Events,
     offer::{Accepts, AnyOffer, RemoteMessage, RemoteRecipient},
     script::Script,
@@ -40,6 +41,32 @@ impl Node {
     /// As [`NodeHandle::joined`].
     pub async fn joined(&self) -> Result<(), CallError> {
         self.handle.joined().await
+    }
+
+    /// Waits until the node has joined, and has caught up with its groups. See [`NodeHandle::ready`].
+    ///
+    /// # Errors
+    /// As [`NodeHandle::ready`].
+    pub async fn ready(&self) -> Result<(), CallError> {
+        self.handle.ready().await
+    }
+
+    /// Where the node is in its life. See [`NodeHandle::phase`].
+    pub fn phase(&self) -> Phase {
+        self.handle.phase()
+    }
+
+    /// Returns what the node could not hand over when it drained, stopped or left. See [`NodeHandle::not_handed_over`].
+    pub fn not_handed_over(&self) -> BTreeMap<String, String> {
+        self.handle.not_handed_over()
+    }
+
+    /// Runs a task that ends with the node. See [`NodeHandle::spawn_task`].
+    ///
+    /// # Errors
+    /// As [`NodeHandle::spawn_task`].
+    pub fn spawn_task(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<(), CallError> {
+        self.handle.spawn_task(task)
     }
 
     /// The node's address, which is its identity. See [`NodeHandle::addr`].

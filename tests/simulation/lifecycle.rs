@@ -1,1 +1,325 @@
 //! When a node is ready, and what it hands over when it goes.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use chinwag::{
+    CallError, ErrorKind, Gid, Group, NodeHandle, Part, Performed, Phase, Progress, Value, membership::Settings,
+};
+use chinwag_simulation::{GROUP, Net, Simulation};
+use futures_util::{FutureExt as _, future::join_all};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{
+    sink::{Note, Sink, metrics},
+    support::{kind, object, until},
+    testbed::{Testbed, at, in_virtual_time},
+};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Starts a node in the group `web` with the nodes at these ports as its seeds.
+fn start(testbed: &Testbed, port: u16, life: u64, seeds: &[u16]) -> NodeHandle {
+    let mut membership = Settings::default();
+    membership
+        .seeds
+        .extend(seeds.iter().map(|seed| at(*seed).to_string().parse::<chinwag::membership::Seed>().unwrap()));
+    membership.groups.push(Gid::new("web").unwrap());
+    testbed.start_life(&at(port), life, membership)
+}
+
+/// Starts nodes at the ports from 1 on, of which the first has written a key and added to a counter.
+async fn cluster(testbed: &Testbed, size: u16) -> Vec<NodeHandle> {
+    let nodes: Vec<_> = (1..=size).map(|port| start(testbed, port, 1, &[1, 2])).collect();
+    for node in &nodes {
+        node.ready().await.unwrap();
+        until("all are members", async || node.group("web").members().await.unwrap().len() == nodes.len()).await;
+    }
+    nodes[0].group("web").map::<String, bool>("flags").set("dark", true).await.unwrap();
+    nodes[0].group("web").counter("visits").add(7).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    nodes
+}
+
+/// Reads the key and the counter without waiting.
+fn held(node: &NodeHandle) -> (Option<bool>, i64) {
+    (node.group("web").map::<String, bool>("flags").get("dark").unwrap(), node.group("web").counter("visits").get())
+}
+
+/// Reads the key as a client over HTTP does.
+async fn read(node: &NodeHandle) -> Result<Value, CallError> {
+    node.group("web").known().await?;
+    Ok(node.call(Gid::new("web").unwrap(), "maps", "get", ("flags", "dark")).await?.into_value())
+}
+
+/// Drains a node of a testbed as its program would, and returns how long that took.
+async fn drain(testbed: &Testbed, node: &NodeHandle) -> Duration {
+    let (began, stopped) = (Instant::now(), testbed.stopped().len());
+    node.begin_drain().await.unwrap();
+    until("the drain ends", async || testbed.stopped().len() > stopped).await;
+    node.farewell().await;
+    testbed.crash(node.addr());
+    began.elapsed()
+}
+
+#[test]
+fn values_survive_a_rolling_restart_without_data_folders_that_waits_for_readiness() {
+    in_virtual_time(async |testbed| {
+        let mut nodes = cluster(&testbed, 5).await;
+        for (index, port) in (0..5).zip(1..) {
+            assert!(drain(&testbed, &nodes[index]).await < Duration::from_millis(500), "no pause is waited for");
+            assert_eq!(nodes[index].not_handed_over(), [].into());
+            nodes[index] = start(&testbed, port, 2, &[1, 2]);
+            nodes[index].ready().await.unwrap();
+            assert_eq!(held(&nodes[index]), (Some(true), 7), "node {port} is ready");
+        }
+    });
+}
+
+#[test]
+fn a_silent_member_does_not_keep_a_newcomer_from_the_values_of_the_others() {
+    in_virtual_time(async |testbed| {
+        let _nodes = cluster(&testbed, 3).await;
+        testbed.lose(&at(3), "compare");
+        for port in 10..20 {
+            let (newcomer, began) = (start(&testbed, port, 1, &[1, 2]), Instant::now());
+            assert_eq!(read(&newcomer).await, Ok(true.into()));
+            assert!(began.elapsed() < Duration::from_secs(2));
+            drain(&testbed, &newcomer).await;
+        }
+    });
+}
+
+#[test]
+fn a_read_is_refused_while_all_holders_are_silent_until_an_operator_declares_the_node_ready() {
+    in_virtual_time(async |testbed| {
+        let _nodes = cluster(&testbed, 2).await;
+        [1, 2].iter().for_each(|port| testbed.lose(&at(*port), "compare"));
+        let newcomer = start(&testbed, 3, 1, &[1, 2]);
+        let flags = newcomer.group("web").map::<String, bool>("flags");
+        let refused = read(&newcomer).await.unwrap_err();
+        assert_eq!((&refused.kind, refused.performed()), (&ErrorKind::Busy, Performed::No), "{refused}");
+        let adding = newcomer.call(Gid::new("web").unwrap(), "counters", "add", ("visits", 1)).await;
+        assert_eq!((adding.unwrap_err().performed(), held(&newcomer)), (Performed::No, (None, 0)));
+        // the released wait gives up, and the new one says so
+        assert_eq!((flags.synced().await, kind(flags.caught_up().await)), (Ok(()), ErrorKind::Busy));
+        sleep(MINUTE).await;
+        assert!(!newcomer.health().await.is_ready() && !flags.has_caught_up());
+        assert!(newcomer.waits_for()["values"].contains(&at(1).to_string()), "{:?}", newcomer.waits_for());
+
+        newcomer.declare_ready().await.unwrap();
+        assert_eq!((kind(read(&newcomer).await), newcomer.phase()), (ErrorKind::NotFound, Phase::Ready));
+        testbed.heal();
+        until("it has the values", async || held(&newcomer) == (Some(true), 7)).await;
+    });
+}
+
+#[test]
+fn a_cluster_without_values_makes_no_comparisons_once_it_is_ready() {
+    in_virtual_time(async |testbed| {
+        let nodes: Vec<_> = (1..=8).map(|port| start(&testbed, port, 1, &[1, 2])).collect();
+        assert!(join_all(nodes.iter().map(NodeHandle::ready)).await.iter().all(Result::is_ok));
+        sleep(Duration::from_secs(5)).await;
+        for node in &nodes {
+            assert_eq!(metrics(node).await.values, [].into());
+        }
+    });
+}
+
+fn run(nodes: usize, test: impl AsyncFnOnce(Net)) {
+    let simulation = Simulation::new(1).nodes(nodes).with_membership().bandwidth(50_000_000);
+    simulation.run(async |net| test(net).await).unwrap();
+}
+
+fn town(net: &Net, node: usize) -> Group {
+    net.node(node).group(GROUP)
+}
+
+/// Drains a node, and returns its handle once it has handed over.
+async fn drained(net: &Net, node: usize) -> NodeHandle {
+    let handle = net.node(node).with_deadline(MINUTE);
+    // the node can end before the answer has left
+    let _ = handle.call(Gid::local(), "status", "drain", (object([("wait", true.into())]),)).await;
+    handle
+}
+
+#[test]
+fn a_drain_waits_until_a_member_has_the_values_that_only_its_node_holds() {
+    run(3, async |net| {
+        net.partition([[0]]);
+        town(&net, 0).counter("visits").add(3).await.unwrap();
+        let healing = async {
+            net.advance(Duration::from_millis(500)).await;
+            net.heal();
+        };
+        let (node, ()) = tokio::join!(drained(&net, 0), healing);
+        assert_eq!(node.not_handed_over().get("values"), None);
+        assert_eq!(town(&net, 1).counter("visits").get().max(town(&net, 2).counter("visits").get()), 3);
+    });
+}
+
+#[test]
+fn members_that_all_drain_count_as_no_holders_and_say_what_they_take_with_them() {
+    run(2, async |net| {
+        town(&net, 0).counter("visits").add(3).await.unwrap();
+        let began = net.now();
+        for node in join_all([0, 1].map(|node| drained(&net, node))).await {
+            assert!(node.not_handed_over()["values"].contains(GROUP), "{:?}", node.not_handed_over());
+        }
+        assert!(net.now() - began < Duration::from_secs(1));
+    });
+}
+
+#[test]
+fn a_replicated_write_succeeds_only_once_another_member_holds_it() {
+    run(3, async |net| {
+        let visits = |node| town(&net, node).counter("visits");
+        visits(0).replicated().add(1).await.unwrap();
+        assert_eq!(visits(1).get().max(visits(2).get()), 1);
+        net.pause(1);
+        visits(0).replicated().add(1).await.unwrap();
+        assert_eq!(visits(2).get(), 2);
+
+        net.partition([[0]]);
+        let unconfirmed = town(&net, 0).map::<String, u8>("map").replicated().set("key", 1).await.unwrap_err();
+        assert_eq!(unconfirmed.performed(), Performed::Yes, "{unconfirmed}");
+        until("the node is alone", async || town(&net, 0).members().await.unwrap().len() == 1).await;
+        let (node, options) = (net.node(0), object([("replicated", true.into())]));
+        let refused = node.call(Gid::new(GROUP).unwrap(), "counters", "add", ("visits", 1, options)).await.unwrap_err();
+        assert_eq!((refused.performed(), visits(0).get()), (Performed::No, 2), "{refused}");
+    });
+}
+
+#[test]
+fn a_drain_waits_for_a_caller_that_is_paused_and_no_call_fails() {
+    run(3, async |net| {
+        for node in [1, 2] {
+            net.node(node).offer(Sink::default().offer("sink")).await.unwrap();
+        }
+        let actor = town(&net, 0).actor::<Note>("sink", "note");
+        net.advance(Duration::from_secs(2)).await;
+        let calls = join_all((0..100).map(|key| actor.by_key(&key).send(Note(key, Vec::new()))));
+        let pausing = async {
+            net.pause(0);
+            net.advance(Duration::from_millis(1_500)).await;
+            assert!(!net.node(1).is_stopping(), "the paused node has not acknowledged");
+            net.resume(0);
+        };
+        let began = net.now();
+        let (results, node, ()) = tokio::join!(calls, drained(&net, 1), pausing);
+        assert!(results.iter().all(Result::is_ok), "{results:?}");
+        assert!(node.not_handed_over().is_empty() && net.now() - began < Duration::from_millis(2_500));
+    });
+}
+
+#[test]
+fn a_silent_member_gets_a_part_of_the_time_of_a_drain_and_is_named_in_its_result() {
+    run(3, async |net| {
+        net.node(1).offer(Sink::default().offer("sink")).await.unwrap();
+        town(&net, 1).counter("visits").add(3).await.unwrap();
+        net.advance(Duration::from_secs(2)).await;
+        net.pause(0);
+        let began = net.now();
+        let kept = drained(&net, 1).await.not_handed_over();
+        assert!(kept.len() == 1 && kept["announcement"].contains(&net.addr(0).to_string()), "{kept:?}");
+        assert!(net.now() - began < Duration::from_secs(4));
+    });
+}
+
+#[test]
+fn a_node_that_has_left_tells_its_subscribers_refuses_writes_and_catches_up_when_it_returns() {
+    run(2, async |net| {
+        let (room, visits) = (|node| town(&net, node).topic::<u8>("room"), |node| town(&net, node).counter("visits"));
+        let (mut staying, mut leaving) = (room(0).messages().await.unwrap(), room(1).messages().await.unwrap());
+        room(1).publish(1).await.unwrap();
+        net.node(1).membership().leave().await.unwrap();
+        assert_eq!((leaving.next().await, staying.next().await), (Some(Ok(1)), Some(Ok(1))));
+        assert!(leaving.next().await.unwrap().is_err());
+        assert_eq!(
+            (kind(room(1).publish(2).await), kind(visits(1).add(1).await)),
+            (ErrorKind::UnknownGroup, ErrorKind::UnknownGroup)
+        );
+        net.advance(Duration::from_secs(5)).await;
+        assert!(staying.next().now_or_never().is_none(), "a clean end leaves no gap");
+
+        visits(0).add(5).await.unwrap();
+        net.node(1).membership().rejoin().await.unwrap();
+        net.node(1).ready().await.unwrap();
+        assert_eq!(visits(1).get(), 5);
+        net.advance(Duration::from_secs(2)).await;
+        room(0).publish(3).await.unwrap();
+        while leaving.next().await.unwrap() != Ok(3) {}
+        room(1).publish(4).await.unwrap();
+        while staying.next().await.unwrap() != Ok(4) {}
+    });
+}
+
+#[test]
+fn messages_pass_a_cut_link_through_a_third_node() {
+    for cut_first in [false, true] {
+        run(5, async |net| {
+            let room = |node| town(&net, node).topic::<usize>("room");
+            // only node 2 reaches both halves
+            let cut = || {
+                for (one, other) in [(0, 3), (0, 4), (1, 3), (1, 4)] {
+                    net.cut(one, other);
+                    net.cut(other, one);
+                }
+            };
+            cut_first.then(cut);
+            let mut messages = room(4).messages().await.unwrap();
+            cut();
+            for number in 0..40 {
+                room(0).publish(number).await.unwrap();
+                assert_eq!(timeout(Duration::from_secs(5), messages.next()).await, Ok(Some(Ok(number))));
+                net.advance(Duration::from_secs(1)).await;
+            }
+        });
+    }
+}
+
+#[test]
+fn a_subscriber_gets_a_gap_within_the_stall_time_if_a_live_publisher_has_no_way_to_it() {
+    in_virtual_time(async |testbed| {
+        let nodes = cluster(&testbed, 2).await;
+        let mut messages = nodes[1].group("web").topic::<u8>("room").messages().await.unwrap();
+        testbed.lose(&at(2), "feed");
+        let began = Instant::now();
+        nodes[0].group("web").topic("room").publish(1).await.unwrap();
+        assert_eq!(messages.next().await.unwrap().unwrap_err().publisher, Some(at(1).key()));
+        assert!(began.elapsed() < Duration::from_secs(10));
+    });
+}
+
+/// A part that notes its calls, takes a second to catch up, and cannot hand over.
+struct Diary(Arc<Mutex<Vec<&'static str>>>);
+
+impl Part for Diary {
+    async fn catch_up(&self, progress: &Progress) {
+        progress.waits_for("a second");
+        sleep(Duration::from_secs(1)).await;
+        self.0.lock().unwrap().push("caught up");
+    }
+
+    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
+        self.0.lock().unwrap().push(if progress.is_last() { "last" } else { "early" });
+        Err(CallError::other("three pages"))
+    }
+}
+
+#[test]
+fn a_part_of_an_application_delays_readiness_and_has_a_say_in_the_drain() {
+    run(2, async |net| {
+        let (node, calls) = (net.node(0), Arc::default());
+        node.ready().await.unwrap();
+        node.add_part("diary", Diary(Arc::clone(&calls))).await.unwrap();
+        assert_eq!(kind(node.add_part("values", Diary(Arc::default())).await), ErrorKind::Reserved);
+        assert!(!node.health().await.is_ready());
+        assert_eq!(node.waits_for(), [("diary".to_owned(), "a second".to_owned())].into());
+        node.ready().await.unwrap();
+        assert_eq!(drained(&net, 0).await.not_handed_over(), [("diary".to_owned(), "three pages".to_owned())].into());
+        assert_eq!(*calls.lock().unwrap(), ["caught up", "early", "last"]);
+    });
+}

@@ -2,6 +2,9 @@
 //!
 //! The requests are methods of `local.comm`, because a reference node exits on an unknown service but not on an unknown method.
 
+mod detours;
+mod holding;
+pub(crate) mod parts;
 pub(crate) mod topics;
 pub(crate) mod values;
 mod view;

@@ -1,21 +1,23 @@
 //! Carries the feeds of [`Topics`], as calls of `comm.feed`.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use chinwag_protocol::{
-    call::{CallError, DEFAULT_DEADLINE, ErrorKind},
+    call::{CallError, ErrorKind},
+    envelope,
     identity::Gid,
     routing::mix,
     topics::{Answer, Failure, Sending, Topics},
+    value::Text,
 };
-use futures_util::{FutureExt as _, StreamExt as _, future::join_all, stream::FuturesUnordered};
-use tokio::{task::coop::consume_budget, time::timeout};
+use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
+use tokio::task::coop::consume_budget;
 
-use super::view::{Notice, View};
+use super::{
+    detours::Detours,
+    view::{Notice, View},
+};
 use crate::{cluster::hub::Hub, wiring::doors::Doors};
-
-/// How long a node that stops waits for its last messages. A guess: a few round trips, and a small part of the time for its farewell.
-const LAST_WORDS: Duration = Duration::from_millis(300);
 
 /// Returns the topics of a group, and starts their task unless it runs.
 pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid) -> Arc<Hub<Topics>> {
@@ -32,16 +34,19 @@ pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid) -> Arc<Hub<Topics>> {
 
 async fn run(mut view: View<Topics>) {
     view.begin().await;
-    let mut under_way = FuturesUnordered::new();
+    let (mut under_way, detours) = (FuturesUnordered::new(), Detours::default());
     loop {
         // publishers on other threads can have work ready all the time
         consume_budget().await;
         let (requests, wake) = view.hub.with(|topics| topics.requests(view.hub.now()));
         for Sending { to, token, request } in requests {
-            under_way.push(
-                view.ask::<_, Answer>(to, &request, DEFAULT_DEADLINE)
-                    .map(move |answer| (to, token, answer.map_err(failure))),
-            );
+            let request = envelope::seal(&view.hub.gid, &view.me, &request);
+            let sent = view.target(to).map(|target| detours.send(&view.doors, (to, target), request));
+            under_way.push(async move {
+                let Some(sent) = sent else { return (to, token, Err(Failure::Silent)) };
+                let answer = sent.await.and_then(|text| envelope::read_extended_answer::<Answer, Vec<Text>>(&text));
+                (to, token, answer.map_err(failure))
+            });
         }
         let (hub, waking) = (view.hub.clone(), view.sleep_until(wake));
         let notice = tokio::select! {
@@ -50,10 +55,15 @@ async fn run(mut view: View<Topics>) {
             Some(first) = under_way.next() => {
                 let others: Vec<_> = std::iter::from_fn(|| under_way.next().now_or_never().flatten()).collect();
                 let now = hub.now();
-                hub.with(|topics| [first].into_iter().chain(others).for_each(|(to, token, answer)| topics.answered(now, to, token, answer)));
+                hub.with(|topics| {
+                    for (to, token, answer) in [first].into_iter().chain(others) {
+                        answer.iter().flat_map(|(_, cut)| cut).for_each(|cut| topics.cut_off(to, cut));
+                        topics.answered(now, to, token, answer.map(|(answer, _)| answer));
+                    }
+                });
                 None
             }
-                        () = waking => None,
+            () = waking => None,
             () = hub.work.notified() => continue,
         };
         drop(hub);
@@ -79,19 +89,5 @@ fn failure(why: CallError) -> Failure {
         ErrorKind::Stopping => Failure::Gone,
         _ if why.is_refusal() => Failure::Gone,
         _ => Failure::Silent,
-    }
-}
-
-/// Sends the last messages of a node that stops, and tells the members that there are no more. Subscribers then get no gap.
-pub(crate) async fn end(doors: &Doors) {
-    let hubs = doors.hubs.topics.all();
-    let flushed = hubs.iter().map(|hub| {
-        hub.with(Topics::end);
-        hub.work.notify_one();
-        hub.until(|topics, now| Ok(topics.is_flushed(now).then_some(())))
-    });
-    if !hubs.is_empty() {
-        // a member that has not heard of the end reports a gap
-        let _ = timeout(doors.clock.to_real(LAST_WORDS), join_all(flushed)).await;
     }
 }

@@ -4,35 +4,37 @@ use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     PeerId as _,
-    call::{CallError, DEFAULT_DEADLINE},
+    call::{CallError, DEFAULT_DEADLINE, ErrorKind},
     envelope,
     identity::{Gid, Nid},
     link::posts::Letter,
     routing::mix,
-    values::{Answer, Comparison, Entry, Key, Replica, Saved, Schedule, Step},
+    values::{Comparison, Entry, Key, Outcome, Purpose, Replica, Saved, Schedule, Seen, Step},
 };
-use futures_util::future::join;
+use futures_util::{StreamExt as _, future::join, stream::FuturesUnordered};
+use tokio::{sync::oneshot, time::timeout_at};
 
-use super::view::{Notice, View, require_member};
+use super::{
+    holding::{FIRST_ANSWER, ask, until_held},
+    view::{Notice, View, require_member},
+};
 use crate::{
     cluster::hub::{Hub, Values},
     outbound::bundling::spread,
-    wiring::{caller::Caller, doors::Doors, messages::Save},
+    runtime::errors::stopping,
+    wiring::{caller::Caller, doors::Doors, messages::Save, outboxes::Target},
 };
-
-/// The time for the first question of a comparison, whose answer is small. A guess. A newcomer asks the next member after it.
-const FIRST_ANSWER: Duration = Duration::from_secs(2);
 
 /// Returns the values of a group, and starts their task unless it runs. A new replica begins with `saved`.
 pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid, saved: Saved) -> Arc<Hub<Values>> {
     let (hub, is_new) = doors.hubs.values.find_or(gid, || {
         let replica = Replica::new(new_writer(doors), doors.hubs.unsaved.is_some().then_some(saved));
-        Hub::new(
-            gid.clone(),
-            Values { replica, schedule: Schedule::default(), is_member: false },
-            doors.clock,
-            doors.started,
-        )
+        let mut schedule = Schedule::default();
+        if doors.hubs.was_whole(gid).is_some() {
+            schedule.resume();
+        }
+        let values = Values { replica, schedule, member_since: None, is_used: false };
+        Hub::new(gid.clone(), values, doors.clock, doors.started)
     });
     if is_new {
         // a node that has ended drops the task, which closes the hub
@@ -47,70 +49,111 @@ fn new_writer(doors: &Doors) -> u64 {
 }
 
 /// Makes a write, which gets the time since the node started and the time of day. Returns once it is on the disk, if the node has one, and
-/// a first member has it or none has answered.
+/// a first member has it or none has answered. A write that `is_replicated` fails unless another member confirms that it holds it.
 pub(crate) async fn write(
     caller: &Caller,
-    hub: &Hub<Values>,
+    (hub, is_replicated): (&Hub<Values>, bool),
     write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
 ) -> Result<(), CallError> {
+    let (doors, deadline) = (caller.doors(), caller.time_limit().instant());
     require_member(caller, hub).await?;
-    let (doors, now) = (caller.doors(), hub.now());
-    let written = hub.with(|values| write(&mut values.replica, now, doors.time_of_day()))?;
+    if is_replicated && caller.members(&hub.gid).await?.len() < 2 {
+        let why = format!("nothing is written, because {} has no other member that could hold the value", hub.gid);
+        return Err(CallError::new(ErrorKind::Unreachable, why));
+    }
+    let written = hub.with(|values| write(&mut values.replica, hub.now(), doors.time_of_day()))?;
     doors.hubs.touch();
-    let spreading = async {
-        // only nodes may call `comm.merge`, whoever has asked for the write
-        let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &doors.nid, &written) };
-        spread(&Caller::new(doors.clone()), (&hub.gid, &"comm".into()), letter, None).await?.await
+    // only nodes may call `comm.merge`, whoever has asked for the write
+    let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &doors.nid, &written) };
+    let (node, gid) = (Caller::new(doors.clone()), hub.gid.clone());
+    let spreading = async move {
+        if let Err(why) = async { spread(&node, (&gid, &"comm".into()), letter, None).await?.await }.await {
+            log::debug!(target: "chinwag::values", cause:% = why; "a write in {gid} is left to comparisons: {why}");
+        }
+    };
+    let sharing = async {
+        if !is_replicated {
+            spreading.await;
+            return Ok(());
+        }
+        // the writer's thread may have no timers
+        let ((tell, told), (node, gid)) = (oneshot::channel(), (doors.clone(), hub.gid.clone()));
+        doors.post(Box::pin(async move {
+            let held = async {
+                spreading.await;
+                until_held(&node, &gid, &Seen::of(written.1.dot)).await
+            };
+            let silent = || CallError::new(ErrorKind::DeadlineExceeded, "no other member has answered in time");
+            drop(tell.send(timeout_at(deadline, held).await.unwrap_or_else(|_| Err(silent()))));
+        }))?;
+        told.await.unwrap_or_else(|_| Err(stopping(&"this write")))
     };
     let saving = async { doors.hubs.unsaved.is_none() || doors.lifecycle.deliver(Save).await.unwrap_or(false) };
-    let (spread, is_saved) = join(spreading, saving).await;
-    if let Err(why) = spread {
-        log::debug!(target: "chinwag::values", cause:% = why; "a write in {} is left to comparisons: {why}", hub.gid);
-    }
-    let unsaved = || {
-        CallError::other("the value is written, but not saved until this node can write to its disk again").of_handler()
+    let why = match join(sharing, saving).await {
+        (Ok(()), true) => return Ok(()),
+        (Err(why), _) => {
+            CallError::new(why.kind, format!("the value is written on this node, and may end with it: {}", why.message))
+        }
+        (_, false) => {
+            CallError::other("the value is written, but not saved until this node can write to its disk again")
+        }
     };
-    if is_saved { Ok(()) } else { Err(unsaved()) }
+    Err(why.of_handler())
 }
 
 async fn run(mut view: View<Values>) {
     view.begin().await;
     let (removal_time, mut swept) = (view.doors.hubs.removal_time, view.hub.now());
+    let mut under_way = FuturesUnordered::new();
     loop {
-        let due = view.hub.with(|values| values.is_member.then(|| values.schedule.due()));
+        let due = view.hub.with(|values| values.member_since.map(|_| values.schedule.due()));
         let (hub, waking) = (view.hub.clone(), view.sleep_until(due));
+        let mut has_news = true;
         tokio::select! {
             biased;
             notice = view.noticed() => take_notice(&mut view, notice).await,
+            Some((peer, outcome)) = under_way.next() => {
+                let members = view.members.clone().unwrap_or_default();
+                Option::inspect(outcome, |outcome| hub.with(|values| values.schedule.ended(hub.now(), peer, &members, *outcome)));
+                view.doors.hubs.touch();
+            }
             () = waking => {}
-            () = hub.work.notified() => continue,
+            // this may be somebody who has only begun to wait
+            () = hub.work.notified() => has_news = false,
         }
-        drop(hub);
-        let is_empty = |values: &mut Values| values.replica.figures().bytes == 0 && !values.replica.has_unsaved();
-        if view.members.is_none() && view.hub.with(is_empty) && view.doors.hubs.values.remove_unused(&view.hub) {
-            return;
-        }
-        let hub = view.hub.clone();
         let now = hub.now();
         if now >= swept + removal_time / 4 {
-            hub.with(|values| values.replica.forget_removals(now, removal_time));
+            hub.with(|values| values.replica.forget_past_removals(now, removal_time, view.doors.time_of_day()));
             swept = now;
         }
-        // writers do not wait for the comparison
-        view.note_progress();
-        if let Some(members) =
-            view.members.clone().filter(|_| hub.with(|values| values.is_member && values.schedule.due() <= now))
-        {
-            if let Some(peer) =
-                hub.with(|values| values.schedule.begin(now, &view.me, &members, view.doors.offers.draw()))
+        if let Some(members) = view.members.clone().filter(|_| hub.with(|values| values.member_since.is_some())) {
+            while let Some(peer) =
+                hub.with(|values| values.schedule.next(now, &view.me, &members, view.doors.offers.draw()))
             {
-                let outcome = compare(&mut view, peer).await.inspect_err(|why| report(&hub.gid, peer, why));
-                hub.with(|values| values.schedule.end(hub.now(), members.len() - 1, outcome.ok()));
+                let (doors, hub, target) = (view.doors.clone(), hub.clone(), view.target(peer));
+                under_way.push(async move { (peer, compare(&doors, &hub, peer, target).await) });
             }
-            view.doors.hubs.touch();
+        }
+        drop(hub);
+        if has_news {
             view.note_progress();
         }
+        if is_needless(&view) && view.doors.hubs.values.remove_unused(&view.hub) {
+            return;
+        }
     }
+}
+
+/// Whether the hub can go, so that a group without values costs nothing.
+fn is_needless(view: &View<Values>) -> bool {
+    let (is_blank, has_caught_up, is_used) = view.hub.with(|Values { replica, schedule, is_used, .. }| {
+        let is_blank = replica.figures().bytes == 0 && !replica.has_unsaved();
+        (is_blank, schedule.has_caught_up() && schedule.has_had_company() && !schedule.expects_values(), *is_used)
+    });
+    if has_caught_up {
+        view.doors.hubs.note_whole(&view.hub.gid, Some(true));
+    }
+    is_blank && (view.members.is_none() || has_caught_up && !is_used)
 }
 
 async fn take_notice(view: &mut View<Values>, notice: Notice) {
@@ -118,38 +161,69 @@ async fn take_notice(view: &mut View<Values>, notice: Notice) {
         Notice::Restarted(members) => {
             view.hub.with(|values| members.into_iter().for_each(|member| values.schedule.restarted(member)))
         }
-        Notice::Changed if view.read().await => view.hub.with(|values| {
-            values.is_member = view.members.as_ref().is_some_and(|members| members.contains(&view.me));
-            match &view.members {
-                Some(members) => values.schedule.set_members(&view.me, members),
-                None => {
-                    values.replica.clear(new_writer(&view.doors));
-                    values.schedule = Schedule::default();
-                    view.doors.hubs.touch();
+        Notice::Declared => view.hub.with(|values| values.schedule.declare_caught_up()),
+        Notice::Changed => {
+            let has_changed = view.read().await;
+            view.hub.with(|values| {
+                let since = values.member_since.unwrap_or(view.hub.now());
+                let was_member =
+                    std::mem::replace(&mut values.member_since, view.is_member().then_some(since)).is_some();
+                match &view.members {
+                    _ if !has_changed => {}
+                    Some(members) => {
+                        if was_member && !view.is_member() && values.schedule.has_caught_up() {
+                            values.schedule.resume();
+                        }
+                        values.schedule.set_members(&view.me, members);
+                    }
+                    None => {
+                        values.replica.clear(new_writer(&view.doors));
+                        values.schedule = Schedule::default();
+                        view.doors.hubs.touch();
+                    }
                 }
-            }
-        }),
-        Notice::Changed => {}
-    }
-}
-
-/// Pulls what a peer has. Returns whether the two differed, and whether the peer has caught up.
-async fn compare(view: &mut View<Values>, peer: Nid) -> Result<(bool, bool), CallError> {
-    let (mut comparison, mut question) = view.hub.with(|values| Comparison::begin(&values.replica));
-    let mut outcome = None;
-    loop {
-        let time_left = if outcome.is_none() { FIRST_ANSWER } else { DEFAULT_DEADLINE };
-        let (answer, has_caught_up): (Answer, bool) = view.ask(peer, &question, time_left).await?;
-        let outcome = *outcome.get_or_insert((answer.shows_difference(), has_caught_up));
-        match view.hub.with(|values| comparison.next(view.hub.now(), &mut values.replica, answer))? {
-            Step::Ask(next) => question = next,
-            Step::Done => return Ok(outcome),
+                values.schedule.set_settled(view.is_settled());
+            });
         }
     }
 }
 
-fn report(gid: &Gid, peer: Nid, why: &CallError) {
+/// Pulls what a peer has. Returns `None` if the comparison was dropped.
+async fn compare(doors: &Arc<Doors>, hub: &Hub<Values>, peer: Nid, target: Option<Arc<Target>>) -> Option<Outcome> {
+    let Some(target) = target else { return Some(Outcome::Absent) };
+    let why = match pull(doors, hub, peer, &target).await {
+        Ok(outcome) => return outcome,
+        Err(why) => why,
+    };
     // the membership reports members that do not answer
     let level = if why.kind == CallError::limit_exceeded("").kind { log::Level::Error } else { log::Level::Debug };
-    log::log!(target: "chinwag::values", level, cause:% = why; "the values of {gid} were not compared with {}: {why}", peer.sid());
+    log::log!(target: "chinwag::values", level, cause:% = why; "the values of {} were not compared with {}: {why}", hub.gid, peer.sid());
+    Some(match why.kind {
+        ErrorKind::UnknownGroup => Outcome::Refused,
+        _ if why.is_refusal() || why.lacks_method() => Outcome::Absent,
+        // an address that has never answered anybody has not been given values either
+        _ if Caller::new(doors.clone()).unreachable().await.contains(&peer) => Outcome::Absent,
+        _ => Outcome::Silent,
+    })
+}
+
+async fn pull(
+    doors: &Arc<Doors>,
+    hub: &Hub<Values>,
+    peer: Nid,
+    target: &Arc<Target>,
+) -> Result<Option<Outcome>, CallError> {
+    let ((mut comparison, mut question), waits) =
+        hub.with(|values| (Comparison::begin(&values.replica), values.schedule.waits_for(&peer)));
+    let (purpose, mut outcome) = (if waits { Purpose::Follow } else { Purpose::Compare }, None);
+    loop {
+        let time_left = if outcome.is_none() { FIRST_ANSWER } else { DEFAULT_DEADLINE };
+        let (answer, has_caught_up, _) = ask(doors, (&hub.gid, target), (&question, purpose), time_left).await?;
+        let outcome = *outcome.get_or_insert(Outcome::Pulled { differed: answer.shows_difference(), has_caught_up });
+        match hub.with(|values| comparison.next(hub.now(), &mut values.replica, answer))? {
+            Step::Ask(_) if !hub.with(|values| values.schedule.pulls_from(peer)) => return Ok(None),
+            Step::Ask(next) => question = next,
+            Step::Done => return Ok(Some(outcome)),
+        }
+    }
 }

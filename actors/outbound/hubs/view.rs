@@ -4,13 +4,13 @@ use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, ErrorKind},
-    envelope,
     group::Group,
-    identity::{Gid, Nid},
-    packed::read_result,
+    identity::{Gid, Nid, NodeAddr},
+    lifecycle::{Lifecycle, Phase},
+    packed::{Packed, read_result},
     topics::PATIENCE,
 };
-use serde::{Serialize, de::DeserializeOwned};
+use futures_util::FutureExt as _;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
@@ -29,10 +29,12 @@ use crate::{
 
 /// Why the task of a hub has to look at the members.
 pub(super) enum Notice {
-    /// They may be others. [`View::read`] says which.
+    /// They may be others, or the node is in another phase. [`View::read`] says which.
     Changed,
     /// These may be other processes than before.
     Restarted(Vec<Nid>),
+    /// An operator has declared the node ready.
+    Declared,
 }
 
 /// Owns a hub for its task, and closes it when the task ends with the node.
@@ -47,6 +49,10 @@ pub(super) struct View<M: Machine> {
     targets: BTreeMap<Nid, Arc<Target>>,
     changes: watch::Receiver<()>,
     events: Option<Events>,
+    phases: watch::Receiver<Lifecycle>,
+    /// The phase of the node when the members were read, and whether it was gone from its groups then.
+    phase: (Phase, bool),
+    overrides: u64,
     /// When those who wait for the hub have last tried again.
     looked: Duration,
 }
@@ -69,6 +75,9 @@ impl<M: Machine> View<M> {
             targets: BTreeMap::new(),
             changes,
             events: None,
+            phases: doors.phase.subscribe(),
+            phase: (Phase::Starting, false),
+            overrides: doors.phase.borrow().overrides(),
             looked: Duration::ZERO,
         }
     }
@@ -77,7 +86,14 @@ impl<M: Machine> View<M> {
     pub(super) async fn begin(&mut self) {
         // without events, a restart is noticed at the next contact
         self.events = self.doors.ask_membership(Subscribe(Client::NODE)).await.and_then(|events| events).ok();
-        let _ = timeout(self.doors.clock.to_real(PATIENCE), self.doors.until_joined()).await;
+        let joined = async {
+            tokio::select! {
+                biased;
+                _ = self.doors.until_joined() => {}
+                () = self.doors.until(|machine| machine.phase() != Phase::Starting) => {}
+            }
+        };
+        let _ = timeout(self.doors.clock.to_real(PATIENCE), joined).await;
         self.changes.mark_changed();
     }
 
@@ -89,6 +105,15 @@ impl<M: Machine> View<M> {
             tokio::select! {
                 biased;
                 Ok(()) = self.changes.changed() => return Notice::Changed,
+                Ok(()) = self.phases.changed() => {
+                    let machine = self.phases.borrow();
+                    if std::mem::replace(&mut self.overrides, machine.overrides()) != self.overrides {
+                        self.changes.mark_changed();
+                        return Notice::Declared;
+                    } else if phase_of(&machine) != self.phase {
+                        return Notice::Changed;
+                    }
+                }
                 event = event => match event {
                     Some(Event::Rejoined(peer) | Event::Joined(peer)) => return Notice::Restarted(vec![peer.node.key()]),
                     Some(Event::Lagged { .. }) => return Notice::Restarted(self.keys().collect()),
@@ -103,37 +128,32 @@ impl<M: Machine> View<M> {
     pub(super) async fn read(&mut self) -> bool {
         let Ok(read) = self.doors.groups.deliver(Members(self.hub.gid.clone())).await else { return false };
         let former = std::mem::replace(&mut self.members, read.ok());
-        let has_changed = former.as_ref().map(Arc::as_ptr) != self.members.as_ref().map(Arc::as_ptr);
+        let (_, was_gone) = std::mem::replace(&mut self.phase, phase_of(&self.doors.phase.borrow()));
+        let has_changed =
+            former.as_ref().map(Arc::as_ptr) != self.members.as_ref().map(Arc::as_ptr) || was_gone != self.phase.1;
         self.targets.retain(|_, _| !has_changed);
         has_changed
     }
 
-    pub(super) fn keys(&self) -> impl Iterator<Item = Nid> {
-        self.members.iter().flat_map(|members| members.iter()).map(|(_, member)| member.nid)
+    /// Whether the node is a member of the group. One that has left the cluster still lists its groups.
+    pub(super) fn is_member(&self) -> bool {
+        !self.phase.1 && self.members.as_ref().is_some_and(|members| members.contains(&self.me))
     }
 
-    /// Sends a request now, over a link, and returns the future of its answer.
-    pub(super) fn ask<R: Serialize, A: DeserializeOwned>(
-        &mut self,
-        to: Nid,
-        request: &R,
-        time_left: Duration,
-    ) -> impl Future<Output = Result<A, CallError>> + Send + use<M, R, A> {
-        let sent = self.members.as_ref().and_then(|members| members.by_nid(&to)).map(|member| {
-            let target =
-                || Arc::new(Target::new(member.node.bare(), format!("comm/{}/{}", self.method, self.hub.gid).into()));
-            let call = Call::new(Gid::local(), "comm", self.method, Vec::new()).within(CallContext::new(time_left));
-            typed::send(
-                &self.doors,
-                self.targets.entry(to).or_insert_with(target),
-                call,
-                envelope::seal(&self.hub.gid, &self.me, request),
-            )
-        });
-        async move {
-            let sent = sent.ok_or_else(|| CallError::new(ErrorKind::Unreachable, "the peer has left the group"))?;
-            envelope::read_answer(&read_result::<String>(sent.await)?)
-        }
+    /// Whether the node knows who the members are.
+    pub(super) fn is_settled(&self) -> bool {
+        self.phase.0 != Phase::Starting
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = Nid> {
+        let members = self.members.iter().filter(|_| !self.phase.1);
+        members.flat_map(|members| members.iter()).map(|(_, member)| member.nid)
+    }
+
+    /// Returns where the requests for a member go, or `None` if it has left the group.
+    pub(super) fn target(&mut self, to: Nid) -> Option<Arc<Target>> {
+        let member = self.members.as_ref()?.by_nid(&to)?;
+        Some(self.targets.entry(to).or_insert_with(|| target(&member.node, self.method, &self.hub.gid)).clone())
     }
 
     /// Waits until a time of the hub, or for ever. While others wait for the hub, it returns soon, so that they can try again.
@@ -157,14 +177,44 @@ impl<M: Machine> View<M> {
     }
 }
 
+/// Returns the phase of a node, and whether it has left and has handed over.
+fn phase_of(machine: &Lifecycle) -> (Phase, bool) {
+    (machine.phase(), machine.phase() == Phase::Left && machine.has_departed())
+}
+
+/// Returns the queue for the requests of one method and one group to a node.
+pub(super) fn target(node: &NodeAddr, method: &str, gid: &Gid) -> Arc<Target> {
+    Arc::new(Target::new(node.bare(), format!("comm/{method}/{gid}").into()))
+}
+
+/// Sends a request now, over a link, and returns the future of its answer.
+pub(super) fn send(
+    doors: &Arc<Doors>,
+    target: &Arc<Target>,
+    method: &'static str,
+    request: Packed,
+    time_left: Duration,
+) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
+    let call = Call::new(Gid::local(), "comm", method, Vec::new()).within(CallContext::new(time_left));
+    typed::send(doors, target, call, request).map(read_result::<String>)
+}
+
 /// Waits until a hub knows that its node is a member of the group.
 ///
 /// # Errors
 /// [`ErrorKind::UnknownGroup`] if the node is none, and [`ErrorKind::Stopping`].
 pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) -> Result<(), CallError> {
     caller.refuse_new_work()?;
-    while !hub.with(|machine| machine.is_member()) {
-        let (gid, me) = (&hub.gid, &caller.doors().me);
+    let (gid, me) = (&hub.gid, &caller.doors().me);
+    loop {
+        if caller.doors().phase() == Phase::Left {
+            let why = format!(
+                "{me} has left its cluster, and only members have the topics and values of {gid}; `chinwag join` brings it back"
+            );
+            return Err(CallError::new(ErrorKind::UnknownGroup, why));
+        } else if hub.with(|machine| machine.is_member()) {
+            return Ok(());
+        }
         if !caller.members(gid).await?.contains(&me.key()) {
             let why = format!(
                 "{me} is no member of {gid}, and only members have its topics and values; start it with --group {gid}"
@@ -176,5 +226,4 @@ pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) ->
         hub.until(|machine, _| Ok((machine.is_member() || std::mem::replace(&mut has_waited, true)).then_some(())))
             .await?;
     }
-    Ok(())
 }

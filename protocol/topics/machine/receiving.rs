@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The most full topics that an answer names. Publishers do not wait on the others, whose subscribers get gaps once memory runs out.
-const MOST_FULL: usize = 4_096;
+pub(super) const MOST_NAMED: usize = 4_096;
 
 impl Topics {
     /// Answers a request of a member.
@@ -55,7 +55,7 @@ impl Topics {
         }
         let (full, topics) = (&mut self.peers.get_mut(&from)?.full, &self.directory.topics);
         full.retain(|name| topics.get(name).is_some_and(|topic| self.queues.hold_up(now, &topic.subscribers)));
-        Some(Outcome::Taken(full.iter().take(MOST_FULL).cloned().collect()))
+        Some(Outcome::Taken(full.iter().take(MOST_NAMED).cloned().collect()))
     }
 
     fn take_item(&mut self, now: Duration, from: Nid, item: &Item) -> Option<()> {

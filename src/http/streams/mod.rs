@@ -12,13 +12,13 @@
 //! :                                   a comment, which shows the client that the node is alive
 //! ```
 //!
-//! Once the head of the response has arrived, the client misses nothing. A stream ends when its node stops. The entries of a map and of
+//! Once the head of the response has arrived, the client misses nothing. A stream ends when its node stops or leaves. The entries of a map and of
 //! presence begin with the event `reset` on every connection. `resuming.rs` says how the messages of a topic go on.
 
 mod resuming;
 mod text;
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, task::Poll, time::Duration};
 
 use actix_web::{
     HttpResponse,
@@ -119,11 +119,23 @@ pub(super) async fn open(
     // an unknown group must leave nothing behind
     group.members().await?;
     if let Source::Topic(_) = source {
-        return open_topic(&group, request, resumable).await;
+        return Ok(until_left(node, open_topic(&group, request, resumable).await?));
     }
     let map = group.map::<String, Value>(query::<MapQuery>(request)?.map);
-    map.synced().await?;
-    Ok(reset().chain(map.watch().map(|change| text(change.to_value(), None))).boxed_local())
+    map.caught_up().await?;
+    Ok(until_left(node, reset().chain(map.watch().map(|change| text(change.to_value(), None))).boxed_local()))
+}
+
+/// Ends a stream after its last events when the node leaves its cluster, so that the client goes on at another node.
+fn until_left(node: &NodeHandle, mut events: Events) -> Events {
+    let node = node.clone();
+    let mut left = Box::pin(async move { node.until_left().await });
+    stream::poll_fn(move |task| match events.poll_next_unpin(task) {
+        Poll::Pending => left.as_mut().poll(task).map(|()| None),
+        event => event,
+    })
+    .fuse()
+    .boxed_local()
 }
 
 async fn open_topic(group: &Group, request: Head<'_>, resumable: &Resumable) -> Result<Events, CallError> {
@@ -133,11 +145,15 @@ async fn open_topic(group: &Group, request: Head<'_>, resumable: &Resumable) -> 
         .map_or(Ok(Value::Null), |state| wire::decode_plain(state.as_bytes(), &Limits::default()).map_err(not_json))?;
     let (topic, last) =
         (group.topic::<Value>(name.as_str()), request.headers().get("last-event-id").and_then(|id| id.to_str().ok()));
+    let shows_presence = !matches!(presence.as_deref(), None | Some("false" | "0"));
+    if shows_presence {
+        topic.caught_up().await?;
+    }
     let messages = resumable.follow(&topic, (group.gid()?.clone(), name), last.or(after.as_deref())).await?;
     let tracked = if let Some(key) = track { Some(topic.track(key, state).await?) } else { None };
-    let changes = match presence.as_deref() {
-        None | Some("false" | "0") => stream::empty().boxed_local(),
-        Some(_) => reset().chain(topic.changes().map(|change| text(change.to_value(), None))).boxed_local(),
+    let changes = match shows_presence {
+        false => stream::empty().boxed_local(),
+        true => reset().chain(topic.changes().map(|change| text(change.to_value(), None))).boxed_local(),
     };
     // the connection ends with the messages
     let events = stream::select(messages.map(Some).chain(stream::iter([None])), changes.map(Some));

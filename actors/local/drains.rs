@@ -1,0 +1,34 @@
+//! `comm.drain`: acknowledges that a member drains. `node/draining.rs` describes the exchange.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use chinwag_protocol::{call::Reply, envelope, lifecycle::Acknowledgement, routing::DRAINING, value::Value};
+use futures_util::future::join_all;
+
+use crate::{request::value, wiring::doors::Doors};
+
+/// How often the node looks whether its calls on the member have ended. Any thread can have made them, so none is asked to say it.
+const LOOK: Duration = Duration::from_millis(5);
+
+/// Answers once what the member asks for holds. The deadline of the call bounds the wait.
+pub(super) async fn acknowledge(doors: Arc<Doors>, request: Bytes) -> Reply {
+    let (_, member, asked) = envelope::open::<Acknowledgement>(&request)?;
+    if asked == Acknowledgement::Answered {
+        let calls = doors.offers.calls_on(member, false);
+        while calls.load(Ordering::Relaxed) > 0 {
+            doors.clock.sleep(LOOK).await;
+        }
+        return value(Value::Null);
+    }
+    let mut facts = doors.facts.changes();
+    // a node that knows no offers of the member routes nothing to it
+    let told =
+        facts.wait_for(|known| known.members.get(&member).is_none_or(|facts| facts.entries.contains_key(DRAINING)));
+    let node = told.await.ok().and_then(|known| Some(known.members.get(&member)?.node.clone()));
+    join_all(node.iter().flat_map(|node| doors.outboxes.marks_of(node))).await;
+    value(Value::Null)
+}

@@ -1,0 +1,92 @@
+//! Makes sure that another member holds writes of this node: all of them when the node goes, or one whose writer asks for it.
+//!
+//! ```text
+//! this node                         a member that is not draining
+//! Question::everything       ->     answers with all dots that it has seen, and pulls what it lacks from this node
+//! again, until these cover the writes
+//! ```
+
+use std::{sync::Arc, time::Duration};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    envelope,
+    group::Group,
+    identity::{Gid, Nid},
+    values::{Answer, Purpose, Question, Seen},
+};
+
+use super::view::{send, target};
+use crate::{
+    runtime::hedge::first_success,
+    wiring::{caller::Caller, doors::Doors, outboxes::Target},
+};
+
+/// The time for the first question of a comparison, whose answer is small. A guess.
+pub(super) const FIRST_ANSWER: Duration = Duration::from_secs(2);
+
+/// After what time a further member is asked, and how many are asked at a time. Both are guesses.
+const HEDGE: (Duration, usize) = (Duration::from_millis(200), 3);
+
+/// The pause before a member is asked again. It doubles from the first to the second.
+const PAUSE: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(100)];
+
+/// Asks a question of a comparison. Returns the answer, whether the member has caught up, and whether it stays in the group.
+pub(super) async fn ask(
+    doors: &Arc<Doors>,
+    (gid, target): (&Gid, &Arc<Target>),
+    question: (&Question, Purpose),
+    time_left: Duration,
+) -> Result<(Answer, bool, bool), CallError> {
+    let text = send(doors, target, "compare", envelope::seal(gid, &doors.me.key(), &question), time_left).await?;
+    // a node of an earlier release does not state the last, and refuses the question once it stops
+    let ((answer, has_caught_up), stays) = envelope::read_extended_answer(&text)?;
+    Ok((answer, has_caught_up, stays.unwrap_or(true)))
+}
+
+/// Waits until another member that is not draining has these writes. Silent members are asked until the membership removes them.
+///
+/// # Errors
+/// [`ErrorKind::Unreachable`] if no member is left that could take them.
+pub(crate) async fn until_held(doors: &Arc<Doors>, gid: &Gid, writes: &Seen) -> Result<(), CallError> {
+    let (caller, me) = (Caller::new(doors.clone()), doors.me.key());
+    loop {
+        let (members, unheard) = (caller.members(gid).await?, caller.unreachable().await);
+        let asked = ring(&members, me).filter(|member| !unheard.contains(member));
+        let targets: Vec<_> = asked.filter_map(|member| Some(members.by_nid(&member)?.node.clone())).collect();
+        let attempts = targets.into_iter().map(|node| confirm(doors, (gid, target(&node, "compare", gid)), writes));
+        match first_success(doors.clock, HEDGE, attempts).await {
+            Ok(()) => return Ok(()),
+            Err(failures) if failures.contains(&Failure::Silent) => doors.clock.sleep(PAUSE[1]).await,
+            Err(_) => return Err(CallError::new(ErrorKind::Unreachable, format!("no other member stays in {gid}"))),
+        }
+    }
+}
+
+/// Iterates over the other members, beginning with the next on the ring, which rumors reach first.
+fn ring(members: &Group, me: Nid) -> impl Iterator<Item = Nid> {
+    let after = move |member: &Nid| members.around(member).map(|[_, next]| next).filter(|next| *next != me);
+    std::iter::successors(after(&me), after).take(members.len())
+}
+
+#[derive(PartialEq)]
+enum Failure {
+    Silent,
+    /// The member is gone, is about to go, or takes no values.
+    Unable,
+}
+
+async fn confirm(doors: &Arc<Doors>, (gid, target): (&Gid, Arc<Target>), writes: &Seen) -> Result<(), Failure> {
+    let (question, mut pause) = (Question::everything(), PAUSE[0]);
+    loop {
+        match ask(doors, (gid, &target), (&question, Purpose::HandOver), FIRST_ANSWER).await {
+            Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
+            Ok((.., true)) => doors.clock.sleep(pause).await,
+            Err(why) if why.kind == ErrorKind::Busy || !why.is_answer() && !why.is_refusal() => {
+                return Err(Failure::Silent);
+            }
+            _ => return Err(Failure::Unable),
+        }
+        pause = (2 * pause).min(PAUSE[1]);
+    }
+}

@@ -1,0 +1,111 @@
+//! Shared values and topics as [`Part`]s of the node's lifecycle.
+
+use std::{rc::Rc, sync::Arc};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    identity::{Gid, Nid},
+    topics::Topics,
+    values::Saved,
+};
+use futures_util::{StreamExt as _, future::join_all, stream};
+
+use super::{holding::until_held, values};
+use crate::{
+    cluster::hub::{Hub, Values},
+    lifecycle::{Part, Phase, Progress},
+    wiring::{doors::Doors, state::NodeState},
+};
+
+/// In how many groups a node catches up or hands over at a time. A guess.
+const GROUPS: usize = 16;
+
+/// The shared values of all groups.
+pub(crate) struct ValuesPart {
+    pub state: Rc<NodeState>,
+    pub doors: Arc<Doors>,
+}
+
+impl Part for ValuesPart {
+    async fn catch_up(&self, progress: &Progress) {
+        let shared: Vec<Gid> = {
+            let (groups, founded) = (self.state.groups.borrow(), self.state.founded.borrow());
+            let has_past = |gid: &&Gid| !founded.contains(gid) || self.doors.hubs.values.find(gid).is_some();
+            let is_shared = |gid: &&Gid| {
+                groups.get(gid).is_ok_and(|members| members.len() > 1 && members.contains(&self.state.nid))
+            };
+            groups.names().filter(has_past).filter(is_shared).cloned().collect()
+        };
+        stream::iter(shared).for_each_concurrent(GROUPS, async |gid| self.catch_up_in(&gid, progress).await).await;
+    }
+
+    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
+        let held = |hub: Arc<Hub<Values>>| {
+            let (seen, is_member) = hub.with(|values| (values.replica.seen().clone(), values.member_since.is_some()));
+            (is_member && !seen.0.is_empty()).then(|| (hub.gid.clone(), seen))
+        };
+        let handing =
+            stream::iter(self.doors.hubs.values.all().into_iter().filter_map(held)).map(async |(gid, seen)| {
+                progress.waits_for(format!("another member to take the values of {gid}"));
+                until_held(&self.doors, &gid, &seen).await.err().map(|_| gid.to_string())
+            });
+        let kept: Vec<String> = handing.buffered(GROUPS).filter_map(std::future::ready).collect().await;
+        // the next process of this node has what is on its disk
+        if kept.is_empty() || self.state.saving.as_ref().is_some_and(|saving| !saving.is_failing()) {
+            return Ok(());
+        }
+        let why = format!("the values of {} are with no member that stays", kept.join(", "));
+        Err(CallError::new(ErrorKind::Unreachable, why))
+    }
+}
+
+impl ValuesPart {
+    async fn catch_up_in(&self, gid: &Gid, progress: &Progress) {
+        let hub = values::hub(&self.doors, gid, Saved::default());
+        let mut said: Option<Vec<Nid>> = None;
+        // an error means that the node has ended
+        while let Ok(Some(awaited)) = hub
+            .until(|values, _| {
+                let awaited = Some(values.schedule.awaited().take(3).copied().collect());
+                let is_done = values.schedule.has_caught_up() || !self.is_in(gid);
+                Ok(if is_done { Some(None) } else { (awaited != said).then_some(awaited) })
+            })
+            .await
+        {
+            let members = self.state.groups.borrow().get(gid).unwrap_or_default();
+            let named = |nid: &Nid| members.by_nid(nid).map(|member| member.node.to_string());
+            let names: Vec<String> = awaited.iter().filter_map(named).collect();
+            let source = if names.is_empty() { "a member".to_owned() } else { names.join(", ") };
+            progress.waits_for(format!("the values of {gid} from {source}"));
+            said = Some(awaited);
+        }
+        hub.work.notify_one();
+    }
+
+    fn is_in(&self, gid: &Gid) -> bool {
+        self.state.groups.borrow().get(gid).is_ok_and(|members| members.contains(&self.state.nid))
+    }
+}
+
+/// The topics of all groups. They have no history, so there is nothing to catch up with.
+pub(crate) struct TopicsPart(pub Arc<Doors>);
+
+impl Part for TopicsPart {
+    /// Sends the last messages, and tells the members that there are no more. Their subscribers then get no gap.
+    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
+        let hubs = if progress.is_last() { self.0.hubs.topics.all() } else { Vec::new() };
+        progress.waits_for("the members to take the last messages");
+        let flushed = hubs.iter().map(|hub| {
+            hub.with(if self.0.phase() == Phase::Left { Topics::leave } else { Topics::end });
+            hub.work.notify_one();
+            hub.until(|topics, now| Ok(topics.is_flushed(now).then(|| topics.behind().count())))
+        });
+        match join_all(flushed).await.into_iter().sum::<Result<usize, CallError>>()? {
+            0 => Ok(()),
+            members => {
+                let why = format!("{members} silent members have not taken the last messages");
+                Err(CallError::new(ErrorKind::DeadlineExceeded, why))
+            }
+        }
+    }
+}

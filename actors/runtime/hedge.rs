@@ -1,0 +1,30 @@
+//! Tries several ways to the same end, so that one that hangs costs little time (Dean and Barroso, The Tail at Scale, 2013).
+
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+
+use super::clock::Clock;
+
+/// Returns the first success, or else all errors. The next attempt begins when one has failed, or when `pause` has passed and fewer than
+/// `most` are under way.
+pub(crate) async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
+    clock: Clock,
+    (pause, most): (Duration, usize),
+    attempts: impl IntoIterator<Item = F>,
+) -> Result<T, Vec<E>> {
+    let (mut attempts, mut under_way, mut errors) = (attempts.into_iter(), FuturesUnordered::new(), Vec::new());
+    loop {
+        let has_more = attempts.next().map(|attempt| under_way.push(attempt)).is_some();
+        let has_room = has_more && under_way.len() < most;
+        tokio::select! {
+            biased;
+            ended = under_way.next() => match ended {
+                Some(Ok(result)) => return Ok(result),
+                Some(Err(why)) => errors.push(why),
+                None => return Err(errors),
+            },
+            () = clock.sleep(pause), if has_room => {}
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! [`Search`]: whom a new replica asks, until it has what came before it.
+//!
+//! One member that has caught up is enough. If there is none, as in a new group, somebody has to ask every member, because any of them could
+//! hold values. The lowest member on the ring that answers does that, and the others wait for it. This takes O(n) questions in all.
+//!
+//! A silent member could hold values, too. The search waits until it answers or the membership removes it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{group::Group, identity::Nid};
+
+/// How many members a brief search asks at most. A guess.
+const MOST_ASKED: usize = 16;
+
+/// How a comparison has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Outcome {
+    /// This replica has all that the peer had.
+    Pulled {
+        /// Whether the two differed.
+        differed: bool,
+        /// Whether the peer had caught up.
+        has_caught_up: bool,
+    },
+    /// The peer holds no values: no process runs at its address, or it has none of any group.
+    Absent,
+    /// The peer is of an earlier release and does not share the group with this node. It may not have heard of this node yet.
+    Refused,
+    /// Nothing is known.
+    Silent,
+}
+
+impl Outcome {
+    fn is_failure(self) -> bool {
+        matches!(self, Outcome::Refused | Outcome::Silent)
+    }
+}
+
+/// What a replica has found out while it catches up.
+#[derive(Debug, Default)]
+pub(super) struct Search {
+    /// Whether the replica has been whole before, so that what it lacks is recent. One round of attempts then ends the search.
+    pub is_brief: bool,
+    outcomes: BTreeMap<Nid, Outcome>,
+    /// Whether any member has answered, which shows that this node is not the one that is cut off.
+    has_witness: bool,
+    /// Whether a member was removed that had not answered.
+    has_lost: bool,
+    /// How many members may be asked without a pause.
+    credit: usize,
+}
+
+impl Search {
+    pub(super) fn brief() -> Search {
+        Search { is_brief: true, ..Search::default() }
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        !self.outcomes.is_empty()
+    }
+
+    pub(super) fn has_asked(&self, member: &Nid) -> bool {
+        self.outcomes.contains_key(member)
+    }
+
+    /// Forgets the members that have answered. A holder that has gone since may have handed its values to one of them.
+    pub(super) fn doubt_answers(&mut self) {
+        if !self.is_brief {
+            self.outcomes.retain(|_, outcome| !matches!(outcome, Outcome::Pulled { .. }));
+        }
+        self.credit += 1;
+    }
+
+    /// Forgets the nodes that are no members.
+    pub(super) fn retain(&mut self, members: &Group) {
+        let gone: Vec<Outcome> =
+            self.outcomes.iter().filter(|(nid, _)| !members.contains(nid)).map(|(_, outcome)| *outcome).collect();
+        self.has_lost |= gone.contains(&Outcome::Silent);
+        self.outcomes.retain(|nid, _| members.contains(nid));
+    }
+
+    pub(super) fn note(&mut self, peer: Nid, outcome: Outcome) {
+        self.has_witness |= matches!(outcome, Outcome::Pulled { .. });
+        let former = self.outcomes.insert(peer, outcome);
+        if outcome == Outcome::Absent && former != Some(outcome) {
+            self.doubt_answers();
+        }
+        // the round widens with each answer
+        self.credit += if former.is_none() { 2 } else { 0 };
+    }
+
+    /// Returns whether nothing is left to ask of so many other members.
+    pub(super) fn is_over(&self, peers: usize) -> bool {
+        let is_unknown = |outcome: &Outcome| *outcome == Outcome::Silent || outcome.is_failure() && !self.has_witness;
+        match self.is_brief {
+            true => self.outcomes.len() >= peers.min(MOST_ASKED),
+            false => {
+                self.outcomes.len() >= peers
+                    && (self.has_witness || !self.has_lost)
+                    && !self.outcomes.values().any(is_unknown)
+            }
+        }
+    }
+
+    /// Iterates over the members whose last comparison has failed.
+    pub(super) fn silent(&self) -> impl Iterator<Item = &Nid> {
+        self.outcomes.iter().filter(|(_, outcome)| outcome.is_failure()).map(|(member, _)| member)
+    }
+
+    /// Returns the next member to ask, other than those that are being asked. `is_due` says that a pause has passed.
+    pub(super) fn next(
+        &mut self,
+        (me, members): (&Nid, &Group),
+        asking: &BTreeSet<Nid>,
+        is_due: bool,
+        draw: u64,
+    ) -> Option<Nid> {
+        if !is_due && self.credit == 0 {
+            return None;
+        }
+        self.credit = self.credit.saturating_sub(1);
+        let after = |member: &Nid| members.around(member).map(|[_, next]| next);
+        let ring = std::iter::successors(after(&Nid::from_bytes([0; 32])), after).take(members.len());
+        let mut others = ring.filter(|member| member != me && !asking.contains(member));
+        let is_behind = |member: &Nid| matches!(self.outcomes.get(member), Some(Outcome::Pulled { .. }));
+        let leader =
+            self.outcomes.keys().find(|member| is_behind(member)).filter(|leader| *leader < me && !self.is_brief);
+        let unasked = others.find(|member| !self.has_asked(member));
+        match leader.filter(|leader| unasked.is_none_or(|unasked| **leader < unasked)) {
+            // another member is asked beside the leader, in case the leader cannot finish
+            Some(leader) => {
+                self.credit = 0;
+                let asks_leader = !asking.contains(leader) && (draw % 4 != 0 || unasked.is_none());
+                if asks_leader { Some(*leader) } else { unasked }.filter(|_| is_due)
+            }
+            None if unasked.is_some() => unasked,
+            None => {
+                let free = |member: &&Nid| !asking.contains(member) && is_due;
+                let mut again: Vec<&Nid> = self.silent().filter(free).collect();
+                if again.is_empty() {
+                    again = self.outcomes.keys().filter(|member| is_behind(member)).filter(free).collect();
+                }
+                again.get((draw % again.len().max(1) as u64) as usize).map(|member| **member)
+            }
+        }
+    }
+}
