@@ -9,6 +9,7 @@
 //! 1 h 15    the latest claim about itself that a node answers with a later life. Clocks differ, so this is more
 //! 1 h 30    the life that a node takes when such claims are repeated. No claim is believed that exceeds it, until half an
 //!           hour later
+//! 1 h 35    the latest life that a node holds for a peer against that peer's own answer
 //! 1 h 40    the latest claim that a node answers after its start, because its own earlier life may have been that late
 //! 2 h       the latest life that a node can state when it is asked at its own address
 //! ```
@@ -20,6 +21,10 @@
 //! A node can always contradict what others say of it, also after a restart: whatever other nodes believe, the node's own
 //! answer can exceed it. And a liar that repeats its claims does not force the node through one life after the other.
 //! Lives may be behind by any amount.
+//!
+//! A life that is too far ahead would outlast the wrong clock that caused it, also in a data directory. Its node therefore *abandons* it
+//! once its clock is right, and continues in a life of the present time. This is the only way in which a life goes down. Peers that have
+//! believed the abandoned life forget it, because it is beyond their limits, too.
 
 use std::time::Duration;
 
@@ -36,6 +41,7 @@ pub const LIFE_AHEAD: Duration = Duration::from_secs(3_600);
 const CLAIMED: u64 = 60 * MINUTE;
 const ANSWERED: u64 = 75 * MINUTE;
 const TAKEN: u64 = 90 * MINUTE;
+const HELD: u64 = 95 * MINUTE;
 const ANSWERED_AT_FIRST: u64 = 100 * MINUTE;
 const STATED: u64 = 120 * MINUTE;
 
@@ -47,19 +53,51 @@ const MODEST_RAISES: u8 = 2;
 /// still fit together.
 const SPREAD: u64 = 10_000;
 
+/// By how many milliseconds a clock has to change before that counts. Two clocks are never read at quite the same time.
+const STEP: u64 = 1_000;
+
 /// The number of peers whose clocks are remembered. A guess: with its own clock, a node outvotes four wrong ones.
 const WITNESSES: usize = 8;
 
 /// The clock of a node as far as lives are concerned, and how often the node had to take a later life.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lives {
-    /// The life with which this node was started, by its clock.
+    /// The life with which this node was started, or that it took for an abandoned one.
     born: u64,
-    /// The hashes of the last peers that answered, the latest last, and how many milliseconds their clocks are ahead.
-    witnesses: Vec<(u64, i64)>,
+    /// The start of this node, as that life tells it.
+    began: i64,
+    /// The start of this node, as its clock tells it now.
+    start: i64,
+    /// The last peers that answered, the latest last.
+    witnesses: Vec<Witness>,
     /// How far this node's clock is behind the median, in milliseconds.
     behind: i64,
     raises: u8,
+}
+
+/// The time of a peer. It is kept as the start of this node by that time, which stays true when this node's clock is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Witness {
+    /// The hash of its id.
+    peer: u64,
+    /// By its clock, or by its life if the clock is too early for that.
+    start: i64,
+    /// By its clock alone, if it has stated one.
+    stated: Option<i64>,
+}
+
+fn millis(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// Returns the start of this node by a clock that shows `clock` at `now`.
+fn start_by(clock: u64, now: Duration) -> i64 {
+    clock.min(MOST).cast_signed().saturating_sub(millis(now))
+}
+
+/// Returns what a clock shows at `now`, by which this node began at `start`.
+fn clock_at(start: i64, now: Duration) -> u64 {
+    start.saturating_add(millis(now)).max(0).cast_unsigned()
 }
 
 /// The limits at one moment.
@@ -98,18 +136,27 @@ impl LifeLimits {
 impl Lives {
     /// Creates the limits of a node that starts in this life.
     pub const fn new(born: u64) -> Lives {
-        Lives { born, witnesses: Vec::new(), behind: 0, raises: 0 }
+        let start = if born < MOST { born } else { MOST }.cast_signed();
+        Lives { born, began: start, start, witnesses: Vec::new(), behind: 0, raises: 0 }
+    }
+
+    /// Notes what this node's clock shows at `now`. Without this call, the clock is the first life plus the time since the start.
+    pub fn set_clock(&mut self, now: Duration, clock: u64) {
+        let start = start_by(clock, now);
+        if start.abs_diff(self.start) >= STEP {
+            self.start = start;
+            self.find_median();
+        }
     }
 
     /// Returns what this node's own clock shows at `now`, the time since its start.
     pub fn own_clock(&self, now: Duration) -> u64 {
-        self.born.saturating_add(u64::try_from(now.as_millis()).unwrap_or(u64::MAX))
+        clock_at(self.start, now)
     }
 
     /// Returns the limits at `now`, the time since this node's start.
     pub fn limits(&self, now: Duration) -> LifeLimits {
-        let clock = self.own_clock(now).saturating_add_signed(self.behind);
-        let after = |ahead| clock.saturating_add(ahead);
+        let after = |ahead| self.median(now).saturating_add(ahead);
         LifeLimits {
             claimed: after(CLAIMED),
             stated: after(STATED),
@@ -117,6 +164,41 @@ impl Lives {
             next: if self.raises < MODEST_RAISES { 0 } else { after(TAKEN) },
             born: self.born,
         }
+    }
+
+    fn median(&self, now: Duration) -> u64 {
+        clock_at(self.start.saturating_add(self.behind), now)
+    }
+
+    /// Returns the latest life of a peer that counts against an earlier one that the peer itself states. If it is later, the peer has
+    /// abandoned it, or could not exceed it.
+    pub fn held(&self, now: Duration) -> u64 {
+        self.median(now).saturating_add(HELD)
+    }
+
+    /// Abandons this node's life if its peers do not believe it, and no clock says that they are wrong. Returns the next life.
+    pub fn abandon_unbelieved(&mut self, now: Duration, life: u64) -> Option<u64> {
+        let is_beyond = |start: i64| life > clock_at(start, now).saturating_add(STATED);
+        if !is_beyond(self.start) {
+            return None;
+        }
+        let stating = || self.witnesses.iter().filter_map(|witness| Some((witness.stated?, witness.start)));
+        let median = self.start.saturating_add(self.median_of(stating().map(|(_, start)| start)));
+        let agree = stating().next().is_some() && stating().all(|(stated, _)| is_beyond(stated));
+        (agree && is_beyond(median)).then(|| self.begin_again(now, median))
+    }
+
+    /// Abandons this node's life, which a member has refused as too late, if its own clock agrees. Returns the next life.
+    pub fn abandon_refused(&mut self, now: Duration, life: u64) -> Option<u64> {
+        // A life that answers a claim is known to other members, which would claim it again.
+        let is_ahead = self.raises == 0 && life > self.own_clock(now).saturating_add(MINUTE);
+        is_ahead.then(|| self.begin_again(now, self.start))
+    }
+
+    fn begin_again(&mut self, now: Duration, start: i64) -> u64 {
+        (self.born, self.began, self.raises) = (clock_at(start, now).max(1), start, 0);
+        self.find_median();
+        self.born
     }
 
     /// Notes that this node took a later life.
@@ -127,7 +209,7 @@ impl Lives {
     /// Returns the latest life that is possible by the clock of any witness. A node asks members with such lives although it does not
     /// believe them yet, because their answers may show that it has the time from a minority.
     pub fn possible(&self, now: Duration) -> u64 {
-        let latest = self.witnesses.iter().map(|(_, ahead)| *ahead).fold(0, i64::max);
+        let latest = self.witnesses.iter().map(|witness| self.ahead(witness.start)).fold(self.behind.max(0), i64::max);
         self.own_clock(now).saturating_add_signed(latest).saturating_add(STATED)
     }
 
@@ -141,21 +223,39 @@ impl Lives {
     /// The life stands in for a clock that is too early for it, because the peer then has its life from nodes with better clocks.
     /// Nodes of protocol version 1 state no clock, and count as having that of this node.
     pub fn compare_clocks(&mut self, now: Duration, peer: u64, life: u64, clock: Option<u64>) {
-        let own = self.own_clock(now);
-        let clock = clock.unwrap_or(own);
-        let theirs = if life > clock.saturating_add(STATED) { life } else { clock };
-        // Small differences do not matter. Nor does a clock that is far behind, because a node whose clock is far ahead is not admitted.
-        let agrees = theirs.abs_diff(own) < MINUTE || theirs.saturating_add(STATED) < own;
-        let ahead = if agrees { 0 } else { theirs.min(MOST).cast_signed() - own.min(MOST).cast_signed() };
-        self.witnesses.retain(|(other, _)| *other != peer);
+        let stated = clock.map(|clock| start_by(clock, now));
+        let start = stated.unwrap_or(self.start.max(self.began));
+        let start = if life > clock_at(start, now).saturating_add(STATED) { start_by(life, now) } else { start };
+        self.witnesses.retain(|witness| witness.peer != peer);
         if self.witnesses.len() == WITNESSES {
             self.witnesses.remove(0);
         }
-        self.witnesses.push((peer, ahead));
-        let mut clocks: Vec<i64> = self.witnesses.iter().map(|(_, ahead)| *ahead).chain([0]).collect();
+        self.witnesses.reserve_exact(1);
+        self.witnesses.push(Witness { peer, start, stated });
+        self.find_median();
+    }
+
+    /// Returns how many milliseconds a peer's clock is ahead of this node's, as far as that matters.
+    fn ahead(&self, start: i64) -> i64 {
+        let ahead = start.saturating_sub(self.start);
+        // Small differences do not matter. Nor does a clock that is far behind, because a node whose clock is far ahead is not admitted.
+        if ahead.unsigned_abs() < MINUTE || ahead < -STATED.cast_signed() { 0 } else { ahead }
+    }
+
+    /// Returns how far the median of these clocks and this node's own is ahead of the latter.
+    fn median_of(&self, starts: impl Iterator<Item = i64>) -> i64 {
+        let mut clocks: Vec<i64> = starts.map(|start| self.ahead(start)).chain([0]).collect();
         clocks.sort_unstable();
         // Of two medians the later one counts, so that a newcomer whose clock is behind believes its seed.
-        self.behind = clocks[clocks.len() / 2];
+        clocks[clocks.len() / 2]
+    }
+
+    fn find_median(&mut self) {
+        // Until a peer answers, the node's own life stands in, which a data directory keeps up while the clock is behind.
+        self.behind = match self.witnesses.is_empty() {
+            true => self.began.saturating_sub(self.start).max(0),
+            false => self.median_of(self.witnesses.iter().map(|witness| witness.start)),
+        };
     }
 }
 
@@ -214,6 +314,36 @@ mod tests {
     fn two_processes_whose_clock_was_set_back_answer_the_same_claim_with_different_lives() {
         let taken = |start| Lives::new(BORN - 30 * MINUTE + start).limits(Duration::ZERO).above(BORN);
         assert!(taken(0) > Some(BORN) && (1..SPREAD).all(|start| taken(start) > taken(start - 1)));
+    }
+
+    #[test]
+    fn limits_follow_the_clock_when_it_is_corrected_and_the_peers_when_it_jumps_back() {
+        let (day, now) = (24 * 60 * MINUTE, Duration::from_secs(5));
+        let right = Lives::new(BORN);
+        let mut alone = Lives::new(BORN - day);
+        alone.set_clock(now, right.own_clock(now));
+        assert_eq!(alone.limits(now).claimed, right.limits(now).claimed);
+        let mut member = right.clone();
+        (1..=2).for_each(|peer| member.compare_clocks(now, peer, BORN, Some(right.own_clock(now))));
+        member.set_clock(now, BORN - day);
+        assert_eq!(member.limits(now), right.limits(now));
+        assert_eq!(member.abandon_unbelieved(now, BORN), None);
+    }
+
+    #[test]
+    fn a_life_is_abandoned_only_when_every_clock_says_that_it_is_too_late() {
+        let (fast, now) = (BORN + 180 * MINUTE, Duration::ZERO);
+        let abandoned = |own: u64, peers: &[(u64, u64)]| {
+            let mut lives = Lives::new(fast);
+            lives.set_clock(now, own);
+            (1..).zip(peers).for_each(|(peer, (life, clock))| lives.compare_clocks(now, peer, *life, Some(*clock)));
+            (lives.clone().abandon_unbelieved(now, fast), lives.abandon_refused(now, fast))
+        };
+        assert_eq!(abandoned(BORN, &[(BORN, BORN)]), (Some(BORN), Some(BORN)));
+        assert_eq!(abandoned(fast, &[(BORN, BORN); 3]), (None, None), "its clock is still wrong");
+        assert_eq!(abandoned(BORN, &[]).0, None, "its clock may have been set back");
+        assert_eq!(abandoned(BORN, &[(BORN, BORN), (BORN, BORN), (BORN, fast)]).0, None, "one peer may be right");
+        assert_eq!(abandoned(BORN, &[(fast, BORN); 2]).0, None, "the whole cluster has such lives");
     }
 
     #[test]

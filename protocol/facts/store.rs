@@ -215,7 +215,8 @@ impl FactStore {
         if version.life > latest || life.is_some_and(|life| version.life < life) {
             return Learned::Nothing;
         }
-        let held = self.others.get(&nid);
+        // the node has abandoned a life that is beyond the latest
+        let held = self.others.get(&nid).filter(|held| held.version.life <= latest);
         let known = held.filter(|held| held.version.life == version.life).map_or(0, |held| held.version.change);
         if version.change.saturating_sub(known) > CHANGES_AHEAD {
             return Learned::Nothing;
@@ -279,7 +280,9 @@ impl FactStore {
     /// Shows the facts of members alone. Call this when the members have changed. Returns those nodes whose facts are now
     /// shown or no longer shown.
     pub fn review(&mut self, now: Duration, view: View<'_>) -> Vec<Nid> {
-        let is_former = |held: &Held, life: Option<u64>| life.is_some_and(|life| held.version.life < life);
+        let is_former = |held: &Held, life: Option<u64>| {
+            life.is_some_and(|life| !(life..=life.max(view.latest_life)).contains(&held.version.life))
+        };
         let differs = |(nid, held): (&Nid, &Held)| {
             let life = (view.life_of)(nid);
             (is_former(held, life) || life.is_some() != held.stranger_since.is_none()).then_some((*nid, life))

@@ -157,6 +157,8 @@ pub struct MemberList {
     /// Peers whose address was noted, and which the machine may not have taken in.
     noted: Vec<Nid>,
     declared: BTreeMap<Nid, Declared>,
+    /// What was declared in a life after this one gives way to any other declaration. `None` if there is no such limit.
+    latest_life: Option<u64>,
     /// The group `all`, as the machine knows it.
     all: Option<Arc<Group>>,
     removed: BTreeMap<Nid, Removed>,
@@ -179,6 +181,15 @@ impl MemberList {
         Some(Known { life, groups: Some(groups), remembered, ..known })
     }
 
+    /// Sets the latest life whose groups count against those of an earlier one: see [`Swim::latest_held_life`].
+    pub fn set_latest_life(&mut self, life: u64) {
+        self.latest_life = Some(life);
+    }
+
+    fn is_too_late(&self, life: u64) -> bool {
+        self.latest_life.is_some_and(|latest| life > latest)
+    }
+
     /// Notes what a message says of peers beside their status. The machine is then given what the message says of their
     /// status, and after that [`settle`](Self::settle) is called. An address that is known already stays, because it may have come
     /// with more than an address. Returns the groups that peers are said to be in and were not before. What is said of this node itself,
@@ -191,7 +202,7 @@ impl MemberList {
             }
             self.noted.push(nid);
             let Some(groups) = groups else { continue };
-            let before = self.declared.get(&nid);
+            let before = self.declared.get(&nid).filter(|before| before.life == life || !self.is_too_late(before.life));
             let declared = Declared { life, groups, remembered };
             if before.is_none_or(|before| before.life < life || (before.life == life && *before != declared)) {
                 let said = |gid: &Gid| before.is_some_and(|said| said.life == life && said.groups.contains(gid));
@@ -229,7 +240,9 @@ impl MemberList {
                     continue;
                 }
                 Some(Status::Left) if declared == life => [Group::default(), Group::from([node])],
-                Some(Status::Failed | Status::Left) if declared >= life => [Group::from([node]), Group::default()],
+                Some(Status::Failed | Status::Left) if declared >= life || self.is_too_late(life) => {
+                    [Group::from([node]), Group::default()]
+                }
                 _ => continue,
             };
             self.expect(&config, &removed, me, groups, swim);
@@ -344,8 +357,12 @@ impl MemberList {
             let is_same =
                 |of: &Belonging| groups.entry(&of.gid).is_ok_and(|entry| Arc::ptr_eq(&entry.config, &of.config));
             let belongings = std::mem::take(&mut removed.groups).into_iter().filter(is_same);
-            let (back, open): (Vec<_>, Vec<_>) =
-                belongings.partition(|of| continues || of.left.is_none_or(|left| left == life));
+            // An earlier life than the one that left is believed only some time after its groups were noted.
+            let declared = self.declared.get(nid).filter(|declared| declared.life == life);
+            let is_declared = |gid: &Gid| declared.is_some_and(|declared| declared.groups.contains(gid));
+            let (back, open): (Vec<_>, Vec<_>) = belongings.partition(|of| {
+                continues || of.left.is_none_or(|left| left == life || left > life && is_declared(&of.gid))
+            });
             // the peer may say later that it continues an earlier life
             let open: Vec<Belonging> = open.into_iter().filter(|of| !of.gid.is_all()).collect();
             if !open.is_empty() {

@@ -75,7 +75,6 @@ impl<P: PeerId> Swim<P> {
             };
             self.merge(now, Update { incarnation, ..update });
         }
-        // At most once a second, because every claim would otherwise make each node send the peer a request.
         if let Ok(at) = self.position(&peer)
             && match self.members[at].status() {
                 Status::Alive | Status::Suspect | Status::Failed => true,
@@ -83,10 +82,15 @@ impl<P: PeerId> Swim<P> {
                 Status::Left => claim == Claim::Alive && incarnation > self.members[at].incarnation,
                 Status::Pending | Status::Unreachable | Status::Expelled => false,
             }
-            && self.members[at].second != second(now)
         {
-            self.members[at].second = second(now);
-            self.probe(now, peer, false);
+            self.probe_for_claim(now, at);
+        }
+    }
+
+    /// Probes a peer at most once a second, because every claim would otherwise make each node send it a request.
+    fn probe_for_claim(&mut self, now: Duration, at: usize) {
+        if std::mem::replace(&mut self.members[at].second, second(now)) != second(now) {
+            self.probe(now, self.members[at].peer, false);
         }
     }
 
@@ -94,6 +98,16 @@ impl<P: PeerId> Swim<P> {
     fn merge_claim(&mut self, now: Duration, update: Update<P>) -> bool {
         let before = self.find(&update.peer).map(|member| member.incarnation);
         let news = self.merge(now, update);
+        // Only the peer's own answer replaces a life that it may have been unable to exceed.
+        let may_replace = |known: Incarnation| known.life > self.lives.held(now).max(update.incarnation.life);
+        if !news
+            && update.claim == Claim::Alive
+            && before.is_some_and(may_replace)
+            && let Ok(at) = self.position(&update.peer)
+            && !self.members[at].expelled
+        {
+            self.probe_for_claim(now, at);
+        }
         if news && let Ok(at) = self.position(&update.peer) {
             let member = &mut self.members[at];
             let same = before.filter(|before| before.life == member.incarnation.life);
@@ -106,18 +120,25 @@ impl<P: PeerId> Swim<P> {
 
     /// Merges a claim into what is known of a peer, with all effects except the counting of accusers.
     pub(super) fn merge(&mut self, now: Duration, update: Update<P>) -> bool {
+        self.merge_within(now, update, self.lives.limits(now).stated)
+    }
+
+    /// Like [`merge`](Self::merge). A known life after `latest` gives way to one that is not.
+    fn merge_within(&mut self, now: Duration, update: Update<P>, latest: u64) -> bool {
         let Update { peer, incarnation, claim, by } = update;
         let (standing, before, life, at) = match self.position(&peer) {
             Ok(at) => {
                 let standing = self.standing(at);
-                let latest = self.lives.limits(now).stated;
                 let member = &mut self.members[at];
-                if member.incarnation.life > latest && incarnation.life <= latest {
-                    // This node believed it while it had no better clock than that of one peer.
-                    (member.incarnation, member.claim) = (Incarnation::default(), Claim::Alive);
-                }
                 let (before, life) = (member.status(), member.incarnation.life);
-                if before == Status::Expelled || !member.merge(incarnation, claim) {
+                if before == Status::Expelled {
+                    return false;
+                }
+                if life > latest && (1..=latest).contains(&incarnation.life) {
+                    // This node believed it while it had no better clock than that of one peer.
+                    member.incarnation = Incarnation::default();
+                }
+                if !member.merge(incarnation, claim) {
                     return false;
                 }
                 (standing, Some(before), life, at)
@@ -189,7 +210,7 @@ impl<P: PeerId> Swim<P> {
                 self.hold_newcomer(now, peer, peer);
             }
             _ => {
-                if self.merge(now, update) {
+                if self.merge_within(now, update, self.lives.held(now)) {
                     self.note_announced(now, &peer);
                     self.broadcast(update);
                 }
@@ -308,7 +329,11 @@ impl<P: PeerId> Swim<P> {
         let (limits, incarnation) = (self.lives.limits(now), stated.incarnation);
         let update = Update { peer, incarnation, claim: Claim::Alive, by: self.me };
         // Anybody can send a request in the name of the peer, but only the peer answers at its address.
-        let believed = if answers { incarnation.life <= limits.stated } else { self.believes(now, &update) };
+        let believed = if answers {
+            incarnation.life <= limits.stated || incarnation.life == life
+        } else {
+            self.believes(now, &update)
+        };
         if !believed && incarnation > self.members[at].incarnation {
             if answers {
                 self.withdraw(&peer);
@@ -328,14 +353,18 @@ impl<P: PeerId> Swim<P> {
         if stated.is_passive() {
             self.speak_for(now, peer);
         } else {
-            let news = if answers { self.merge(now, update) } else { self.merge_claim(now, update) };
+            let news = if answers {
+                self.merge_within(now, update, self.lives.held(now))
+            } else {
+                self.merge_claim(now, update)
+            };
             if let Ok(at) = self.position(&peer)
                 && answers
                 && self.members[at].incarnation == incarnation
             {
                 self.members[at].ahead = 0;
             }
-            let restarted = news && life > 0 && stated.incarnation.life > life && before.is_known();
+            let restarted = news && life > 0 && stated.incarnation.life != life && before.is_known();
             match (before, self.status(&peer)) {
                 // Every node has to ask the peer itself.
                 _ if incarnation.life > limits.claimed => {}

@@ -332,6 +332,31 @@ impl<P: PeerId> Swim<P> {
         self.lives.limits(now)
     }
 
+    /// Returns the latest life of a peer that counts against an earlier one that the peer states: see [`Lives::held`].
+    pub fn latest_held_life(&self, now: Duration) -> u64 {
+        self.lives.held(now)
+    }
+
+    /// Notes what this node's clock shows at `now`, in the unit of lives.
+    pub fn set_clock(&mut self, now: Duration, clock: u64) {
+        self.lives.set_clock(now, clock);
+    }
+
+    /// Continues in a life of the present time if a clock that was ahead has given this node one that is too late. `is_refused` means that
+    /// a member has just refused it for that reason. The driver has to follow, because the life goes down.
+    #[must_use = "the outputs are the protocol"]
+    pub fn correct_life(&mut self, now: Duration, is_refused: bool) -> Vec<Output<P>> {
+        let life = self.incarnation.life;
+        let next = match is_refused {
+            true => self.lives.abandon_refused(now, life),
+            false => self.lives.abandon_unbelieved(now, life),
+        };
+        if let Some(next) = next {
+            self.change_incarnation(now, Incarnation::of_life(next));
+        }
+        std::mem::take(&mut self.outbox)
+    }
+
     /// Compares this node's clock with that of a peer that has answered it.
     pub fn compare_clocks(&mut self, now: Duration, peer: &P, stated: &Statement) {
         if stated.is_passive() {

@@ -135,11 +135,36 @@ impl Membership {
     pub(super) fn apply_inputs(&self, membership: &mut MembershipState, inputs: impl IntoIterator<Item = Input<Nid>>) {
         let changes = membership.operator_changes(&self.state);
         self.adopt_later_life(membership);
+        self.read_clock(membership);
         for input in changes.into_iter().chain(inputs) {
             let now = self.state.now();
             let outputs = self.state.chance(|chance| membership.swim.handle(now, input, chance));
             self.carry_out_all(membership, outputs);
         }
+        self.correct_life(membership, false);
+    }
+
+    /// Tells the state machine the time of day, which may have been set since the last input.
+    pub(super) fn read_clock(&self, membership: &mut MembershipState) {
+        let now = self.state.now();
+        membership.swim.set_clock(now, time_of_day(&self.state));
+        membership.list.set_latest_life(membership.swim.latest_held_life(now));
+    }
+
+    /// Abandons a life that a wrong clock has made too late.
+    pub(super) fn correct_life(&self, membership: &mut MembershipState, is_refused: bool) {
+        let before = membership.swim.incarnation().life;
+        let outputs = membership.swim.correct_life(self.state.now(), is_refused);
+        let life = membership.swim.incarnation().life;
+        if life < before {
+            log::warn!(
+                target: "chinwag::membership",
+                "this node was started with a clock that was {} s ahead: it continues as life {life}", (before - life) / 1_000
+            );
+            self.state.life.set(life);
+            self.state.touch();
+        }
+        self.carry_out_all(membership, outputs);
     }
 
     pub(super) fn carry_out_all(&self, membership: &mut MembershipState, outputs: Vec<Output<Nid>>) {
@@ -413,6 +438,11 @@ impl Membership {
             membership.notify(Event::GroupChanged { gid });
         }
     }
+}
+
+/// Returns the time of day in the unit of lives.
+pub(super) fn time_of_day(state: &NodeState) -> u64 {
+    state.time_of_day() / 1_000
 }
 
 /// Returns the entry that came with the answer to a ping.

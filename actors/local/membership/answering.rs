@@ -131,19 +131,20 @@ impl Membership {
             Body::Sync(sync) => {
                 let (groups, remembered) = (sync.groups.clone().unwrap_or_default(), sync.remembered.clone());
                 let newcomer = from.as_ref().ok_or_else(|| rejected(NO_FROM))?.node.clone();
+                self.read_clock(&mut self.membership.borrow_mut());
                 self.check_joining(&newcomer, &stated.statement, &stated.name, sync.merge)?;
                 let (state, handle) = (self.state.clone(), self.handle.on_behalf_of(origin));
                 let back = self.dial_back(&newcomer, &stated.statement);
                 Ok(Response::Later(Box::pin(async move {
                     let incarnation = stated.statement.incarnation;
-                    check_dial_back(&newcomer, incarnation.life, &back.await)?;
+                    let answered = check_dial_back(&newcomer, incarnation.life, &back.await)?;
                     let known = Known {
                         life: incarnation.life,
                         groups: Some(groups.clone()),
                         remembered: remembered.clone(),
                         ..Known::at(newcomer.clone())
                     };
-                    handle.ask(AddNewcomer { newcomer: known, incarnation }).await?;
+                    handle.ask(AddNewcomer { newcomer: known, incarnation, answered }).await?;
                     add_to_groups(&state, &handle, newcomer, groups, &remembered.unwrap_or_default()).await?;
                     Ok(Answer::Compared(handle.ask(AnswerSync { from, stated, sync }).await??))
                 })))
@@ -264,9 +265,7 @@ impl Membership {
         let latest = if known { limits.stated } else { limits.claimed };
         if stated.incarnation.life > latest {
             let seconds = stated.incarnation.life.saturating_sub(limits.claimed) / 1_000 + LIFE_AHEAD.as_secs();
-            let why =
-                format!("the clock of {newcomer} is {seconds} s ahead of this node's; at most an hour is accepted");
-            return Err(CallError::new(ErrorKind::BadArgument, why));
+            return Err(wire::clock_ahead(newcomer, seconds));
         }
         Ok(())
     }
@@ -371,15 +370,26 @@ impl Membership {
 pub(crate) struct AddNewcomer {
     newcomer: Known,
     incarnation: Incarnation,
+    /// What it has stated in that answer.
+    answered: Statement,
 }
 
 impl Handler<AddNewcomer> for Membership {
     type Result = ();
 
-    fn handle(&mut self, AddNewcomer { newcomer, incarnation }: AddNewcomer, context: &mut Context<Membership>) {
+    fn handle(
+        &mut self,
+        AddNewcomer { newcomer, incarnation, answered }: AddNewcomer,
+        context: &mut Context<Membership>,
+    ) {
         let peer = newcomer.nid;
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
+        if membership.swim.incarnation_of(&peer).is_some_and(|known| known.life > incarnation.life) {
+            // this node may still have the time from the former process, whose clock was ahead
+            membership.swim.compare_clocks(self.state.now(), &peer, &answered);
+            self.read_clock(&mut membership);
+        }
         // The task that handles the join adds the newcomer to its groups.
         if !membership.list.note(&self.state.nid, vec![newcomer]).is_empty() {
             self.tell_groups(&mut membership, peer, incarnation.life);
@@ -389,14 +399,14 @@ impl Handler<AddNewcomer> for Membership {
     }
 }
 
-/// Checks that a newcomer has answered at the address and in the life that it states.
+/// Checks that a newcomer has answered at the address and in the life that it states. Returns its statement.
 ///
 /// # Errors
 /// Why the newcomer may not join.
-fn check_dial_back(newcomer: &NodeAddr, life: u64, reply: &peer::Reply) -> Result<(), CallError> {
+fn check_dial_back(newcomer: &NodeAddr, life: u64, reply: &peer::Reply) -> Result<Statement, CallError> {
     let unreachable = |why: String| CallError::new(ErrorKind::Unreachable, why);
     match (wire::ping_outcome(reply), reply) {
-        (Outcome::Answered(stated), _) if stated.incarnation.life == life => Ok(()),
+        (Outcome::Answered(stated), _) if stated.incarnation.life == life => Ok(stated),
         (Outcome::Answered(_), Ok(_)) => Err(wire::address_taken(format!(
             "another node answers at {newcomer}; --advertise must name this node's own address"
         ))),

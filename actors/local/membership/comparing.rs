@@ -154,6 +154,7 @@ impl Handler<TakePage> for Membership {
         };
         membership.check_sender(&self.state, &stated, &name, merges)?;
         membership.swim.compare_clocks(self.state.now(), &from, &stated);
+        self.read_clock(&mut membership);
         let new_groups = membership.list.note(&self.state.nid, addresses);
         self.apply_inputs(&mut membership, [Input::Heard { peer: from, stated }]);
         let (state, now) = (self.state.clone(), self.state.now());

@@ -16,7 +16,7 @@ use chinwag_protocol::{
 use super::{
     actor::{ActorHandle, Announce, Membership},
     comparing::{EndSync, MergeMode, SyncRequest, TakePage, compared},
-    facts,
+    facts, wire,
 };
 use crate::wiring::{
     messages::{Enter, Merge},
@@ -81,7 +81,13 @@ pub(super) async fn join_through_member(
     let (merge, began) = (through.merge_mode(), state.now());
     let SyncRequest { mut sync, mut request } = handle.ask(BeginJoining { seed: seed.key(), through }).await?;
     let facts = loop {
-        let answer = compared(state.ask(seed, request, SEED_TIMEOUT).await)?;
+        let answer = match compared(state.ask(seed, request, SEED_TIMEOUT).await) {
+            Err(why) if wire::is_clock_ahead(&why) && handle.ask(LifeRefused).await? => {
+                SyncRequest { sync, request } = handle.ask(BeginJoining { seed: seed.key(), through }).await?;
+                continue;
+            }
+            answer => answer?,
+        };
         let from = answer.from.as_ref().ok_or_else(|| CallError::other("the answer has no `from`"))?;
         if from.is_same_node(&state.me) {
             return Err(CallError::new(ErrorKind::Unreachable, format!("{seed} is this node itself")));
@@ -277,6 +283,25 @@ impl Handler<BeginJoining> for Membership {
         let joins = !matches!(through, Through::Rejoin);
         let groups = joins.then(|| self.state.started_in(membership.swim.incarnation().life));
         MessageResult(self.sync_request(&membership, sync, through.merge_mode().of(&membership, &seed), groups))
+    }
+}
+
+/// A member has refused this node's life as too late. The result says whether the node has taken an earlier one.
+#[derive(Debug, Message)]
+#[rtype(result = "bool")]
+struct LifeRefused;
+
+impl Handler<LifeRefused> for Membership {
+    type Result = bool;
+
+    fn handle(&mut self, _: LifeRefused, context: &mut Context<Membership>) -> bool {
+        let shared = self.membership.clone();
+        let mut membership = shared.borrow_mut();
+        let refused = membership.swim.incarnation().life;
+        self.apply_inputs(&mut membership, []);
+        self.correct_life(&mut membership, true);
+        self.finish(&mut membership, context);
+        membership.swim.incarnation().life < refused
     }
 }
 

@@ -9,7 +9,7 @@ use chinwag_protocol::{
 };
 
 use super::{
-    actor::Membership,
+    actor::{Membership, time_of_day},
     wire::{self, status_name},
 };
 use crate::cluster::facts::tags;
@@ -55,8 +55,8 @@ impl Membership {
                     entry.insert("tags", tags);
                 }
                 if let Some(since) = membership.swim.since(&nid) {
-                    let began = self.state.incarnation as f64;
-                    entry.insert("since", (began + since.as_secs_f64() * 1_000.0).round());
+                    let ago = self.state.now().saturating_sub(since).as_secs_f64() * 1_000.0;
+                    entry.insert("since", (time_of_day(&self.state) as f64 - ago).round());
                 }
                 let written = node.nid();
                 let mut sid = all.sid_of(&nid).cloned().unwrap_or_else(|| all.sid_for(&written));

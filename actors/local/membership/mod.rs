@@ -54,8 +54,8 @@
 //!
 //! # What is not here
 //!
-//! The actor decides nothing: the decisions are in the state machine. It reads no wall clock: the caller that starts a
-//! node numbers the node's life.
+//! The actor decides nothing: the decisions are in the state machine. The caller that starts a node numbers the node's
+//! life, and supplies the time of day.
 
 mod actor;
 mod answering;

@@ -5,7 +5,7 @@
 use std::{collections::BTreeSet, rc::Rc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind},
+    call::{Call, CallError},
     identity::{Gid, NodeAddr},
     join::{Finding, MAX_CANDIDATES, Outcome, Reason, Report, Stage, Step},
     swim::Status,
@@ -208,7 +208,7 @@ impl Asking {
             }
             // a passive member holds nothing
             Err(why) if why.lacks_method() || why.is_refusal() => (Finding::Nobody, why.to_string()),
-            Err(why) if why.kind == ErrorKind::BadArgument => (Finding::Refused, why.to_string()),
+            Err(why) if wire::is_clock_ahead(&why) => (Finding::Refused, why.to_string()),
             Err(why) => (Finding::Silent, why.to_string()),
         };
         round.note(finding, format!("{}, through which it cannot join: {why}", named(node, through)));

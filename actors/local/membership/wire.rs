@@ -86,6 +86,21 @@ pub(crate) fn address_taken(why: impl fmt::Display) -> CallError {
     CallError::new(ErrorKind::Other(ADDRESS_TAKEN.to_owned()), why.to_string())
 }
 
+/// How the message of [`clock_ahead`] ends. Nodes of earlier releases mark that error in no other way.
+const AN_HOUR: &str = "at most an hour is accepted";
+
+/// The error for a newcomer whose life is too late.
+pub(super) fn clock_ahead(newcomer: &NodeAddr, seconds: u64) -> CallError {
+    CallError::new(
+        ErrorKind::BadArgument,
+        format!("the clock of {newcomer} is {seconds} s ahead of this node's; {AN_HOUR}"),
+    )
+}
+
+pub(super) fn is_clock_ahead(error: &CallError) -> bool {
+    error.kind == ErrorKind::BadArgument && error.message.ends_with(AN_HOUR)
+}
+
 /// Whether an error has this name.
 pub(crate) fn is_named(error: &CallError, name: &str) -> bool {
     matches!(&error.kind, ErrorKind::Other(kind) if kind == name)
