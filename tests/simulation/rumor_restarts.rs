@@ -243,3 +243,37 @@ fn a_rumor_that_has_waited_in_a_socket_is_not_new_to_a_node_that_has_restarted_s
         assert_eq!((sinks[1].got(), sinks[2].got()), (vec![0, 1], vec![0, 1]));
     });
 }
+
+#[test]
+fn an_origin_of_many_rumors_does_not_wait_for_a_member_behind_a_cut_link() {
+    let mut settings = Settings::default();
+    settings.retained_rumors = 32;
+    with_sinks(Simulation::new(7).settings(settings), 4, async |net, sinks| {
+        net.cut(0, 1);
+        net.cut(1, 0);
+        send(&net, 0, "note", 0).await;
+        net.advance(15 * SECOND).await;
+        let (all, began) = (typed(&net, 0), net.now());
+        for number in 1..100 {
+            all.gossip(Note(number, Vec::new())).await.unwrap();
+            net.advance(SECOND / 50).await;
+        }
+        assert!(net.now() - began < 5 * SECOND, "{:?}", net.now() - began);
+        assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.has_all(100))).await);
+    });
+}
+
+#[test]
+fn a_drain_reports_the_rumors_that_no_member_is_left_to_take() {
+    with_sinks(Simulation::new(8), 3, async |net, _| {
+        send(&net, 1, "note", 0).await;
+        net.partition([[0]]);
+        net.advance(MINUTE).await;
+        send(&net, 0, "note", 1).await;
+        let node = net.node(0);
+        node.begin_drain().await.unwrap();
+        net.advance(10 * SECOND).await;
+        let left = format!("{:?}", node.not_handed_over());
+        assert!(left.contains("the last rumors"), "{left}");
+    });
+}

@@ -46,6 +46,8 @@ pub(super) struct NewRumor {
 pub(super) struct Own {
     pub window: Window<Nid>,
     pub waiting: VecDeque<Waiting>,
+    /// Whether a peer has answered a push since the last rumor was started.
+    pub is_answered: bool,
 }
 
 /// A rumor of this node that has not started.

@@ -289,6 +289,11 @@ impl GroupGossip {
         (mark != self.flow.confirmed && mark.life == self.life).then_some(mark)
     }
 
+    /// Returns whether the group has had other members, and none of them has answered since the last own rumor.
+    pub(super) fn is_unheard(&self, now: Duration) -> bool {
+        self.addressed && self.unconfirmed(now).is_some() && self.flow.own.as_ref().is_some_and(|own| !own.is_answered)
+    }
+
     /// Returns the own rumors that no other member is known to have, each of them once.
     pub(super) fn take_unconfirmed(&mut self, now: Duration) -> Vec<rumor::Rumor<Nid, Shared>> {
         let (confirmed, is_first) = (self.flow.confirmed, !std::mem::replace(&mut self.has_left_rumors, true));
@@ -442,6 +447,7 @@ impl GroupGossip {
         if let RumorId::Numbered { incarnation, sequence, .. } = id {
             self.broadcasts.insert((incarnation, sequence), broadcast);
             if let Some((own, place)) = self.flow.own.as_mut().zip(place) {
+                own.is_answered = false;
                 own.window.started(state.now(), (place, sequence), count, size.memory);
             }
         }

@@ -81,7 +81,10 @@ impl Gossip {
         let Some(group) = groups.get_mut(gid) else { return };
         let (instance, timeout) = (group.instance, group.request_timeout(Method::Pull));
         let Some(own) = &mut group.flow.own else { return };
-        for (member, mark) in own.window.questions(self.state.now(), |member| entry.members.contains(member)) {
+        // a member behind a cut link gets the rumors from the others, and cannot say so
+        let can_answer =
+            |member: &Nid| entry.members.contains(member) && !self.liveness.answers_only_indirectly(member);
+        for (member, mark) in own.window.questions(self.state.now(), can_answer) {
             let Some(to) = entry.members.by_nid(&member) else { continue };
             let asking = ask_for_progress(&self.state, &to.node, gid, mark, timeout);
             let gid = gid.clone();

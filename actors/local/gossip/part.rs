@@ -82,7 +82,15 @@ impl Part for GossipPart {
             // their handlers may have sent more
             self.hand_over_own(progress).await;
         }
-        Ok(())
+        let (groups, now) = (self.gossip.groups.borrow(), self.state.now());
+        // with a folder, the next process spreads them
+        match groups.iter().find(|(_, group)| self.state.saving.is_none() && group.is_unheard(now)) {
+            Some((gid, _)) => Err(CallError::new(
+                ErrorKind::Unreachable,
+                format!("no member of {gid} is left to take the last rumors that this node has sent"),
+            )),
+            None => Ok(()),
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
 
 use actix::{ActorFuture, AsyncContext, Context};
 use chinwag_protocol::{
-    call::ErrorKind,
+    call::{CallError, ErrorKind},
     group::Entry,
     identity::{Gid, Nid, NodeAddr},
     peer::{self, Method, Shared, Stated},
@@ -125,6 +125,7 @@ impl Gossip {
                 "{} to {}: {why}", method.name(), to.sid()
             );
         }
+        let is_taken = own_push.is_some() && reply.as_ref().err().is_none_or(CallError::is_answer);
         if let Some(own_push) = own_push {
             own_push.record(&reply);
         }
@@ -139,6 +140,9 @@ impl Gossip {
         let handled = self.drive(&gid, context, |group, entry, state, out| {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {
                 group.flow.order.denied(&id);
+            }
+            if let Some(own) = group.flow.own.as_mut().filter(|_| is_taken) {
+                own.is_answered = true;
             }
             // a refusal comes at once, but may be that of a cut link
             let is_unanswered = reply.as_ref().is_err_and(|why| {

@@ -57,6 +57,12 @@ impl LivenessObserver {
         membership.map(|membership| Statement { view: 0, ..membership.swim.statement() }).unwrap_or_default()
     }
 
+    /// Returns whether a member lives, but answers this node only through others.
+    pub(crate) fn answers_only_indirectly(&self, peer: &Nid) -> bool {
+        let membership = self.membership.as_ref().and_then(|membership| membership.try_borrow().ok());
+        membership.is_some_and(|membership| membership.swim.answers_only_indirectly(peer))
+    }
+
     /// Tells the subscribers of an event of gossip.
     pub(crate) fn notify(&self, event: Event) {
         if let Some(membership) = self.membership.as_ref().and_then(|membership| membership.try_borrow().ok()) {
