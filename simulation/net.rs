@@ -20,6 +20,7 @@ use chinwag_actors::{
     link::Links,
     local::membership::Seed,
     node,
+    prelude::Event,
     service::AnyService,
     settings::Settings,
     transport::Transport,
@@ -247,6 +248,17 @@ impl Net {
             self.note(Fault::Clock(index), !self.skew(index).is_right());
             let net = self.clone();
             self.spawn_on(index, async move { net.until_ready(index, Duration::MAX).await });
+            self.spawn_on(index, self.clone().count_gaps(index));
+        }
+    }
+
+    /// Counts the gaps of a life, whose own count ends with it.
+    async fn count_gaps(self, index: usize) -> Option<()> {
+        let (process, mut events) = ((index, self.life(index)), self.node(index).events().await.ok()?);
+        loop {
+            if let Event::Gap { missed, .. } = events.next().await? {
+                self.0.timeline.borrow_mut().lives.get_mut(&process)?.gaps += missed;
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use std::{cell::Cell, rc::Rc, time::Duration};
 use chinwag_actors::{
     crossing::Crossing, handle::NodeHandle, link::Bytes, local::membership::FAREWELL, request::Response,
 };
-use chinwag_protocol::{call::CallError, link::Parcel, peer};
+use chinwag_protocol::{call::CallError, lifecycle::STOP_TIME, link::Parcel, peer};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout, timeout_at},
@@ -67,7 +67,7 @@ impl Server {
     pub(super) async fn wind_down(&self, node: &NodeHandle) {
         let began = Instant::now();
         node.refuse_calls();
-        let _ = timeout(FAREWELL, node.farewell()).await;
+        let _ = timeout(STOP_TIME + FAREWELL, node.farewell()).await;
         self.is_closed.set(true);
         let finished = async {
             while Rc::strong_count(&self.under_way) > 1 {

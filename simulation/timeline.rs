@@ -64,6 +64,8 @@ pub(super) struct Life {
     /// Whether it has ended by itself after a drain.
     pub has_drained: bool,
     pub was_killed: bool,
+    /// How many messages it has reported as gaps.
+    pub gaps: u64,
 }
 
 /// It stays empty in a simulation without seeds.
@@ -123,6 +125,7 @@ impl Timeline {
                 ended: never,
                 has_drained: false,
                 was_killed: false,
+                gaps: 0,
             };
             self.lives.insert(process, life);
             if !self.has(Fault::Drain(process.0)) {

@@ -122,7 +122,9 @@ pub(super) fn missing_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFut
         let held: Vec<_> = (0..net.len()).map(|node| performed(node, net.life(node))).collect();
         (0..net.len()).find_map(|node| {
             let (has, entered) = (performed(node, net.remembers(node)), net.entered_at(node)?);
-            let mut excused = gaps[node] + net.skipped_in_crashes(node);
+            let earlier = timeline.lives.range((node, net.remembers(node))..(node, net.life(node)));
+            let mut excused =
+                gaps[node] + earlier.map(|(_, life)| life.gaps).sum::<u64>() + net.skipped_in_crashes(node);
             // for each origin, when it sent the first rumor that this node may lack; a write is a rumor, too
             let mut first_lacking = BTreeMap::new();
             let lacking = journal.entries.iter().filter(|entry| entry.start > entered && !has.contains(&entry.number));
