@@ -26,7 +26,7 @@ metadata:
 spec:
   serviceName: chinwag
   replicas: 3
-  # A node is ready once it has joined another one, so the first must not wait alone. Updates still replace one pod at a time.
+  # The first start is faster so. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: chinwag}

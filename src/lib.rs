@@ -173,4 +173,5 @@ struct Readme;
 #[doc = include_str!("../docs/guide.md")]
 #[doc = include_str!("../docs/topics.md")]
 #[doc = include_str!("../docs/values.md")]
+#[doc = include_str!("../docs/lifecycle.md")]
 struct Guide;

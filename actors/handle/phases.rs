@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use chinwag_protocol::{
     call::CallError,
-    lifecycle::{Input, Phase},
+    lifecycle::{Input, Lifecycle, Phase},
     value::Text,
 };
 
@@ -58,7 +58,7 @@ impl NodeHandle {
     /// Waits until the node has left its cluster and has handed over.
     #[doc(hidden)]
     pub async fn until_left(&self) {
-        self.doors().until(|machine| machine.phase() == Phase::Left && machine.has_departed()).await;
+        self.doors().until(Lifecycle::is_outside).await;
     }
 
     /// Declares the node ready although it has not caught up, because the seeds or members that it waits for are gone. Reads then take what

@@ -60,7 +60,7 @@ impl Call {
                 Rights::PROTOCOL
             }
             ("status", "spawn") => Rights::CALL.or(Rights::SPAWN),
-            ("status", "drain" | "ready" | "stop") => Rights::CALL.or(Rights::STOP),
+            ("status", "drain" | "stop") => Rights::CALL.or(Rights::STOP),
             _ if self.is_protocol() => Rights::PROTOCOL,
             ("status" | "groups" | "routes", "get") | ("gossip", "list") => Rights::READ,
             ("membership", "list") | ("log", "read") | ("comm", "relay") if self.gid.is_local() => Rights::READ,

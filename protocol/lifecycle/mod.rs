@@ -176,13 +176,14 @@ pub struct Lifecycle {
     departure: Option<Departure>,
     kept: BTreeMap<String, String>,
     overrides: u64,
+    is_outside: bool,
 }
 
 impl Lifecycle {
     /// Returns the lifecycle of a node with these parts, which then needs [`Input::Start`].
     pub fn new(parts: Vec<Text>) -> Lifecycle {
         let (running, kept) = Default::default();
-        Lifecycle { phase: Phase::Starting, parts, running, departure: None, kept, overrides: 0 }
+        Lifecycle { phase: Phase::Starting, parts, running, departure: None, kept, overrides: 0, is_outside: false }
     }
 
     /// Returns the phase.
@@ -205,6 +206,11 @@ impl Lifecycle {
         matches!(self.phase, Phase::Draining | Phase::Left | Phase::Ended) && self.departure.is_none()
     }
 
+    /// Returns whether the node has left and has handed over. It stays outside of its groups if it drains afterwards.
+    pub fn is_outside(&self) -> bool {
+        self.is_outside
+    }
+
     /// Iterates over the names of the parts that keep the node in its phase, each with what it waits for.
     pub fn waits_for(&self) -> impl Iterator<Item = (&str, &str)> {
         self.running.iter().map(|(task, text)| (task.name(), if text.is_empty() { "its work" } else { text.as_str() }))
@@ -224,6 +230,7 @@ impl Lifecycle {
             (_, Input::End) => self.enter(Ended, &mut out),
             (Starting | Left, Input::Start) => {
                 self.enter(Starting, &mut out);
+                self.is_outside = false;
                 self.run(Task::Join, &mut out);
             }
             (phase, Input::Add(part)) => {
@@ -247,7 +254,7 @@ impl Lifecycle {
             }
             (Starting | CatchingUp | Ready | Left, Input::Drain) => {
                 self.depart(Draining, now, DRAIN_TIME, &mut out);
-                self.run(Task::Announce, &mut out);
+                self.run(if self.is_outside { Task::FinishCalls } else { Task::Announce }, &mut out);
                 self.run_parts(Task::HandOver, &mut out);
             }
             (phase, Input::Stop) if phase != Draining || self.is_serving() => {
@@ -263,6 +270,7 @@ impl Lifecycle {
         if self.running.is_empty() {
             crate::release_if_empty(&mut self.running);
             self.phase = if self.phase == CatchingUp { Ready } else { self.phase };
+            self.is_outside |= self.phase == Left;
             out.extend(self.departure.take().map(|_| Output::Departed));
         }
         out.extend(self.due().map(Output::Wake));
@@ -279,7 +287,7 @@ impl Lifecycle {
         let ends =
             self.departure.as_ref().filter(|_| self.phase == phase).map_or(Duration::MAX, |under_way| under_way.ends);
         self.enter(phase, out);
-        self.kept.clear();
+        self.kept.retain(|_, _| self.is_outside);
         self.departure = Some(Departure { began: now, ends: ends.min(now + time) });
     }
 

@@ -131,6 +131,9 @@ fn a_node_that_has_left_catches_up_again_when_it_returns() {
     assert_eq!((node.machine.phase(), node.machine.has_departed()), (Phase::Left, false));
     node.finish_all();
     assert_eq!((node.departures, node.machine.has_departed()), (1, true));
+    let mut draining = Node { machine: node.machine.clone(), running: Vec::new(), ..node };
+    draining.give(Input::Drain);
+    assert!(draining.machine.is_outside() && !draining.running.contains(&Task::Announce));
     node.give(Input::Start);
     node.finish(Task::Join);
     assert_eq!(node.running, [Task::CatchUp("a".into()), Task::CatchUp("b".into())]);

@@ -15,6 +15,7 @@ mod documents;
 mod endings;
 mod handout;
 mod interop;
+mod lifecycle;
 mod logs;
 mod outputs;
 mod program;

@@ -100,11 +100,15 @@ fn at(number: u8) -> Json {
     json!({"ip": format!("127.36.9.{number}"), "port": 29361})
 }
 
+/// The id of the cluster and the life of the member that stayed, in the folder of each release.
+const OF_36DB9E5: (u64, u64) = (17_047_502_761_898_437_455, 1_798_241_719_853);
+const OF_065608AC: (u64, u64) = (7_716_726_540_436_282_675, 1_798_300_159_004);
+
 /// Checks the part of the state that neither a restart nor time changes.
-fn assert_lasting_state(memory: &Memory) {
+fn assert_lasting_state(memory: &Memory, (cluster, life): (u64, u64)) {
     assert_eq!(memory.node.as_ref().unwrap().to_string(), WRITER);
-    assert_eq!(memory.cluster.iter().map(|id| id.number()).collect::<Vec<_>>(), [17_047_502_761_898_437_455]);
-    assert_eq!(Vec::from_iter(memory.lives.clone()), [(STAYED.parse().unwrap(), 1_798_241_719_853)]);
+    assert_eq!(memory.cluster.iter().map(|id| id.number()).collect::<Vec<_>>(), [cluster]);
+    assert_eq!(Vec::from_iter(memory.lives.clone()), [(STAYED.parse().unwrap(), life)]);
 
     let nodes = |group: &Group| plain(&group.to_value());
     let groups = memory.groups.iter().map(|(config, members)| json!([plain(&config.to_value()), nodes(members)]));
@@ -135,7 +139,7 @@ fn assert_lasting_state(memory: &Memory) {
 #[test]
 fn the_state_file_of_36db9e5_is_read_whole() {
     let memory = memory(&released("data"));
-    assert_lasting_state(&memory);
+    assert_lasting_state(&memory, OF_36DB9E5);
     assert_eq!((memory.life, memory.performing), (1_798_241_719_749, 1));
 
     let never = i64::MIN;
@@ -189,7 +193,7 @@ fn a_node_continues_with_the_data_directory_of_36db9e5() {
     node.process.ended();
     let memory = memory(&node.folder.0);
     assert!(memory.life > 1_798_241_719_749, "the node has written the file");
-    assert_lasting_state(&memory);
+    assert_lasting_state(&memory, OF_36DB9E5);
 }
 
 #[test]
@@ -253,4 +257,21 @@ fn a_node_has_the_maps_and_counters_of_a_stored_data_directory() {
     let node = Successor::start("--data-dir", &released("../values"));
     assert_eq!(node.call(&["town", "maps", "entries", "flags"]), json!({"dark": true, "größe": {"sizes": [1, 2.5]}}));
     assert_eq!(node.call(&["town", "counters", "get", "visits"]), 5);
+}
+
+#[test]
+fn a_node_continues_with_the_data_directory_of_065608ac_and_has_its_values() {
+    let stored = released("../065608ac/data");
+    assert_lasting_state(&memory(&stored), OF_065608AC);
+    let mut node = Successor::start("--data-dir", &stored);
+    let flags = json!({"dark-mode": true, "größe 🦀": {"sizes": [1, 2.5, null]}});
+    assert_eq!(node.call(&["town", "maps", "entries", "flags"]), flags);
+    assert_eq!(node.call(&["town", "counters", "get", "visits"]), 6);
+
+    node.process.signal("-TERM");
+    node.process.ended();
+    assert_lasting_state(&memory(&node.folder.0), OF_065608AC);
+    let values =
+        |folder: &Path| durable::read_values(&durable::read(&fs::read(folder.join("state")).unwrap()).unwrap().entries);
+    assert_eq!(values(&node.folder.0).unwrap(), values(&stored).unwrap());
 }

@@ -122,3 +122,54 @@ fn a_cluster_of_the_last_release_is_upgraded_under_load_and_loses_nothing() {
         });
     }
 }
+
+#[test]
+#[ignore = "needs the program of the last release in CHINWAG_RELEASED"]
+fn a_cluster_of_the_last_release_without_data_directories_keeps_its_values_through_an_upgrade() {
+    let released = env::var("CHINWAG_RELEASED").expect("the path of the program of the last release");
+    let nodes = Vec::from_iter((0..NODES).map(|_| free()));
+    let start = |program: &str, index: usize| {
+        let (port, seeds) = (nodes[index].port().to_string(), format!("{},{}", nodes[0], nodes[1]));
+        Process::up(Command::new(program).args(["--json", "--port", &port, "--group", "town", "--join", &seeds]))
+    };
+    let mut processes = Vec::from_iter((0..NODES).map(|index| start(&released, index)));
+    nodes.iter().for_each(wait_for_group);
+    ask(&nodes[0], &["map", "set", "town", "flags", "dark", "true"]).unwrap();
+
+    let added = AtomicUsize::new(0);
+    for (index, process) in processes.iter_mut().enumerate() {
+        let (through, is_over) = (&nodes[(index + 1) % NODES], AtomicBool::new(false));
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                while !is_over.load(SeqCst) {
+                    ask(through, &["counter", "town", "visits", "--add", "1"]).expect("no write fails");
+                    added.fetch_add(1, SeqCst);
+                }
+            });
+            let upgrading = scope.spawn(|| {
+                process.signal("-TERM");
+                process.ended();
+                *process = start(PROGRAM, index);
+                wait_until_ready(&nodes[index]);
+                assert_eq!(ask(&nodes[index], &["map", "get", "town", "flags", "dark"]).unwrap().trim(), "true");
+            });
+            let upgraded = upgrading.join();
+            is_over.store(true, SeqCst);
+            upgraded.unwrap();
+        });
+    }
+    let added = added.into_inner().to_string();
+    for node in &nodes {
+        wait_for(|| {
+            let sum = ask(node, &["counter", "town", "visits"])?;
+            if sum.trim() == added { Ok(()) } else { Err(format!("{node} has {sum} of {added}")) }
+        });
+    }
+}
+
+fn wait_until_ready(node: &NodeAddr) {
+    wait_for(|| {
+        let lifecycle = ask(node, &["call", "local", "status", "get", "lifecycle"])?;
+        if lifecycle.contains(r#""ready""#) { Ok(()) } else { Err(lifecycle) }
+    });
+}

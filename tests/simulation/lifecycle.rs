@@ -79,6 +79,25 @@ fn values_survive_a_rolling_restart_without_data_folders_that_waits_for_readines
 }
 
 #[test]
+fn values_survive_a_rolling_restart_whose_first_node_has_no_seed_and_is_ready_at_once() {
+    for size in [2, 3] {
+        in_virtual_time(async |testbed| {
+            let seeds = |port| if port == 1 { &[][..] } else { &[1] };
+            let mut nodes: Vec<_> = (1..=size).map(|port| start(&testbed, port, 1, seeds(port))).collect();
+            sleep(Duration::from_secs(2)).await;
+            nodes[0].group("web").counter("visits").add(7).await.unwrap();
+            for (node, port) in nodes.iter_mut().zip(1..) {
+                drain(&testbed, node).await;
+                assert_eq!(node.not_handed_over(), [].into());
+                *node = start(&testbed, port, 2, seeds(port));
+                node.ready().await.unwrap();
+            }
+            until("all have the sum", async || nodes.iter().all(|node| held(node).1 == 7)).await;
+        });
+    }
+}
+
+#[test]
 fn a_silent_member_does_not_keep_a_newcomer_from_the_values_of_the_others() {
     in_virtual_time(async |testbed| {
         let _nodes = cluster(&testbed, 3).await;

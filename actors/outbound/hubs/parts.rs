@@ -1,9 +1,9 @@
 //! Shared values and topics as [`Part`]s of the node's lifecycle.
 
-use std::{rc::Rc, sync::Arc};
+use std::{rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{Answer, Call, CallError, ErrorKind},
     identity::{Gid, Nid},
     topics::Topics,
     values::Saved,
@@ -19,6 +19,10 @@ use crate::{
 
 /// In how many groups a node catches up or hands over at a time. A guess.
 const GROUPS: usize = 16;
+
+/// How long a seed may take to say that it runs, and the pause until the node looks again whether it has joined it. Both are guesses.
+const SEED_TIME: Duration = Duration::from_millis(500);
+const SEED_PAUSE: Duration = Duration::from_millis(50);
 
 /// The shared values of all groups.
 pub(crate) struct ValuesPart {
@@ -47,11 +51,16 @@ impl Part for ValuesPart {
         let handing =
             stream::iter(self.doors.hubs.values.all().into_iter().filter_map(held)).map(async |(gid, seen)| {
                 progress.waits_for(format!("another member to take the values of {gid}"));
-                until_held(&self.doors, &gid, &seen).await.err().map(|_| gid.to_string())
+                while until_held(&self.doors, &gid, &seen).await.is_err() {
+                    if self.is_saved() || !self.has_seed_outside().await {
+                        return Some(gid.to_string());
+                    }
+                    self.state.clock.sleep(SEED_PAUSE).await;
+                }
+                None
             });
         let kept: Vec<String> = handing.buffered(GROUPS).filter_map(std::future::ready).collect().await;
-        // the next process of this node has what is on its disk
-        if kept.is_empty() || self.state.saving.as_ref().is_some_and(|saving| !saving.is_failing()) {
+        if kept.is_empty() || self.is_saved() {
             return Ok(());
         }
         let why = format!("the values of {} are with no member that stays", kept.join(", "));
@@ -80,6 +89,39 @@ impl ValuesPart {
             said = Some(awaited);
         }
         hub.work.notify_one();
+    }
+
+    /// Whether the next process of this node has the values, because they are on its disk.
+    fn is_saved(&self) -> bool {
+        self.state.saving.as_ref().is_some_and(|saving| !saving.is_failing())
+    }
+
+    /// Whether a seed runs that is no member. A seed without seeds of its own is ready at once after a restart, before this node has found
+    /// it again. The membership is about to join it, and it can then take the values.
+    async fn has_seed_outside(&self) -> bool {
+        let state = &self.state;
+        for seed in state.settings.membership.seeds.iter().filter(|_| state.settings.membership.on) {
+            for address in state.transport.resolve(seed.host(), seed.port()).await.unwrap_or_default() {
+                let address = address.with_prefix(seed.prefix());
+                let ask = |key: &str| {
+                    state.call(&address, Call::new(Gid::local(), "status", "get", vec![key.into()]), SEED_TIME)
+                };
+                // a seed can state another address than the one that leads to it
+                let Ok(nid) = ask("nid").await.map(Answer::into_value) else { continue };
+                let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
+                if nid.as_str().and_then(|nid| nid.parse().ok()).is_none_or(|nid| all.contains(&nid)) {
+                    continue;
+                }
+                let phase = ask("lifecycle")
+                    .await
+                    .ok()
+                    .and_then(|answer| answer.into_value().get("phase")?.clone().deserialize().ok());
+                if !matches!(phase, Some(Phase::Draining | Phase::Left)) {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     fn is_in(&self, gid: &Gid) -> bool {

@@ -200,6 +200,8 @@ async fn compare(doors: &Arc<Doors>, hub: &Hub<Values>, peer: Nid, target: Optio
     log::log!(target: "chinwag::values", level, cause:% = why; "the values of {} were not compared with {}: {why}", hub.gid, peer.sid());
     Some(match why.kind {
         ErrorKind::UnknownGroup => Outcome::Refused,
+        // such a node gives this one nothing, however long it waits
+        ErrorKind::Stopping | ErrorKind::Forbidden | ErrorKind::Unauthorized => Outcome::Absent,
         _ if why.is_refusal() || why.lacks_method() => Outcome::Absent,
         // an address that has never answered anybody has not been given values either
         _ if Caller::new(doors.clone()).unreachable().await.contains(&peer) => Outcome::Absent,

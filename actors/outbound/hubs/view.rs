@@ -179,7 +179,7 @@ impl<M: Machine> View<M> {
 
 /// Returns the phase of a node, and whether it has left and has handed over.
 fn phase_of(machine: &Lifecycle) -> (Phase, bool) {
-    (machine.phase(), machine.phase() == Phase::Left && machine.has_departed())
+    (machine.phase(), machine.is_outside())
 }
 
 /// Returns the queue for the requests of one method and one group to a node.
