@@ -187,7 +187,12 @@ fn members_that_all_drain_count_as_no_holders_and_say_what_they_take_with_them()
         for node in join_all([0, 1].map(|node| drained(&net, node))).await {
             assert!(node.not_handed_over()["values"].contains(GROUP), "{:?}", node.not_handed_over());
         }
-        assert!(net.now() - began < Duration::from_secs(1));
+        assert!(
+            net.now() - began < Duration::from_secs(1),
+            "{:?} {:?}",
+            net.now() - began,
+            [0, 1].map(|node| net.node(node).not_handed_over())
+        );
     });
 }
 
