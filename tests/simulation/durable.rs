@@ -215,8 +215,9 @@ fn messages_that_wait_for_their_turn_are_performed_after_a_restart() {
             }
             assert_eq!(cluster.machines[1].performed().len(), 2, "two more are under way, and the others wait");
             if ending == "drain" {
+                let before = cluster.network.stopped().len();
                 cluster.nodes[1].call(Gid::local(), "status", "drain", ()).await.unwrap();
-                until("it has drained", async || !cluster.network.stopped().is_empty()).await;
+                until("it has drained", async || cluster.network.stopped().len() > before).await;
                 assert_eq!(cluster.machines[1].performed().len(), 4);
             }
             if ending == "crash" {

@@ -12,6 +12,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     group::Member,
     identity::{Gid, Nid},
+    lifecycle::STOP_TIME,
     peer::Method,
     routing::DRAINING,
     rumor::Place,
@@ -31,6 +32,9 @@ const AT_ONCE: usize = 3;
 
 /// The pause before a member is asked again, and before the node looks again at its inbox.
 const PAUSE: Duration = Duration::from_millis(10);
+
+/// How long a node with a folder still begins the rumors that wait, because it may never be started again. The others are safe in its file.
+const WORKING_OFF: Duration = Duration::from_millis(STOP_TIME.as_millis() as u64 / 2);
 
 /// Gossip as a part of the node's lifecycle.
 pub(crate) struct GossipPart {
@@ -70,6 +74,10 @@ impl Part for GossipPart {
 
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
         if let Some(saving) = self.state.saving.as_ref().filter(|_| progress.is_last() && self.doors.is_stopping()) {
+            let end = self.state.now() + WORKING_OFF;
+            while self.state.budgets.has_messages() && self.state.now() < end {
+                self.state.clock.sleep(PAUSE).await;
+            }
             saving.begin_no_more();
         }
         self.hand_over_own(progress).await;
