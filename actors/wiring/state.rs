@@ -181,7 +181,6 @@ impl NodeState {
     }
 
     /// The time of day as it is now, in microseconds since 1970.
-    #[allow(dead_code)]
     pub(crate) fn time_of_day(&self) -> u64 {
         self.wall_clock.read()
     }
