@@ -233,10 +233,11 @@ impl Handler<FinishSaving> for Lifecycle {
     type Result = ResponseFuture<()>;
 
     fn handle(&mut self, _: FinishSaving, _: &mut Context<Lifecycle>) -> Self::Result {
-        let saving = self.state.saving.clone();
+        let (saving, time_left) =
+            (self.state.saving.clone(), self.node.caller().doors().phase.borrow().time_left(self.state.now()));
         Box::pin(async move {
             if let Some(saving) = saving {
-                saving.finish().await;
+                saving.finish(time_left).await;
             }
         })
     }

@@ -37,8 +37,8 @@ const PACE: Duration = Duration::from_millis(5);
 /// How long the node waits before it tries again to write. A guess.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// How long a node waits for the messages that it has begun, counted from when it began no more. A drain waits for them within its own budget, so
-/// this only keeps a handler that hangs from holding up a plain stop. It is longer than a shipped function may take.
+/// How long a node waits for the messages that it has begun, counted from when it began no more, unless the time of its drain ends first.
+/// It is longer than a shipped function may take.
 const FINISH: Duration = DEFAULT_DEADLINE.saturating_add(Duration::from_secs(1));
 
 /// How often it looks whether they are finished.
@@ -260,7 +260,8 @@ impl Saving {
     }
 
     /// Writes the last changes with the rumors that are left, waits for those that are being performed, and lets go of the storage.
-    pub(crate) async fn finish(&self) {
+    pub(crate) async fn finish(&self, time_left: Duration) {
+        let end = self.clock.after(time_left);
         self.freeze();
         self.begin_no_more();
         let write = async || {
@@ -270,7 +271,7 @@ impl Saving {
         // the process may be killed while it waits
         write().await;
         let has_time = || self.closed.get().is_some_and(|since| self.clock.since(since) < FINISH);
-        while self.performing.get() > 0 && has_time() {
+        while self.performing.get() > 0 && has_time() && Instant::now() < end {
             self.clock.sleep(FINISH_INTERVAL).await;
         }
         write().await;

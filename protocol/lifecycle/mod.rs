@@ -177,13 +177,24 @@ pub struct Lifecycle {
     kept: BTreeMap<String, String>,
     overrides: u64,
     is_outside: bool,
+    /// When the node was first told to drain or to stop.
+    told: Option<Duration>,
 }
 
 impl Lifecycle {
     /// Returns the lifecycle of a node with these parts, which then needs [`Input::Start`].
     pub fn new(parts: Vec<Text>) -> Lifecycle {
         let (running, kept) = Default::default();
-        Lifecycle { phase: Phase::Starting, parts, running, departure: None, kept, overrides: 0, is_outside: false }
+        Lifecycle {
+            phase: Phase::Starting,
+            parts,
+            running,
+            departure: None,
+            kept,
+            overrides: 0,
+            is_outside: false,
+            told: None,
+        }
     }
 
     /// Returns the phase.
@@ -209,6 +220,11 @@ impl Lifecycle {
     /// Returns whether the node has left and has handed over. It stays outside of its groups if it drains afterwards.
     pub fn is_outside(&self) -> bool {
         self.is_outside
+    }
+
+    /// Returns how much of [`DRAIN_TIME`] is left for work that outlasts the farewell.
+    pub fn time_left(&self, now: Duration) -> Duration {
+        (self.told.unwrap_or(now) + DRAIN_TIME).saturating_sub(now)
     }
 
     /// Iterates over the names of the parts that keep the node in its phase, each with what it waits for.
@@ -286,6 +302,7 @@ impl Lifecycle {
     fn depart(&mut self, phase: Phase, now: Duration, time: Duration, out: &mut Vec<Output>) {
         let ends =
             self.departure.as_ref().filter(|_| self.phase == phase).map_or(Duration::MAX, |under_way| under_way.ends);
+        self.told = self.told.or((phase == Phase::Draining).then_some(now));
         self.enter(phase, out);
         self.kept.retain(|_, _| self.is_outside);
         self.departure = Some(Departure { began: now, ends: ends.min(now + time) });

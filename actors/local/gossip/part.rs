@@ -24,7 +24,7 @@ use super::{pacing::ask_for_progress, state::GossipState};
 use crate::{
     dispatch::inbox::Inbox,
     lifecycle::{Part, Progress},
-    wiring::{doors::Doors, messages::Enter, state::NodeState},
+    wiring::{caller::Caller, doors::Doors, messages::Enter, state::NodeState},
 };
 
 /// How many members are asked at once, so that a silent one delays nothing. A guess.
@@ -127,6 +127,9 @@ impl GossipPart {
     /// Asks one member after another. Returns true once one has all own rumors before `mark`, and false if none is left that could.
     async fn ask_members(&self, gid: &Gid, (mark, timeout): (Place, Duration), asking: &RefCell<Asking>) -> bool {
         loop {
+            // the membership never removes an address that has answered nobody
+            let unheard = Caller::new(self.doors.clone()).unreachable().await;
+            asking.borrow_mut().unfit.extend(unheard);
             let member = self.next_member(gid, &asking.borrow());
             if let Some(Member { nid, node }) = member {
                 asking.borrow_mut().open.insert(nid);
