@@ -68,6 +68,7 @@ pub(super) struct Publisher {
 /// What the nodes have done.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
+    pub uses_topics: bool,
     /// The topics that entries were tracked in.
     pub names: BTreeSet<String>,
     pub subscribers: Vec<Subscriber>,
@@ -131,6 +132,7 @@ pub(super) async fn act(
     what: Share,
     name: String,
 ) -> Result<(), CallError> {
+    ledger.borrow_mut().uses_topics |= matches!(what, Share::Subscribe | Share::Publish | Share::Track);
     let topic = || group.topic::<Said>(name.as_str());
     match what {
         Share::Subscribe => {

@@ -3,7 +3,7 @@
 use chinwag_actors::load::Load;
 
 use super::future::CheckFuture;
-use crate::{Net, history::History};
+use crate::{Net, history::History, slot::NodeState};
 
 /// The nodes that report their load. A node that stops reports nothing any more.
 fn reporting(net: &Net) -> impl Iterator<Item = usize> {
@@ -47,8 +47,27 @@ pub(super) const MUST_EMPTY: [&str; 7] = [
     "membership.relays",
 ];
 
-pub(super) fn unfinished_work<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
-    Box::pin(remaining(net, &MUST_EMPTY))
+pub(super) fn unfinished_work<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let uses_topics = history.ledger.borrow().uses_topics;
+        // a feed tries a silent member through other members for as long as the group lists it, and each attempt is a call there
+        let has_detours = uses_topics && lists_silent_member(net).await;
+        let names = MUST_EMPTY.into_iter().filter(|name| !has_detours || !matches!(*name, "calls" | "relayedCalls"));
+        remaining(net, &names.collect::<Vec<_>>()).await
+    })
+}
+
+/// Whether a running node has a member in its group whose host is gone.
+async fn lists_silent_member(net: &Net) -> bool {
+    let silent = (0..net.len()).filter(|node| net.0.network.state(*node) == NodeState::Vanished);
+    let silent: Vec<_> = silent.map(|node| net.addr(node).nid()).collect();
+    for node in reporting(net) {
+        let members = net.node(node).group(net.group()).members().await.unwrap_or_default();
+        if silent.iter().any(|nid| members.contains(nid)) {
+            return true;
+        }
+    }
+    false
 }
 
 pub(super) fn unsent_requests<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
