@@ -22,6 +22,13 @@ groups:
         annotations:
           summary: "Nodes disagree for two minutes on how many of them are alive"
           description: "The cluster may have split. The operating guide says how to join its parts."
+      - alert: ChinwagNotReady
+        expr: max by (instance) (chinwag_phase{phase=~"starting|catching up"}) == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has not caught up for two minutes"
+          description: "A seed or a member is silent. `chinwag doctor` says what the node waits for."
       - alert: ChinwagNodeFull
         expr: chinwag_load_ratio > 0.8
         for: 5m

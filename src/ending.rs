@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_actors::local::membership;
+use chinwag_actors::{handle::NodeHandle, local::membership};
 use chinwag_protocol::lifecycle::STOP_TIME;
 use tokio::{
     sync::{mpsc, watch},
@@ -30,16 +30,20 @@ const RUNTIME_WAIT: Duration = Duration::from_millis(8_500);
 /// How long the server stays open for the last answers after the last call has finished.
 const FLUSH: Duration = Duration::from_millis(20);
 
-/// Waits until the calls under way have finished. Calls that take longer than [`DRAIN`] since the node `began` to stop are
-/// abandoned.
-pub(crate) async fn drain(state: &ServerState, began: Instant) {
+/// Returns when a node that stops now abandons its calls: after [`DRAIN`], or after its farewell if a drain has used all its time.
+pub(crate) fn end_of_calls(node: Option<&NodeHandle>) -> Instant {
+    Instant::now() + node.map_or(DRAIN, |node| DRAIN.min(node.time_to_drain() + membership::FAREWELL + FLUSH))
+}
+
+/// Waits until the calls under way have finished, or until their `end`.
+pub(crate) async fn drain(state: &ServerState, end: Instant) {
     let drained = async {
         while state.under_way.load(Ordering::Acquire) > 0 {
             sleep(Duration::from_millis(5)).await;
         }
         sleep(FLUSH).await;
     };
-    let _ = timeout_at(began + DRAIN, drained).await;
+    let _ = timeout_at(end, drained).await;
 }
 
 /// Stops the node when the runtime that started it ends. A task of that runtime holds it, and a runtime that ends drops its

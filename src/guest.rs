@@ -43,12 +43,12 @@ use tokio::{
     net::TcpStream,
     sync::{mpsc, oneshot, watch},
     task::LocalSet,
-    time::{Instant, sleep, timeout},
+    time::{sleep, timeout},
 };
 
 use crate::{
     data,
-    ending::{FAREWELL, RuntimeGuard, SAVING, drain},
+    ending::{FAREWELL, RuntimeGuard, SAVING, drain, end_of_calls},
     http::{HttpTransport, gate::Gate, hosted::Guest, hosts::Hosts, state::ServerState},
     keys::Keys,
     mount::{Mount, REPLACEMENT},
@@ -223,11 +223,11 @@ impl End {
             () = check_answerer(mount, me, transport) => {}
         }
         node.refuse_calls();
-        let began = Instant::now();
+        let end = end_of_calls(Some(node));
         // the server still answers the peers that ask for rumors that they lack
         let has_left = timeout(FAREWELL, node.farewell()).await.unwrap_or(true);
         state.closed.store(true, Ordering::Release);
-        drain(state, began).await;
+        drain(state, end).await;
         let _ = timeout(SAVING, node.finish_saving()).await;
         node.close().await;
         has_left

@@ -22,10 +22,7 @@ use chinwag_protocol::{
     identity::NodeAddr,
     value::{Object, Value},
 };
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    time::Instant,
-};
+use tokio::sync::{mpsc, oneshot, watch};
 
 #[cfg(feature = "dashboard")]
 use crate::http::dashboard::access::Dashboard;
@@ -34,7 +31,7 @@ use crate::tls::TlsError;
 use crate::{
     config::{Config, ConfigError},
     data::{self, DataError},
-    ending::{DRAIN, FAREWELL, RuntimeGuard, SAVING, drain},
+    ending::{DRAIN, FAREWELL, RuntimeGuard, SAVING, drain, end_of_calls},
     faults::Faults,
     http::{
         gate::{Entry, Gate},
@@ -301,7 +298,7 @@ async fn until_stopped(
     let checks = checks.map(|checks| (checks.handle(), tokio::spawn(checks)));
     let closing = async {
         stops.recv().await;
-        let began = Instant::now();
+        let end = end_of_calls(running.get());
         if let Some(node) = running.get() {
             // nobody has told the node itself if it stops because its runtime ends
             node.refuse_calls();
@@ -310,7 +307,7 @@ async fn until_stopped(
         }
         handle.pause().await;
         state.closed.store(true, Ordering::Release);
-        drain(&state, began).await;
+        drain(&state, end).await;
         if let Some(node) = running.get() {
             let _ = tokio::time::timeout(SAVING, node.finish_saving()).await;
         }

@@ -1,6 +1,6 @@
 //! A node's place in its lifecycle, and what ends with the node.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use chinwag_protocol::{
     call::CallError,
@@ -59,6 +59,12 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn until_left(&self) {
         self.doors().until(Lifecycle::is_outside).await;
+    }
+
+    /// How much is left of the time of a drain, or all of it if none has begun.
+    #[doc(hidden)]
+    pub fn time_to_drain(&self) -> Duration {
+        self.doors().phase.borrow().time_left(self.doors().clock.since(self.doors().started))
     }
 
     /// Declares the node ready although it has not caught up, because the seeds or members that it waits for are gone. Reads then take what

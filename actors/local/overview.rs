@@ -38,6 +38,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     let heap = (state.heap)();
     Metrics {
         started: state.time_of_start,
+        phase: Some(sources.doors.phase()),
         calls: state.meters.read(),
         gossip: sources.gossip.heard.borrow().traffic(),
         requests: state.requests.borrow().iter().map(|(method, count)| ((*method).to_owned(), *count)).collect(),

@@ -81,7 +81,9 @@ impl Sharing {
                 _ if answer.shows_difference() => values.schedule.differs(from),
                 _ => {}
             }
-            (answer, values.schedule.has_caught_up(), stays)
+            // a replica that is empty because its members were silent must not tell a newcomer that there are no values
+            let is_blank = values.replica.seen().0.is_empty();
+            (answer, values.schedule.has_caught_up() && (values.schedule.is_sure() || !is_blank), stays)
         });
         hub.work.notify_one();
         answer

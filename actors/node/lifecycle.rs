@@ -233,8 +233,7 @@ impl Handler<FinishSaving> for Lifecycle {
     type Result = ResponseFuture<()>;
 
     fn handle(&mut self, _: FinishSaving, _: &mut Context<Lifecycle>) -> Self::Result {
-        let (saving, time_left) =
-            (self.state.saving.clone(), self.node.caller().doors().phase.borrow().time_left(self.state.now()));
+        let (saving, time_left) = (self.state.saving.clone(), self.node.time_to_drain());
         Box::pin(async move {
             if let Some(saving) = saving {
                 saving.finish(time_left).await;

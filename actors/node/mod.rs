@@ -383,8 +383,11 @@ fn keep_saving(
     let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
     // the state owns what saves it
     let weak = Rc::downgrade(state);
-    saving.collect_with(move |recorder| {
-        let Some(state) = weak.upgrade() else { return };
+    saving.collect_with(move |recorder, is_frozen| {
+        for hub in doors.hubs.values.all() {
+            hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
+        }
+        let Some(state) = weak.upgrade().filter(|_| !is_frozen) else { return };
         recorder.life(state.life.get());
         let membership = membership.as_ref().map(|membership| membership.borrow());
         for gid in recorder.groups(&state.groups.borrow(), membership.as_ref().map(|membership| &membership.list)) {
@@ -397,9 +400,6 @@ fn keep_saving(
             recorder.tags(own, &state.settings.membership.tags);
         }
         gossip.record(recorder, state.now());
-        for hub in doors.hubs.values.all() {
-            hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
-        }
     });
     let (ending, saver, doors) = (saving.clone(), saving.clone(), caller.doors().clone());
     let running = crate::runtime::task::spawn(async move {

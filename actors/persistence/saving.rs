@@ -44,8 +44,8 @@ const FINISH: Duration = DEFAULT_DEADLINE.saturating_add(Duration::from_secs(1))
 /// How often it looks whether they are finished.
 const FINISH_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Collects the changes of the node's state.
-type Collect = Box<dyn Fn(&mut Recorder)>;
+/// Collects the changes of the node's state. The flag says that the state is frozen, so that only shared values count.
+type Collect = Box<dyn Fn(&mut Recorder, bool)>;
 
 /// Saves the state of one node.
 pub(crate) struct Saving {
@@ -96,7 +96,7 @@ impl Saving {
     }
 
     /// Sets what collects the changes.
-    pub(crate) fn collect_with(&self, collect: impl Fn(&mut Recorder) + 'static) {
+    pub(crate) fn collect_with(&self, collect: impl Fn(&mut Recorder, bool) + 'static) {
         *self.collect.borrow_mut() = Some(Box::new(collect));
     }
 
@@ -182,7 +182,7 @@ impl Saving {
     }
 
     /// Collects the state for the last time, because the node stops. The groups then stay as they are, although members leave, and
-    /// messages that arrive later count as missed.
+    /// messages that arrive later count as missed. Shared values are saved to the end, because calls under way still write them.
     pub(crate) fn freeze(&self) {
         if !self.is_frozen() {
             self.gather();
@@ -197,8 +197,8 @@ impl Saving {
 
     fn gather(&self) {
         let mut recorder = self.recorder.borrow_mut();
-        if let Some(collect) = self.collect.borrow().as_ref().filter(|_| !self.is_frozen()) {
-            collect(&mut recorder);
+        if let Some(collect) = self.collect.borrow().as_ref() {
+            collect(&mut recorder, self.is_frozen());
         }
         recorder.performing(self.performing.get());
     }

@@ -80,7 +80,9 @@ impl Place<Values> {
         let end = hub.now() + self.caller.doors().clock.until(self.caller.time_limit().instant());
         self.joined_hub().await?;
         hub.until(|values, now| match values.schedule.has_caught_up() {
-            false if now >= end => Err(catching_up(&self.caller, &format_args!("the values of {}", hub.gid))),
+            false if now >= end || self.caller.doors().is_stopping() => {
+                Err(catching_up(&self.caller, &format_args!("the values of {}", hub.gid)))
+            }
             has_caught_up => Ok(has_caught_up.then_some(())),
         })
         .await
@@ -97,7 +99,9 @@ impl Place<Values> {
     pub(super) async fn synced(&self) -> Result<(), CallError> {
         let is_over = |values: &Values, now: Duration| {
             let has_waited = values.member_since.is_none_or(|since| now.saturating_sub(since) >= SYNCING);
-            values.schedule.has_caught_up() || !values.schedule.has_had_company() || has_waited
+            values.schedule.has_caught_up()
+                || !values.schedule.has_had_company()
+                || has_waited && !values.schedule.is_pulling()
         };
         self.joined_hub().await?.until(|values, now| Ok(is_over(values, now).then_some(()))).await
     }

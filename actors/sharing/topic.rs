@@ -5,7 +5,7 @@ use std::{fmt, marker::PhantomData, sync::Arc};
 use actix::{Message, Recipient};
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
-use chinwag_protocol::{call::CallError, lifecycle::Phase, topics::Topics, value::Text};
+use chinwag_protocol::{call::CallError, topics::Topics, value::Text};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::task::coop::consume_budget;
 
@@ -161,9 +161,9 @@ impl<M> Topic<M> {
     pub async fn caught_up(&self) -> Result<(), CallError> {
         let (caller, hub) = (&self.0.caller, self.0.hub()?);
         let end = hub.now() + caller.doors().clock.until(caller.time_limit().instant());
-        hub.until(|_, now| match caller.doors().phase() {
-            Phase::Starting if now >= end => Err(catching_up(caller, &format_args!("who is in {}", self.0))),
-            phase => Ok((phase != Phase::Starting).then_some(())),
+        hub.until(|_, now| match caller.doors().phase.borrow().knows_members() {
+            false if now >= end => Err(catching_up(caller, &format_args!("who is in {}", self.0))),
+            knows_members => Ok(knows_members.then_some(())),
         })
         .await?;
         self.synced().await

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use chinwag_protocol::lifecycle::Phase;
 pub use chinwag_protocol::{topics::TopicFigures, values::ValueFigures};
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,9 @@ use crate::{
 pub struct Metrics {
     /// When the node started, in milliseconds since 1970.
     pub started: u64,
+    /// Where the node is in its life. A node of an earlier release does not say.
+    #[serde(default)]
+    pub phase: Option<Phase>,
     /// The calls that the node's services answered.
     pub calls: Metered,
     /// The messages of gossip.

@@ -176,6 +176,7 @@ pub struct Lifecycle {
     departure: Option<Departure>,
     kept: BTreeMap<String, String>,
     overrides: u64,
+    knows_members: bool,
     is_outside: bool,
     /// When the node was first told to drain or to stop.
     told: Option<Duration>,
@@ -192,6 +193,7 @@ impl Lifecycle {
             departure: None,
             kept,
             overrides: 0,
+            knows_members: false,
             is_outside: false,
             told: None,
         }
@@ -215,6 +217,11 @@ impl Lifecycle {
     /// Returns whether the node has finished handing over, after it was told to leave, to drain or to stop.
     pub fn has_departed(&self) -> bool {
         matches!(self.phase, Phase::Draining | Phase::Left | Phase::Ended) && self.departure.is_none()
+    }
+
+    /// Returns whether the node has learned who the members are. One that goes while it is starting never has.
+    pub fn knows_members(&self) -> bool {
+        self.knows_members
     }
 
     /// Returns whether the node has left and has handed over. It stays outside of its groups if it drains afterwards.
@@ -246,7 +253,7 @@ impl Lifecycle {
             (_, Input::End) => self.enter(Ended, &mut out),
             (Starting | Left, Input::Start) => {
                 self.enter(Starting, &mut out);
-                self.is_outside = false;
+                (self.knows_members, self.is_outside) = (false, false);
                 self.run(Task::Join, &mut out);
             }
             (phase, Input::Add(part)) => {
@@ -262,7 +269,7 @@ impl Lifecycle {
             (_, Input::Done(task, failure)) => self.done(task, failure, &mut out),
             (Starting | CatchingUp | Ready, Input::Override) => {
                 self.enter(Ready, &mut out);
-                self.overrides += 1;
+                (self.knows_members, self.overrides) = (true, self.overrides + 1);
             }
             (Starting | CatchingUp | Ready, Input::Leave) => {
                 self.depart(Left, now, LEAVE_TIME, &mut out);
@@ -334,7 +341,7 @@ impl Lifecycle {
         self.running.remove(&task);
         match task {
             Task::Join => {
-                self.phase = Phase::CatchingUp;
+                (self.phase, self.knows_members) = (Phase::CatchingUp, true);
                 self.run_parts(Task::CatchUp, out);
             }
             Task::Announce => self.run(Task::FinishCalls, out),

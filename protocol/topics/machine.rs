@@ -165,8 +165,8 @@ impl Topics {
         members.retain(|_| self.is_member);
         if was_member && !self.is_member {
             self.leave();
-            self.is_ending = false;
         }
+        self.is_ending &= was_member == self.is_member;
         for gone in self.peers.keys().filter(|peer| !members.contains(peer)).copied().collect::<Vec<_>>() {
             self.forget(now, gone, true);
             self.peers.remove(&gone);

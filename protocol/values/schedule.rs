@@ -40,6 +40,8 @@ pub struct Schedule {
     has_had_company: bool,
     /// Whether a member has ever shown other values.
     is_told: bool,
+    /// Whether the search has ended although members were silent.
+    has_doubts: bool,
 }
 
 impl Default for Schedule {
@@ -60,6 +62,7 @@ impl Default for Schedule {
             is_settled: true,
             has_had_company: false,
             is_told: false,
+            has_doubts: false,
         }
     }
 }
@@ -68,6 +71,26 @@ impl Schedule {
     /// Returns whether the replica has what the members had when it began.
     pub fn has_caught_up(&self) -> bool {
         self.search.is_none()
+    }
+
+    /// Returns whether it has caught up without leaving out a silent member.
+    pub fn is_sure(&self) -> bool {
+        self.has_caught_up() && !self.has_doubts
+    }
+
+    /// Returns whether a member is bringing entries to a replica that catches up.
+    pub fn is_pulling(&self) -> bool {
+        self.source.is_some()
+    }
+
+    /// Returns whether no node has answered the search, so that this node may be the one that is cut off.
+    pub fn lacks_witness(&self) -> bool {
+        self.search.as_ref().is_some_and(|search| !search.has_witness)
+    }
+
+    /// Notes that a node outside of the group has answered.
+    pub fn note_witness(&mut self) {
+        self.search.iter_mut().for_each(|search| search.has_witness = true);
     }
 
     /// Returns whether the group has had another member.
@@ -229,7 +252,9 @@ impl Schedule {
     fn note(&mut self, now: Duration, peer: Nid, outcome: Outcome) {
         self.asking.remove(&peer);
         self.source.take_if(|source| *source == peer);
-        self.search.take_if(|_| matches!(outcome, Outcome::Pulled { has_caught_up: true, .. }));
+        if matches!(outcome, Outcome::Pulled { has_caught_up: true, .. }) {
+            (self.search, self.has_doubts) = (None, false);
+        }
         if let Some(search) = &mut self.search {
             return search.note(peer, outcome);
         }
@@ -240,8 +265,11 @@ impl Schedule {
 
     fn conclude(&mut self, peers: usize) {
         // the last member can have been removed while it is asked
-        if self.is_settled && (peers > 0 || self.asking.is_empty()) {
-            self.search.take_if(|search| search.is_over(peers));
+        if self.is_settled
+            && (peers > 0 || self.asking.is_empty())
+            && let Some(search) = self.search.take_if(|search| search.is_over(peers))
+        {
+            self.has_doubts = search.is_brief && search.silent().next().is_some();
         }
     }
 }

@@ -43,8 +43,8 @@ pub(super) struct Search {
     /// Whether the replica has been whole before, so that what it lacks is recent. One round of attempts then ends the search.
     pub is_brief: bool,
     outcomes: BTreeMap<Nid, Outcome>,
-    /// Whether any member has answered, which shows that this node is not the one that is cut off.
-    has_witness: bool,
+    /// Whether any node has answered, which shows that this node is not the one that is cut off.
+    pub has_witness: bool,
     /// Whether a member was removed that had not answered.
     has_lost: bool,
     /// How many members may be asked without a pause.
@@ -131,8 +131,9 @@ impl Search {
             // another member is asked beside the leader, in case the leader cannot finish
             Some(leader) => {
                 self.credit = 0;
-                let asks_leader = !asking.contains(leader) && (draw % 4 != 0 || unasked.is_none());
-                if asks_leader { Some(*leader) } else { unasked }.filter(|_| is_due)
+                let other = unasked.or_else(|| self.silent().find(|member| !asking.contains(member)).copied());
+                let asks_leader = !asking.contains(leader) && (!draw.is_multiple_of(4) || other.is_none());
+                if asks_leader { Some(*leader) } else { other }.filter(|_| is_due)
             }
             None if unasked.is_some() => unasked,
             None => {

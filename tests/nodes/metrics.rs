@@ -83,6 +83,7 @@ async fn figures_are_served_in_the_formats_of_prometheus() {
     };
     assert_eq!(value("chinwag_members", &[("status", "alive")]), 2.0);
     assert_eq!(value("chinwag_member_changes_total", &[("event", "failed"), ("cause", "silent")]), 0.0);
+    assert_eq!(value("chinwag_phase", &[("phase", "ready")]), 1.0);
     assert_eq!(value("chinwag_gossip_started_total", &[]), 1.0);
     assert_eq!(value("chinwag_gossip_sent_total", &[]), 1.0);
     assert_eq!(value("chinwag_call_errors_total", &[("service", "other"), ("scope", "node")]), 1.0);

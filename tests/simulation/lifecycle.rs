@@ -6,9 +6,10 @@ use std::{
 };
 
 use chinwag::{
-    CallError, ErrorKind, Gid, Group, NodeHandle, Part, Performed, Phase, Progress, Value, membership::Settings,
+    CallError, ErrorKind, Gid, Group, NodeHandle, Part, Performed, Phase, Progress, Scope, Service, Value,
+    membership::Settings,
 };
-use chinwag_simulation::{GROUP, Net, Simulation};
+use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation};
 use futures_util::{FutureExt as _, future::join_all};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -136,6 +137,21 @@ fn a_read_is_refused_while_all_holders_are_silent_until_an_operator_declares_the
 }
 
 #[test]
+fn a_read_that_waits_for_a_silent_seed_is_refused_when_the_node_drains() {
+    in_virtual_time(async |testbed| {
+        let _nodes = cluster(&testbed, 2).await;
+        ["sync", "settled"].iter().for_each(|method| testbed.lose(&at(1), method));
+        let newcomer = start(&testbed, 3, 1, &[1]);
+        let draining = async {
+            sleep(Duration::from_secs(3)).await;
+            assert_eq!(newcomer.phase(), Phase::Starting);
+            newcomer.begin_drain().await.unwrap();
+        };
+        assert_eq!(kind(tokio::join!(read(&newcomer), draining).0), ErrorKind::Busy);
+    });
+}
+
+#[test]
 fn a_cluster_without_values_makes_no_comparisons_once_it_is_ready() {
     in_virtual_time(async |testbed| {
         let nodes: Vec<_> = (1..=8).map(|port| start(&testbed, port, 1, &[1, 2])).collect();
@@ -177,6 +193,61 @@ fn a_drain_waits_until_a_member_has_the_values_that_only_its_node_holds() {
         assert_eq!(node.not_handed_over().get("values"), None);
         assert_eq!(town(&net, 1).counter("visits").get().max(town(&net, 2).counter("visits").get()), 3);
     });
+}
+
+#[test]
+fn values_pass_a_cut_link_between_the_only_two_members_of_a_group() {
+    run(3, async |net| {
+        let pair = [net.addr(0), net.addr(1)];
+        let visits = |node: usize| net.node(node).group("pair").counter("visits");
+        net.node(0).groups().put("pair", [net.addr(0)]).await.unwrap();
+        visits(0).add(3).await.unwrap();
+        net.cut(0, 1);
+        net.cut(1, 0);
+        for node in [0, 1] {
+            net.node(node).groups().put("pair", pair.clone()).await.unwrap();
+        }
+        visits(1).caught_up().await.unwrap();
+        assert_eq!(visits(1).get(), 3);
+        visits(1).add(1).await.unwrap();
+        assert_eq!((drained(&net, 1).await.not_handed_over().get("values"), visits(0).get()), (None, 4));
+    });
+}
+
+#[test]
+fn a_node_catches_up_once_the_cluster_has_removed_its_only_fellow_member() {
+    run(4, async |net| {
+        net.advance(Duration::from_secs(5)).await;
+        net.vanish(0);
+        net.node(1).groups().put("pair", [net.addr(0), net.addr(1)]).await.unwrap();
+        let visits = net.node(1).with_deadline(Duration::from_secs(1)).group("pair").counter("visits");
+        assert_eq!(kind(visits.caught_up().await), ErrorKind::Busy);
+        assert!(net.until(MINUTE, |_| visits.has_caught_up()).await);
+    });
+}
+
+#[test]
+fn writes_of_a_call_that_outlasts_the_start_of_a_drain_are_on_the_disk() {
+    let late = Service::new("late", |_| ()).async_method("write", |(), scope: Scope, ()| async move {
+        for _ in 0..3 {
+            sleep(Duration::from_millis(300)).await;
+            scope.node().group(GROUP).counter("visits").add(1).await?;
+        }
+        Ok::<_, CallError>(())
+    });
+    let simulation = Simulation::new(1).nodes(1).with_membership().service(late);
+    let sum = simulation.disk(Disk::new(0, Latency::Constant(2))).run(async |net| {
+        let node = net.node(0);
+        let draining = async {
+            net.advance(Duration::from_millis(100)).await;
+            drained(&net, 0).await
+        };
+        tokio::join!(node.call(Gid::local(), "late", "write", ()), draining).0.unwrap();
+        net.advance(Duration::from_secs(5)).await;
+        net.restart(0);
+        town(&net, 0).counter("visits").get()
+    });
+    assert_eq!(sum.unwrap(), 3);
 }
 
 #[test]

@@ -90,6 +90,10 @@ impl Part for GossipPart {
             // their handlers may have sent more
             self.hand_over_own(progress).await;
         }
+        if progress.is_last() && self.doors.is_stopping() && self.state.saving.is_none() && self.inbox.len() > 0 {
+            let why = format!("{} rumors wait for a service or a method that this node lacks", self.inbox.len());
+            return Err(CallError::new(ErrorKind::UnknownService, why));
+        }
         let (groups, now) = (self.gossip.groups.borrow(), self.state.now());
         // with a folder, the next process spreads them
         match groups.iter().find(|(_, group)| self.state.saving.is_none() && group.is_unheard(now)) {

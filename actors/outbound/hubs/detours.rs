@@ -1,31 +1,26 @@
-//! Takes the requests of a feed through a third node, while its member can be reached only in that way.
+//! Takes the requests of topics and values through a third node, while their member can be reached only in that way.
 //!
-//! A member takes each batch once, however often it arrives, so several ways can be tried at once.
+//! A member takes each batch of a feed once, however often it arrives, and a question changes nothing. So several ways can be tried at once.
 
-use std::{
-    collections::BTreeMap,
-    pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallContext, CallError, DEFAULT_DEADLINE, ErrorKind, Remote},
-    identity::{Gid, Nid, NodeAddr},
-    packed::Packed,
+    call::{Call, CallContext, CallError, ErrorKind, Remote},
+    identity::{Gid, NodeAddr},
+    packed::{Packed, read_result},
     value::Value,
 };
-use futures_util::{FutureExt as _, future::BoxFuture};
-use tokio::time::Instant;
+use futures_util::FutureExt as _;
+use tokio::time::{Instant, timeout_at};
 
-use super::view::send;
 use crate::{
+    outbound::typed,
     runtime::hedge::first_success,
     wiring::{caller::Caller, doors::Doors, outboxes::Target},
 };
 
 /// How long a way may take until the next one is tried, and the bytes for which it gets a second more. Both are guesses.
-const PAUSE: Duration = Duration::from_millis(500);
+const PAUSE: Duration = Duration::from_millis(400);
 const BYTES_IN_A_SECOND: f64 = 64_000.0;
 
 /// How many third nodes are tried for one request. A guess.
@@ -34,106 +29,112 @@ const RELAYS: usize = 4;
 /// How long a detour is taken until the direct way is tried again. A guess.
 const LASTING: Duration = Duration::from_secs(10);
 
-/// The third node through which each member was last reached, and until when that is tried first.
-#[derive(Clone, Default)]
-pub(super) struct Detours(Arc<Mutex<BTreeMap<Nid, (NodeAddr, Instant)>>>);
+/// A request to a member.
+pub(super) struct Request {
+    pub target: Arc<Target>,
+    /// The method of `local.comm`.
+    pub method: &'static str,
+    pub sealed: Packed,
+    /// How many bytes the answer may have, if that matters.
+    pub answer_bytes: usize,
+    pub time_left: Duration,
+}
 
-impl Detours {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Nid, (NodeAddr, Instant)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Sends a request of a feed, and returns the future of its answer.
-    pub(super) fn send(
-        &self,
-        doors: &Arc<Doors>,
-        (to, target): (Nid, Arc<Target>),
-        request: Packed,
-    ) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
-        let pause = PAUSE + Duration::from_secs_f64(request.bytes().len() as f64 / BYTES_IN_A_SECOND);
-        let known = {
-            let mut detours = self.lock();
-            detours.retain(|_, (_, until)| Instant::now() < *until);
-            detours.get(&to).map(|(relay, _)| relay.clone())
+/// Sends a request now, and returns the future of its answer.
+pub(super) fn send(
+    doors: &Arc<Doors>,
+    request: Request,
+) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
+    let known = doors.hubs.detour(&request.target.node);
+    let sent = known.is_none().then(|| request.send_directly(doors));
+    let (doors, end) = (doors.clone(), doors.clock.after(request.time_left));
+    async move {
+        let Some(sent) = sent else {
+            return match request.go_around(&doors, known, end).await {
+                Some(answer) => Ok(answer),
+                None => request.send_directly(&doors).await,
+            };
         };
-        let direct = known.is_none().then(|| send(doors, &target, "feed", request.clone(), DEFAULT_DEADLINE));
-        let (detours, doors) = (self.clone(), doors.clone());
-        async move {
-            let mut direct = pin!(async {
-                match direct {
-                    Some(direct) => direct.await,
-                    None => send(&doors, &target, "feed", request.clone(), DEFAULT_DEADLINE).await,
-                }
-            });
-            let mut failed = None;
-            if known.is_none() {
-                tokio::select! {
-                    biased;
-                    reply = &mut direct => match reply {
-                        Err(why) if !why.is_answer() => failed = Some(why),
-                        reply => return reply,
-                    },
-                    () = doors.clock.sleep(pause) => {}
-                }
+        // this is boxed and begun late, because most requests need none of it
+        let around = async |pause: Option<Duration>| {
+            if let Some(pause) = pause {
+                doors.clock.sleep(pause).await;
             }
-            let around = detours.go_around(&doors, (to, &target.node), known.clone(), (&request, pause));
-            let mut around = pin!(around);
-            if let Some(why) = failed {
-                return around.await.ok_or(why);
-            }
-            tokio::select! {
-                biased;
-                answer = &mut around => match answer {
-                    Some(answer) => Ok(answer),
-                    None => direct.await,
-                },
-                reply = &mut direct, if known.is_none() => match reply {
-                    Err(why) if !why.is_answer() => around.await.ok_or(why),
-                    reply => reply,
-                },
-            }
+            Box::pin(request.go_around(&doors, None, end)).await
+        };
+        let mut sent = pin!(sent);
+        tokio::select! {
+            biased;
+            reply = &mut sent => match reply {
+                Err(why) if !why.is_answer() => around(None).await.ok_or(why),
+                reply => reply,
+            },
+            answer = around(Some(request.pause())) => match answer {
+                Some(answer) => Ok(answer),
+                None => sent.await,
+            },
         }
     }
+}
 
-    /// Tries third nodes, beginning with the known one, and remembers the one that has brought an answer.
-    async fn go_around(
-        &self,
-        doors: &Arc<Doors>,
-        (to, address): (Nid, &NodeAddr),
-        known: Option<NodeAddr>,
-        (request, pause): (&Packed, Duration),
-    ) -> Option<String> {
-        let caller = Caller::new(doors.clone());
-        let all = caller.members(&Gid::all()).await.ok()?;
-        let first = doors.offers.draw() as usize % all.len().max(1);
-        let others = (0..all.len()).filter_map(|step| all.member((first + step) % all.len())).map(|(_, member)| member);
-        let relays = others.filter(|member| member.nid != to && !member.node.is_same_node(&doors.me));
-        let relays: Vec<NodeAddr> =
-            known.into_iter().chain(relays.map(|member| member.node.bare())).take(RELAYS).collect();
+/// Returns whether any other node of the cluster answers, which shows that this node is not the one that is cut off.
+pub(super) async fn has_witness(doors: &Arc<Doors>, but: &NodeAddr) -> bool {
+    let caller = &Caller::new(doors.clone());
+    let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(CallContext::new(PAUSE));
+    let ask = |node: NodeAddr| async move { caller.send(&node, call.clone()).await }.boxed();
+    let asking: Vec<_> = third_nodes(doors, but).await.into_iter().map(ask).collect();
+    first_success(doors.clock, (Duration::ZERO, RELAYS), asking).await.is_ok()
+}
+
+/// Draws a few members of the cluster other than this node and that one.
+async fn third_nodes(doors: &Arc<Doors>, but: &NodeAddr) -> Vec<NodeAddr> {
+    let all = Caller::new(doors.clone()).members(&Gid::all()).await.unwrap_or_default();
+    let first = doors.offers.draw() as usize % all.len().max(1);
+    let nodes =
+        (0..all.len()).filter_map(|step| all.member((first + step) % all.len())).map(|(_, member)| &member.node);
+    nodes
+        .filter(|node| !node.is_same_node(but) && !node.is_same_node(&doors.me))
+        .take(RELAYS)
+        .map(NodeAddr::bare)
+        .collect()
+}
+
+impl Request {
+    fn pause(&self) -> Duration {
+        PAUSE + Duration::from_secs_f64((self.sealed.bytes().len() + self.answer_bytes) as f64 / BYTES_IN_A_SECOND)
+    }
+
+    fn send_directly(&self, doors: &Arc<Doors>) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
+        let call = Call::new(Gid::local(), "comm", self.method, Vec::new()).within(CallContext::new(self.time_left));
+        typed::send(doors, &self.target, call, self.sealed.clone()).map(read_result::<String>)
+    }
+
+    /// Tries third nodes until `end`, beginning with the known one, and remembers the one that has brought an answer.
+    async fn go_around(&self, doors: &Arc<Doors>, known: Option<NodeAddr>, end: Instant) -> Option<String> {
+        let (caller, node) = (&Caller::new(doors.clone()), &self.target.node);
         let arguments = vec![
-            Value::from(vec![Packed::from(request.as_blob()?).to_text()]),
-            Remote::new("comm", "feed").on(address.clone()).to_value(),
+            Value::from(vec![Packed::from(self.sealed.as_blob()?).to_text()]),
+            Remote::new("comm", self.method).on(node.clone()).to_value(),
         ];
-        let through = |relay: NodeAddr| -> BoxFuture<'_, _> {
-            let call =
-                Call::new(Gid::local(), "comm", "send", arguments.clone()).within(CallContext::new(DEFAULT_DEADLINE));
-            let caller = &caller;
+        let call = &Call::new(Gid::local(), "comm", "send", arguments);
+        let through = |relay: NodeAddr| {
             async move {
-                match caller.send(&relay, call).await?.into_value() {
+                match caller
+                    .send(&relay, call.clone().within(CallContext::new(doors.clock.until(end))))
+                    .await?
+                    .into_value()
+                {
                     Value::String(answer) => Ok((relay, answer.to_string())),
-                    _ => Err(CallError::new(ErrorKind::BadAnswer, "the answer of a feed is no text")),
+                    _ => Err(CallError::new(ErrorKind::BadAnswer, "the answer of a member is no text")),
                 }
             }
             .boxed()
         };
-        let attempts: Vec<_> = relays.into_iter().map(through).collect();
-        let Ok((relay, answer)) = first_success(doors.clock, (pause, RELAYS), attempts).await else {
-            self.lock().remove(&to);
-            return None;
-        };
-        let mut detours = self.lock();
-        let until = detours.get(&to).map_or_else(|| doors.clock.after(LASTING), |(_, until)| *until);
-        detours.insert(to, (relay, until));
-        Some(answer)
+        let relays = known.into_iter().chain(third_nodes(doors, node).await).filter(|_| Instant::now() < end);
+        let attempts: Vec<_> = relays.map(through).collect();
+        let trying = timeout_at(end, first_success(doors.clock, (self.pause(), RELAYS), attempts));
+        let (relay, answer) = trying.await.ok().and_then(Result::ok).unzip();
+        doors.hubs.set_detour(node, relay.map(|relay| (relay, doors.clock.after(LASTING))));
+        answer
     }
 }

@@ -9,21 +9,24 @@
 use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{CallError, DEFAULT_DEADLINE, ErrorKind},
     envelope,
     group::Group,
     identity::{Gid, Nid},
-    values::{Answer, Purpose, Question, Seen},
+    values::{Answer, MOST_VALUE_BYTES, Purpose, Question, Seen},
 };
 
-use super::view::{send, target};
+use super::{
+    detours::{Request, send},
+    view::target,
+};
 use crate::{
     runtime::hedge::first_success,
     wiring::{caller::Caller, doors::Doors, outboxes::Target},
 };
 
 /// The time for the first question of a comparison, whose answer is small. A guess.
-pub(super) const FIRST_ANSWER: Duration = Duration::from_secs(2);
+const FIRST_ANSWER: Duration = Duration::from_secs(2);
 
 /// After what time a further member is asked, and how many are asked at a time. Both are guesses.
 const HEDGE: (Duration, usize) = (Duration::from_millis(200), 3);
@@ -36,9 +39,11 @@ pub(super) async fn ask(
     doors: &Arc<Doors>,
     (gid, target): (&Gid, &Arc<Target>),
     question: (&Question, Purpose),
-    time_left: Duration,
+    is_first: bool,
 ) -> Result<(Answer, bool, bool), CallError> {
-    let text = send(doors, target, "compare", envelope::seal(gid, &doors.me.key(), &question), time_left).await?;
+    let (sealed, target) = (envelope::seal(gid, &doors.me.key(), &question), target.clone());
+    let (answer_bytes, time_left) = if is_first { (0, FIRST_ANSWER) } else { (MOST_VALUE_BYTES, DEFAULT_DEADLINE) };
+    let text = send(doors, Request { target, method: "compare", sealed, answer_bytes, time_left }).await?;
     // a node of an earlier release does not state the last, and refuses the question once it stops
     let ((answer, has_caught_up), stays) = envelope::read_extended_answer(&text)?;
     Ok((answer, has_caught_up, stays.unwrap_or(true)))
@@ -79,7 +84,7 @@ enum Failure {
 async fn confirm(doors: &Arc<Doors>, (gid, target): (&Gid, Arc<Target>), writes: &Seen) -> Result<(), Failure> {
     let (question, mut pause) = (Question::everything(), PAUSE[0]);
     loop {
-        match ask(doors, (gid, &target), (&question, Purpose::HandOver), FIRST_ANSWER).await {
+        match ask(doors, (gid, &target), (&question, Purpose::HandOver), true).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
             Ok((.., true)) => doors.clock.sleep(pause).await,
             Err(why) if why.kind == ErrorKind::Busy || !why.is_answer() && !why.is_refusal() => {

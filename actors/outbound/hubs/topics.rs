@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{CallError, DEFAULT_DEADLINE, ErrorKind},
     envelope,
     identity::Gid,
     routing::mix,
@@ -14,7 +14,7 @@ use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::task::coop::consume_budget;
 
 use super::{
-    detours::Detours,
+    detours::{Request, send},
     view::{Notice, View},
 };
 use crate::{cluster::hub::Hub, wiring::doors::Doors};
@@ -34,14 +34,16 @@ pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid) -> Arc<Hub<Topics>> {
 
 async fn run(mut view: View<Topics>) {
     view.begin().await;
-    let (mut under_way, detours) = (FuturesUnordered::new(), Detours::default());
+    let mut under_way = FuturesUnordered::new();
     loop {
         // publishers on other threads can have work ready all the time
         consume_budget().await;
         let (requests, wake) = view.hub.with(|topics| topics.requests(view.hub.now()));
         for Sending { to, token, request } in requests {
-            let request = envelope::seal(&view.hub.gid, &view.me, &request);
-            let sent = view.target(to).map(|target| detours.send(&view.doors, (to, target), request));
+            let sealed = envelope::seal(&view.hub.gid, &view.me, &request);
+            let request =
+                |target| Request { target, method: "feed", sealed, answer_bytes: 0, time_left: DEFAULT_DEADLINE };
+            let sent = view.target(to).map(|target| send(&view.doors, request(target)));
             under_way.push(async move {
                 let Some(sent) = sent else { return (to, token, Err(Failure::Silent)) };
                 let answer = sent.await.and_then(|text| envelope::read_extended_answer::<Answer, Vec<Text>>(&text));

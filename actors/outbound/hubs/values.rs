@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     PeerId as _,
-    call::{CallError, DEFAULT_DEADLINE, ErrorKind},
+    call::{CallError, ErrorKind},
     envelope,
     identity::{Gid, Nid},
     link::posts::Letter,
@@ -15,7 +15,8 @@ use futures_util::{StreamExt as _, future::join, stream::FuturesUnordered};
 use tokio::{sync::oneshot, time::timeout_at};
 
 use super::{
-    holding::{FIRST_ANSWER, ask, until_held},
+    detours::has_witness,
+    holding::{ask, until_held},
     view::{Notice, View, require_member},
 };
 use crate::{
@@ -30,7 +31,7 @@ pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid, saved: Saved) -> Arc<Hub<Values
     let (hub, is_new) = doors.hubs.values.find_or(gid, || {
         let replica = Replica::new(new_writer(doors), doors.hubs.unsaved.is_some().then_some(saved));
         let mut schedule = Schedule::default();
-        if doors.hubs.was_whole(gid).is_some() {
+        if doors.hubs.was_whole(gid).is_some() || doors.phase.borrow().overrides() > 0 {
             schedule.resume();
         }
         let values = Values { replica, schedule, member_since: None, is_used: false };
@@ -146,12 +147,13 @@ async fn run(mut view: View<Values>) {
 
 /// Whether the hub can go, so that a group without values costs nothing.
 fn is_needless(view: &View<Values>) -> bool {
-    let (is_blank, has_caught_up, is_used) = view.hub.with(|Values { replica, schedule, is_used, .. }| {
+    let (is_blank, has_caught_up, is_sure, is_used) = view.hub.with(|Values { replica, schedule, is_used, .. }| {
         let is_blank = replica.figures().bytes == 0 && !replica.has_unsaved();
-        (is_blank, schedule.has_caught_up() && schedule.has_had_company() && !schedule.expects_values(), *is_used)
+        let has_caught_up = schedule.has_caught_up() && schedule.has_had_company() && !schedule.expects_values();
+        (is_blank, has_caught_up, schedule.is_sure(), *is_used)
     });
     if has_caught_up {
-        view.doors.hubs.note_whole(&view.hub.gid, Some(true));
+        view.doors.hubs.note_whole(&view.hub.gid, Some(is_sure && view.is_member()));
     }
     is_blank && (view.members.is_none() || has_caught_up && !is_used)
 }
@@ -205,7 +207,12 @@ async fn compare(doors: &Arc<Doors>, hub: &Hub<Values>, peer: Nid, target: Optio
         _ if why.is_refusal() || why.lacks_method() => Outcome::Absent,
         // an address that has never answered anybody has not been given values either
         _ if Caller::new(doors.clone()).unreachable().await.contains(&peer) => Outcome::Absent,
-        _ => Outcome::Silent,
+        _ => {
+            if hub.with(|values| values.schedule.lacks_witness()) && has_witness(doors, &target.node).await {
+                hub.with(|values| values.schedule.note_witness());
+            }
+            Outcome::Silent
+        }
     })
 }
 
@@ -219,8 +226,8 @@ async fn pull(
         hub.with(|values| (Comparison::begin(&values.replica), values.schedule.waits_for(&peer)));
     let (purpose, mut outcome) = (if waits { Purpose::Follow } else { Purpose::Compare }, None);
     loop {
-        let time_left = if outcome.is_none() { FIRST_ANSWER } else { DEFAULT_DEADLINE };
-        let (answer, has_caught_up, _) = ask(doors, (&hub.gid, target), (&question, purpose), time_left).await?;
+        let (answer, has_caught_up, _) =
+            ask(doors, (&hub.gid, target), (&question, purpose), outcome.is_none()).await?;
         let outcome = *outcome.get_or_insert(Outcome::Pulled { differed: answer.shows_difference(), has_caught_up });
         match hub.with(|values| comparison.next(hub.now(), &mut values.replica, answer))? {
             Step::Ask(_) if !hub.with(|values| values.schedule.pulls_from(peer)) => return Ok(None),

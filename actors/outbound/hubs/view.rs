@@ -3,14 +3,12 @@
 use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallContext, CallError, Client, ErrorKind},
+    call::{CallError, Client, ErrorKind},
     group::Group,
     identity::{Gid, Nid, NodeAddr},
     lifecycle::{Lifecycle, Phase},
-    packed::{Packed, read_result},
     topics::PATIENCE,
 };
-use futures_util::FutureExt as _;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
@@ -18,7 +16,6 @@ use crate::{
         events::{Event, Events},
         hub::{Hub, Machine},
     },
-    outbound::typed,
     wiring::{
         caller::Caller,
         doors::Doors,
@@ -50,8 +47,8 @@ pub(super) struct View<M: Machine> {
     changes: watch::Receiver<()>,
     events: Option<Events>,
     phases: watch::Receiver<Lifecycle>,
-    /// The phase of the node when the members were read, and whether it was gone from its groups then.
-    phase: (Phase, bool),
+    /// Whether the node knew who the members are when it read them, and whether it had left its groups.
+    standing: (bool, bool),
     overrides: u64,
     /// When those who wait for the hub have last tried again.
     looked: Duration,
@@ -76,7 +73,7 @@ impl<M: Machine> View<M> {
             changes,
             events: None,
             phases: doors.phase.subscribe(),
-            phase: (Phase::Starting, false),
+            standing: (false, false),
             overrides: doors.phase.borrow().overrides(),
             looked: Duration::ZERO,
         }
@@ -110,7 +107,7 @@ impl<M: Machine> View<M> {
                     if std::mem::replace(&mut self.overrides, machine.overrides()) != self.overrides {
                         self.changes.mark_changed();
                         return Notice::Declared;
-                    } else if phase_of(&machine) != self.phase {
+                    } else if standing_of(&machine) != self.standing {
                         return Notice::Changed;
                     }
                 }
@@ -128,25 +125,25 @@ impl<M: Machine> View<M> {
     pub(super) async fn read(&mut self) -> bool {
         let Ok(read) = self.doors.groups.deliver(Members(self.hub.gid.clone())).await else { return false };
         let former = std::mem::replace(&mut self.members, read.ok());
-        let (_, was_gone) = std::mem::replace(&mut self.phase, phase_of(&self.doors.phase.borrow()));
+        let (_, was_gone) = std::mem::replace(&mut self.standing, standing_of(&self.doors.phase.borrow()));
         let has_changed =
-            former.as_ref().map(Arc::as_ptr) != self.members.as_ref().map(Arc::as_ptr) || was_gone != self.phase.1;
+            former.as_ref().map(Arc::as_ptr) != self.members.as_ref().map(Arc::as_ptr) || was_gone != self.standing.1;
         self.targets.retain(|_, _| !has_changed);
         has_changed
     }
 
     /// Whether the node is a member of the group. One that has left the cluster still lists its groups.
     pub(super) fn is_member(&self) -> bool {
-        !self.phase.1 && self.members.as_ref().is_some_and(|members| members.contains(&self.me))
+        !self.standing.1 && self.members.as_ref().is_some_and(|members| members.contains(&self.me))
     }
 
     /// Whether the node knows who the members are.
     pub(super) fn is_settled(&self) -> bool {
-        self.phase.0 != Phase::Starting
+        self.standing.0
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = Nid> {
-        let members = self.members.iter().filter(|_| !self.phase.1);
+        let members = self.members.iter().filter(|_| !self.standing.1);
         members.flat_map(|members| members.iter()).map(|(_, member)| member.nid)
     }
 
@@ -177,26 +174,13 @@ impl<M: Machine> View<M> {
     }
 }
 
-/// Returns the phase of a node, and whether it has left and has handed over.
-fn phase_of(machine: &Lifecycle) -> (Phase, bool) {
-    (machine.phase(), machine.is_outside())
+fn standing_of(machine: &Lifecycle) -> (bool, bool) {
+    (machine.knows_members(), machine.is_outside())
 }
 
 /// Returns the queue for the requests of one method and one group to a node.
 pub(super) fn target(node: &NodeAddr, method: &str, gid: &Gid) -> Arc<Target> {
     Arc::new(Target::new(node.bare(), format!("comm/{method}/{gid}").into()))
-}
-
-/// Sends a request now, over a link, and returns the future of its answer.
-pub(super) fn send(
-    doors: &Arc<Doors>,
-    target: &Arc<Target>,
-    method: &'static str,
-    request: Packed,
-    time_left: Duration,
-) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
-    let call = Call::new(Gid::local(), "comm", method, Vec::new()).within(CallContext::new(time_left));
-    typed::send(doors, target, call, request).map(read_result::<String>)
 }
 
 /// Waits until a hub knows that its node is a member of the group.

@@ -199,9 +199,10 @@ async function services() {
 async function sharing() {
   const { node } = state;
   // a node of an earlier release has neither
-  const { topics = {}, values = {} } = await status("metrics");
+  const { topics = {}, values = {}, phase = "ready" } = await status("metrics");
   await frame();
   if (node !== state.node) return;
+  text($("#phase"), phase === "ready" ? "" : `The phase of this node is "${phase}", so its topics and values may be incomplete.`);
   const gids = [...new Set([...Object.keys(topics), ...Object.keys(values)])].sort();
   const make = (gid) => h("tr", {}, h("td", {}, gid), ...Array.from({ length: 9 }, () => h("td", { class: "n" })));
   list($("#sharing tbody"), gids, (gid) => gid, make, (row, gid) => {
