@@ -357,11 +357,12 @@ impl MemberList {
             let is_same =
                 |of: &Belonging| groups.entry(&of.gid).is_ok_and(|entry| Arc::ptr_eq(&entry.config, &of.config));
             let belongings = std::mem::take(&mut removed.groups).into_iter().filter(is_same);
-            // An earlier life than the one that left is believed only some time after its groups were noted.
+            // An earlier life than the one that left is believed only some time after its groups were noted. 0 is an unknown life.
             let declared = self.declared.get(nid).filter(|declared| declared.life == life);
             let is_declared = |gid: &Gid| declared.is_some_and(|declared| declared.groups.contains(gid));
             let (back, open): (Vec<_>, Vec<_>) = belongings.partition(|of| {
-                continues || of.left.is_none_or(|left| left == life || left > life && is_declared(&of.gid))
+                continues
+                    || of.left.is_none_or(|left| left == life || (left > life || left == 0) && is_declared(&of.gid))
             });
             // the peer may say later that it continues an earlier life
             let open: Vec<Belonging> = open.into_iter().filter(|of| !of.gid.is_all()).collect();
@@ -478,7 +479,11 @@ impl MemberList {
         let Some(members) = entry.map(|entry| entry.members.clone()) else { return false };
         let mut changed = false;
         let gone = gone.iter().map(|(sid, member)| (sid, member, None));
-        let missing = gone.chain(left.iter().map(|(sid, member)| (sid, member, Some(0))));
+        let life_that_left = |nid: &Nid| swim.incarnation_of(nid).filter(|_| swim.status(nid) == Some(Status::Left));
+        let left = left
+            .iter()
+            .map(|(sid, member)| (sid, member, Some(life_that_left(&member.nid).map_or(0, |left| left.life))));
+        let missing = gone.chain(left);
         for (sid, member, left) in missing.filter(|(_, member, _)| member.nid != *me && !members.contains(&member.nid))
         {
             let of = Belonging { gid: gid.clone(), sid: sid.clone(), config: config.clone(), left };

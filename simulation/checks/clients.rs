@@ -25,9 +25,8 @@ const DRAIN: Duration = Duration::from_secs(10);
 /// The longest pause of a caller that must cost no call. Members remove a node that pauses for longer.
 const BUSY: Duration = Duration::from_secs(2);
 
-/// The time that `gossip.send` takes at most while no member fails, and the time that a node has to notice a cut link.
+/// The time that `gossip.send` takes at most while no member fails.
 const SEND: Duration = Duration::from_secs(1);
-const NOTICE: Duration = Duration::from_secs(5);
 
 /// The time after the stall time within which a subscriber has its gap.
 const GAP: Duration = Duration::from_secs(3);
@@ -158,23 +157,29 @@ pub(super) fn missing_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFut
     })
 }
 
-/// `gossip.send` waits for nobody while all members run, even if two of them cannot reach each other.
+/// `gossip.send` waits for nobody while all members run. If two of them cannot reach each other, an origin finds that out by one request
+/// that times out, and by one wait for the member's progress if few rumors are retained. Only the sends that begin until then are slow.
 pub(super) fn slow_sends<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let (journal, timeline) = (history.journal.borrow(), net.timeline());
     // origins wait for a member with a backlog
     let has_backlog = journal.entries.iter().any(|entry| matches!(entry.what, Operation::Backlog | Operation::Late));
+    let retains_few = net.0.settings.retained_rumors < 2 * journal.entries.len();
     let may_wait = has_backlog && net.0.settings.retained_rumors < journal.entries.len();
     let sends = journal.entries.iter().filter(|entry| entry.what == Operation::Gossip && entry.result.is_some());
-    Box::pin(ready(sends.filter(|entry| !may_wait && entry.end - entry.start > SEND + trips(history)).find_map(
-        |entry| {
-            let is_due = match timeline.faults(entry.start, entry.end).collect::<Vec<_>>()[..] {
-                [] => true,
-                [Span { fault: Fault::Cut(..), from, .. }] => net.len() > 2 && *from + NOTICE < entry.start,
-                _ => false,
-            };
-            is_due.then(|| format!("{entry} took {:?}", entry.end - entry.start))
-        },
-    )))
+    let slow: Vec<_> = sends.filter(|entry| !may_wait && entry.end - entry.start > SEND + trips(history)).collect();
+    Box::pin(ready(slow.iter().find_map(|entry| {
+        let is_due = match timeline.faults(entry.start, entry.end).collect::<Vec<_>>()[..] {
+            [] => true,
+            [Span { fault: Fault::Cut(..), from, .. }] => {
+                let since_the_cut = slow.iter().filter(|first| first.process == entry.process && first.end > *from);
+                let stall_time = if retains_few { 2 * net.0.settings.stall_time } else { Duration::ZERO };
+                net.len() > 2
+                    && since_the_cut.map(|first| first.end).min().is_some_and(|end| end + stall_time < entry.start)
+            }
+            _ => false,
+        };
+        is_due.then(|| format!("{entry} took {:?}", entry.end - entry.start))
+    })))
 }
 
 /// No call fails because other nodes drain and restart, even if its caller is busy for a moment.

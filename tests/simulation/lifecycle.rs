@@ -352,6 +352,19 @@ fn a_node_that_has_left_tells_its_subscribers_refuses_writes_and_catches_up_when
 }
 
 #[test]
+fn a_node_that_returns_is_a_member_also_for_one_that_has_restarted_meanwhile() {
+    in_virtual_time(async |testbed| {
+        let nodes = cluster(&testbed, 4).await;
+        nodes[3].membership().leave().await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        let restarted = start(&testbed, 1, 2, &[1, 2]);
+        restarted.ready().await.unwrap();
+        nodes[3].membership().rejoin().await.unwrap();
+        until("all are members", async || restarted.group("web").members().await.unwrap().len() == 4).await;
+    });
+}
+
+#[test]
 fn messages_pass_a_cut_link_through_a_third_node() {
     for cut_first in [false, true] {
         run(5, async |net| {

@@ -143,7 +143,7 @@ impl GossipPart {
                     // membership finds out whether the member has ended, or only the link is cut
                     Err(why) if why.is_refusal() => !self.state.settings.membership.on,
                     // it stops, is not in the group, or cannot tell
-                    Err(why) => why.is_answer() && why.kind != ErrorKind::Busy,
+                    Err(why) => why.kind == ErrorKind::Stopping || why.is_answer() && why.kind != ErrorKind::Busy,
                 };
                 let Asking { open, unfit } = &mut *asking.borrow_mut();
                 open.remove(&nid);

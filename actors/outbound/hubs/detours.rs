@@ -66,7 +66,7 @@ pub(super) fn send(
         tokio::select! {
             biased;
             reply = &mut sent => match reply {
-                Err(why) if !why.is_answer() => around(None).await.ok_or(why),
+                Err(why) if !why.is_answer() && why.kind != ErrorKind::Stopping => around(None).await.ok_or(why),
                 reply => reply,
             },
             answer = around(Some(request.pause())) => match answer {

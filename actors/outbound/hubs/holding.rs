@@ -87,6 +87,7 @@ async fn confirm(doors: &Arc<Doors>, (gid, target): (&Gid, Arc<Target>), writes:
         match ask(doors, (gid, &target), (&question, Purpose::HandOver), true).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
             Ok((.., true)) => doors.clock.sleep(pause).await,
+            Err(why) if why.kind == ErrorKind::Stopping => return Err(Failure::Unable),
             Err(why) if why.kind == ErrorKind::Busy || !why.is_answer() && !why.is_refusal() => {
                 return Err(Failure::Silent);
             }
