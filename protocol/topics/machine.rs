@@ -37,6 +37,9 @@ pub const MOST_STATE_BYTES: usize = 64 << 10;
 /// The most changes that are kept for a feed. One that is further behind begins again. This is twice the most statements.
 const MOST_CHANGES: u64 = 2 * (MOST_STATED_BYTES / ITEM_BYTES) as u64;
 
+/// The most full topics that an answer names. Publishers do not wait on the others, whose subscribers get gaps once memory runs out.
+const MOST_NAMED: usize = 4_096;
+
 /// How often a node with statements contacts the next member, in case that was restarted unnoticed or cannot reach this node. A guess.
 const ROUND: Duration = Duration::from_secs(5);
 
@@ -428,7 +431,7 @@ impl Topics {
     /// [`cut_off`](Topics::cut_off).
     pub fn undelivered(&self, now: Duration, member: &Nid) -> Vec<Text> {
         let feed = self.peers.get(member).map(|peer| &peer.feed).filter(|feed| feed.is_silent(now, PATIENCE));
-        feed.into_iter().flat_map(Feed::topics).take(receiving::MOST_NAMED).cloned().collect()
+        feed.into_iter().flat_map(Feed::topics).take(MOST_NAMED).cloned().collect()
     }
 
     /// Gives the subscribers of these topics a gap, because a member says that its messages do not get through.

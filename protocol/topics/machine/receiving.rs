@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Topics;
+use super::{MOST_NAMED, Topics};
 use crate::{
     identity::Nid,
     routing::mix,
@@ -13,9 +13,6 @@ use crate::{
     },
     value::Text,
 };
-
-/// The most full topics that an answer names. Publishers do not wait on the others, whose subscribers get gaps once memory runs out.
-pub(super) const MOST_NAMED: usize = 4_096;
 
 impl Topics {
     /// Answers a request of a member.
