@@ -21,12 +21,16 @@ use chinwag_protocol::{
     swim::{self, Incarnation, Statement, Swim, SwimConfig},
     wire::{self, Form},
 };
+use serde_json::json;
 use socket2::{Domain, Socket, Type};
 
 use super::program::{OwnedChild, listening_address, node_command};
 
 /// The group that all members are in.
 pub const GROUP: &str = "town";
+
+/// For how long the members say that they have been settled.
+const AGE: Duration = Duration::from_secs(3_600);
 
 const LIFE: u64 = 1;
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -74,9 +78,14 @@ async fn serve(members: web::Data<Mutex<Members>>, method: web::Path<String>, bo
     let (mut members, limits) = (members.lock().unwrap(), Limits::default());
     members.received = (members.received.0 + 1, members.received.1 + body.len() as u64);
     let arguments = wire::decode_arguments(&body, &limits).unwrap().values;
-    let request = peer::Request::read(Method::of_name(&method).unwrap(), &arguments).unwrap();
-    let gid = request.gid();
-    let (error, value) = reply_to_pair(Ok(members.answer(request).to_call_answer(&gid, &members.seed)));
+    let answer = if *method == "settled" {
+        Value::from_json(json!({"stage": "settled", "micros": AGE.as_secs() * 1_000_000}))
+    } else {
+        let request = peer::Request::read(Method::of_name(&method).unwrap(), &arguments).unwrap();
+        let gid = request.gid();
+        members.answer(request).to_call_answer(&gid, &members.seed)
+    };
+    let (error, value) = reply_to_pair(Ok(answer));
     HttpResponse::Ok().body(wire::encode_pair(&error, &value, Form::Typed, &limits).unwrap())
 }
 
