@@ -44,6 +44,13 @@ impl Drop for Running {
     }
 }
 
+impl Drop for Phases {
+    /// The node's thread can end without closing the node, and nobody may wait for it then.
+    fn drop(&mut self) {
+        self.doors.phase.send_modify(|machine| drop(machine.handle(self.state.now(), Input::End)));
+    }
+}
+
 impl Phases {
     /// Returns the lifecycle of a node, which then needs [`Input::Start`].
     pub(crate) fn new(
