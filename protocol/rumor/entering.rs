@@ -69,10 +69,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 born <= entry.promised.saturating_add(slack) && history.covers(&rumor.id, rumor.former)
             })
         };
-        // News can be performed at any age. Births are known to within the time of transit, and a member that tells the history can lie.
-        (born < entry.came && !rumor.urgency.is_calm())
+        // Births are known to within the time of transit, and a member that tells the history can lie.
+        self.is_older_than_entry(rumor, born)
             || covers(&entry.earlier, 2 * micros(self.config.transit))
             || covers(&entry.belated, 0)
+    }
+
+    /// Returns whether its age alone shows that. News can be performed at any age.
+    pub(super) fn is_older_than_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
+        // the wire has ages in whole milliseconds
+        self.entry.as_ref().is_some_and(|entry| born.saturating_add(1_000) < entry.came) && !rumor.urgency.is_calm()
     }
 
     /// Adds a rumor from before the entry to the history, and with it those that its origin started before it.

@@ -82,12 +82,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let compared = self.arrived(&id, turn.out);
         let known = self.known_as(turn, &rumor, born);
         let earlier = self.is_from_before_entry(&rumor, born);
+        // an age that only the sender vouches for can be forged
+        let was_told = earlier && self.histories().any(|history| history.covers(&id, former));
         if earlier && former.is_none() {
             self.add_to_history(turn.now, &id);
         }
         if let Some(former) = former.filter(|_| known) {
             self.doubt(turn, &id, MarkedFor::Former(former));
-        } else if !earlier && self.config.expires_soon(urgency, age) {
+        } else if !was_told && self.config.expires_soon(urgency, age) {
             self.doubt(turn, &id, MarkedFor::Message(stable_hash(&id, &rumor.message)));
         }
         // a rumor from before this node entered is also held for others

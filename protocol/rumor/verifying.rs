@@ -124,7 +124,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let waiting = held.is_some_and(|held| held.waiting);
         if is_missed
             && !self.known_as(turn, real, born)
-            && (real.replay || self.config.replay || !self.is_from_before_entry(real, born))
+            // the forgery may have put its id into the history
+            && (real.replay || self.config.replay || !self.is_older_than_entry(real, born))
         {
             turn.out.push(Output::Perform { id: id.clone(), message: real.message.clone() });
         }

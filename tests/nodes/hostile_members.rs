@@ -150,7 +150,8 @@ async fn a_forged_message_that_arrives_first_does_not_displace_the_real_one() {
     tell(liar, other.addr(), "recv", made_up).await.unwrap();
     other.groups().add("h", victim.addr().clone()).await.unwrap();
     let read = async || other.call(Gid::local(), "counter", "read", ()).await.unwrap().into_value();
-    until("the real messages are performed, too", async || read().await == Value::from(202)).await;
+    // the forgery that claims to be older than the node's time in the group is not performed
+    until("the real messages are performed, too", async || read().await == Value::from(102)).await;
     let doubted = async || other.status().load().await.unwrap()["gossip.doubted"].held;
     until("no doubt waits for the made-up origin", async || doubted().await == 0).await;
     stop(nodes).await;
