@@ -274,7 +274,7 @@ mod tests {
         let fails = |scenario: &Scenario| Ok(scenario.events.iter().any(|event| needed(&event.what)));
         let (shrunk, runs) = shrink(scenario.unwrap(), fails).unwrap();
         assert_eq!(shrunk.events.len(), 1, "{shrunk:?}");
-        assert!(needed(&shrunk.events[0].what) && shrunk.nodes == shrunk.events[0].what.nodes()[0] + 1, "{shrunk:?}");
+        assert!(needed(&shrunk.events[0].what) && shrunk.total() == shrunk.events[0].what.nodes()[0] + 1, "{shrunk:?}");
         assert_eq!((shrunk.loss, shrunk.latency, shrunk.overlay), (0.0, Latency::Constant(1), Overlay::Clique));
         assert!(runs < MOST_RUNS);
     }
