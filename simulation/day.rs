@@ -179,7 +179,8 @@ impl Day {
         let count = self.pick(&[1, 2, 2, 2, 3, self.order.len()]);
         let down = self.pick(&[10, 10, 1_000, 3_000, 8_000]);
         let how = self.rng.random_range(0..5);
-        for node in self.order[..count].to_vec() {
+        let ending = self.order[..count].to_vec();
+        for node in ending {
             match how {
                 0 | 1 => self.replace(0, node, down),
                 2 => self.add(0, Action::Vanish { node }),

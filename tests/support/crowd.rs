@@ -79,7 +79,7 @@ async fn serve(members: web::Data<Mutex<Members>>, method: web::Path<String>, bo
     members.received = (members.received.0 + 1, members.received.1 + body.len() as u64);
     let arguments = wire::decode_arguments(&body, &limits).unwrap().values;
     let answer = if *method == "settled" {
-        Value::from_json(json!({"stage": "settled", "micros": AGE.as_secs() * 1_000_000}))
+        Value::from_json(json!({"stage": "settled", "micros": AGE.as_secs() * 1_000_000})).into()
     } else {
         let request = peer::Request::read(Method::of_name(&method).unwrap(), &arguments).unwrap();
         let gid = request.gid();
