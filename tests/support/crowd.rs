@@ -11,7 +11,7 @@ use std::{
 };
 
 use actix_web::{App, HttpResponse, HttpServer, dev::ServerHandle, web};
-use chinwag::{Call, Gid, Limits, Node, NodeAddr, Value, membership};
+use chinwag::{Call, CallError, ErrorKind, Gid, Limits, Node, NodeAddr, Value, membership};
 use chinwag_protocol::{
     Chance,
     call::reply_to_pair,
@@ -89,6 +89,12 @@ async fn serve(members: web::Data<Mutex<Members>>, method: web::Path<String>, bo
     HttpResponse::Ok().body(wire::encode_pair(&error, &value, Form::Typed, &limits).unwrap())
 }
 
+/// The members have no other service, and so no shared values for a newcomer.
+async fn refuse() -> HttpResponse {
+    let (error, value) = reply_to_pair(Err(CallError::new(ErrorKind::UnknownMethod, "no such method")));
+    HttpResponse::Ok().body(wire::encode_pair(&error, &value, Form::Typed, &Limits::default()).unwrap())
+}
+
 /// The made-up members.
 pub struct Crowd {
     members: Arc<Mutex<Members>>,
@@ -112,7 +118,12 @@ impl Crowd {
         drop(swim.handle(Duration::ZERO, swim::Input::Start, &mut Chance::new(1)));
         let members = Arc::new(Mutex::new(Members { seed, swim, addresses, received: (0, 0) }));
         let data = web::Data::from(members.clone());
-        let app = move || App::new().app_data(data.clone()).route("/local/gossip/{method}", web::to(serve));
+        let app = move || {
+            App::new()
+                .app_data(data.clone())
+                .route("/local/gossip/{method}", web::to(serve))
+                .route("/local/comm/{method}", web::to(refuse))
+        };
         let server = HttpServer::new(app).workers(1).disable_signals().listen(socket.into()).unwrap().run();
         let handle = server.handle();
         actix_web::rt::spawn(server);
