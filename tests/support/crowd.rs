@@ -11,14 +11,17 @@ use std::{
 };
 
 use actix_web::{App, HttpResponse, HttpServer, dev::ServerHandle, web};
-use chinwag::{Call, CallError, ErrorKind, Gid, Limits, Node, NodeAddr, Value, membership};
+use chinwag::{Call, Gid, Limits, Node, NodeAddr, Value, membership};
 use chinwag_protocol::{
     Chance,
     call::reply_to_pair,
+    envelope,
     identity::Nid,
+    packed::Packed,
     peer::{self, Answer, Body, Method, Stated},
     rumor,
     swim::{self, Incarnation, Statement, Swim, SwimConfig},
+    values::Replica,
     wire::{self, Form},
 };
 use serde_json::json;
@@ -89,10 +92,13 @@ async fn serve(members: web::Data<Mutex<Members>>, method: web::Path<String>, bo
     HttpResponse::Ok().body(wire::encode_pair(&error, &value, Form::Typed, &limits).unwrap())
 }
 
-/// The members have no other service, and so no shared values for a newcomer.
-async fn refuse() -> HttpResponse {
-    let (error, value) = reply_to_pair(Err(CallError::new(ErrorKind::UnknownMethod, "no such method")));
-    HttpResponse::Ok().body(wire::encode_pair(&error, &value, Form::Typed, &Limits::default()).unwrap())
+/// Answers a comparison of shared values as a member that has caught up, and has none.
+async fn compare(body: web::Bytes) -> HttpResponse {
+    let limits = Limits::default();
+    let arguments = wire::decode_arguments(&body, &limits).unwrap().values;
+    let (_, _, question) = envelope::open(&Packed::blob_of_value(&arguments[0]).unwrap()).unwrap();
+    let answer = envelope::write_answer(&(Replica::new(0, None).answer(question), true));
+    HttpResponse::Ok().body(wire::encode_pair(&Value::Null, &answer.into(), Form::Typed, &limits).unwrap())
 }
 
 /// The made-up members.
@@ -122,7 +128,7 @@ impl Crowd {
             App::new()
                 .app_data(data.clone())
                 .route("/local/gossip/{method}", web::to(serve))
-                .route("/local/comm/{method}", web::to(refuse))
+                .route("/local/comm/compare", web::to(compare))
         };
         let server = HttpServer::new(app).workers(1).disable_signals().listen(socket.into()).unwrap().run();
         let handle = server.handle();
