@@ -6,8 +6,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-/// The most peers whose clocks are remembered. A guess.
-const MOST_PEERS: usize = 1_024;
+/// The most lives whose clocks are remembered. A guess.
+const MOST_LIVES: usize = 1_024;
 
 /// A request with no more delay than this becomes the one that later requests are compared with. A guess.
 const TIMELY: Duration = Duration::from_millis(50);
@@ -19,13 +19,12 @@ const BURST: Duration = Duration::from_secs(1);
 /// The longest delay that is believed: the longest pause between two retransmissions of TCP.
 const LONGEST: Duration = Duration::from_secs(120);
 
-/// The clocks of the peers that have sent requests.
+/// The clocks of the peers that have sent requests. Each life has its own, because a socket delivers after its process has ended.
 #[derive(Clone, Debug)]
-pub struct Transits<P>(BTreeMap<P, Reading>);
+pub struct Transits<P>(BTreeMap<(P, u64), Reading>);
 
 #[derive(Clone, Copy, Debug)]
 struct Reading {
-    life: u64,
     clock: Duration,
     arrived: Duration,
     /// Since when all requests have been delayed.
@@ -40,22 +39,23 @@ impl<P> Default for Transits<P> {
 
 impl<P: Copy + Ord> Transits<P> {
     /// Notes a request that a peer has sent in this life, when its clock showed these milliseconds. Returns how long it has been under way,
-    /// at least.
-    pub fn note(&mut self, now: Duration, peer: P, life: u64, clock: u64) -> Duration {
+    /// at least. `has_ended` says that the life is known to be over, so that its clock cannot have stood still.
+    pub fn note(&mut self, now: Duration, (peer, life): (P, u64), has_ended: bool, clock: u64) -> Duration {
         let clock = Duration::from_millis(clock);
-        let new = Reading { life, clock, arrived: now, delayed: None };
-        let Some(last) = self.0.get_mut(&peer).filter(|last| last.life == life) else {
-            if self.0.len() >= MOST_PEERS {
-                self.0.pop_first();
+        let new = Reading { clock, arrived: now, delayed: None };
+        let Some(last) = self.0.get_mut(&(peer, life)) else {
+            if self.0.len() >= MOST_LIVES {
+                let oldest = self.0.iter().min_by_key(|(_, reading)| reading.arrived).map(|(key, _)| *key);
+                oldest.and_then(|key| self.0.remove(&key));
             }
-            self.0.insert(peer, new);
+            self.0.insert((peer, life), new);
             return Duration::ZERO;
         };
         let passed = now.saturating_sub(last.arrived);
         // clocks are rounded, and their rates differ by less than a thousandth
         let delay = (last.clock + passed).saturating_sub(clock + passed / 1_000 + Duration::from_millis(1));
         let is_over = |last: &mut Reading| now.saturating_sub(*last.delayed.get_or_insert(now)) > BURST;
-        if delay > LONGEST || clock > last.clock && (delay <= TIMELY || is_over(last)) {
+        if delay > LONGEST || clock > last.clock && (delay <= TIMELY || !has_ended && is_over(last)) {
             *last = new;
             return Duration::ZERO;
         }
@@ -70,8 +70,9 @@ mod tests {
     /// Returns the delay in tenths of a second of each request, given when it arrives and what its clock shows, in milliseconds.
     fn delays<const N: usize>(requests: [(u64, u64); N]) -> [u128; N] {
         let mut transits = Transits::default();
-        requests
-            .map(|(now, clock)| transits.note(Duration::from_millis(now), 1, 7, 5_000_000 + clock).as_millis() / 100)
+        requests.map(|(now, clock)| {
+            transits.note(Duration::from_millis(now), (1, 7), false, 5_000_000 + clock).as_millis() / 100
+        })
     }
 
     #[test]
@@ -80,6 +81,22 @@ mod tests {
             delays([(0, 0), (9_050, 1_000), (9_050, 2_000), (9_100, 9_100), (20_050, 3_000)]),
             [0, 80, 70, 0, 170]
         );
+    }
+
+    #[test]
+    fn requests_that_outlast_their_process_are_recognized_beside_those_of_the_next() {
+        let mut transits = Transits::default();
+        let mut delay = |now, life, has_ended, clock: u64| {
+            transits.note(Duration::from_secs(now), (1, life), has_ended, clock * 1_000).as_secs_f64().round()
+        };
+        let delays = [
+            delay(2, 7, false, 2),
+            delay(25, 8, false, 1),
+            delay(31, 7, true, 3),
+            delay(33, 7, true, 5),
+            delay(35, 8, false, 2),
+        ];
+        assert_eq!(delays, [0.0, 0.0, 28.0, 28.0, 9.0]);
     }
 
     #[test]

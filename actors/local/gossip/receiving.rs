@@ -37,8 +37,9 @@ impl Gossip {
         let nid = from.as_ref().map(|from| from.nid);
         if let Some(nid) = nid {
             if let Some(clock) = statement.clock.take() {
-                let delay =
-                    self.shared.transits.borrow_mut().note(self.state.now(), nid, statement.incarnation.life, clock);
+                let life = statement.incarnation.life;
+                let has_ended = self.liveness.has_ended(&nid, life);
+                let delay = self.shared.transits.borrow_mut().note(self.state.now(), (nid, life), has_ended, clock);
                 if let rumor::Request::Push(rumor) = &mut request {
                     rumor.age = rumor.age.saturating_add(delay);
                 }

@@ -117,6 +117,15 @@ impl LivenessObserver {
         Ok(())
     }
 
+    /// Returns whether the membership takes this life of a peer to be over.
+    pub(crate) fn has_ended(&self, peer: &Nid, life: u64) -> bool {
+        let membership = self.membership.as_ref().and_then(|membership| membership.try_borrow().ok());
+        membership.is_some_and(|membership| {
+            matches!(membership.swim.status(peer), Some(Status::Failed | Status::Left))
+                || membership.swim.incarnation_of(peer).is_some_and(|known| known.life > life)
+        })
+    }
+
     /// Reports that a peer has sent a request with this statement.
     pub(crate) fn request_received(&self, peer: Nid, stated: Statement) {
         let incarnation = (!stated.is_passive()).then_some(stated.incarnation);
