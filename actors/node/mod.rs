@@ -294,10 +294,12 @@ pub fn start(environment: Environment) -> NodeHandle {
         running.borrow_mut().close_with([close]);
     }
     lifecycle.start(make);
-    for gid in
-        state.returning.iter().flat_map(|returning| &returning.groups).map(|config| &config.gid).chain(values.keys())
-    {
-        caller.doors().hubs.note_whole(gid, Some(false));
+    let former = state
+        .returning
+        .iter()
+        .flat_map(|returning| returning.groups.iter().map(|config| config.gid.clone()).chain([Gid::all()]));
+    for gid in former.chain(values.keys().cloned()) {
+        caller.doors().hubs.note_whole(&gid, Some(false));
     }
     for (gid, saved) in values {
         hubs::values::hub(caller.doors(), &gid, saved);
