@@ -69,7 +69,11 @@ impl Sharing {
         if !is_member || hubs.values.find(gid).is_none() {
             let answer = Replica::new(0, None).answer(question.clone());
             let has_caught_up = is_member && hubs.was_whole(gid) == Some(true);
-            if !is_member || !answer.shows_difference() && (has_caught_up || purpose == Purpose::Compare) {
+            // a node that became ready alone catches up with its first company, so that later newcomers can rely on it
+            let was_alone =
+                phase == Phase::Ready && hubs.was_whole(gid).is_none() && !self.state.founded.borrow().contains(gid);
+            let needs_no_hub = has_caught_up || purpose == Purpose::Compare && !was_alone;
+            if !is_member || !answer.shows_difference() && needs_no_hub {
                 return (answer, has_caught_up, stays);
             }
         }

@@ -113,6 +113,33 @@ fn a_silent_member_does_not_keep_a_newcomer_from_the_values_of_the_others() {
 }
 
 #[test]
+fn a_first_node_that_was_alone_is_enough_for_a_newcomer_while_the_second_is_silent() {
+    in_virtual_time(async |testbed| {
+        let first = start(&testbed, 1, 1, &[]);
+        first.ready().await.unwrap();
+        let second = start(&testbed, 2, 1, &[1]);
+        second.ready().await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        testbed.lose(&at(2), "compare");
+        timeout(Duration::from_secs(2), start(&testbed, 3, 1, &[1]).ready()).await.unwrap().unwrap();
+    });
+}
+
+#[test]
+fn a_node_with_a_disk_becomes_ready_although_its_only_fellow_member_hangs() {
+    let simulation = Simulation::realistic(1).nodes(2).disk(Disk::new(1, Latency::Constant(2)));
+    let phase = simulation.run(async |net| {
+        net.advance(Duration::from_secs(5)).await;
+        net.crash(1);
+        net.pause(0);
+        net.restart(1);
+        net.advance(Duration::from_secs(20)).await;
+        net.node(1).phase()
+    });
+    assert_eq!(phase.unwrap(), Phase::Ready);
+}
+
+#[test]
 fn a_read_is_refused_while_all_holders_are_silent_until_an_operator_declares_the_node_ready() {
     in_virtual_time(async |testbed| {
         let _nodes = cluster(&testbed, 2).await;

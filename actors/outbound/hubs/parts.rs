@@ -52,7 +52,7 @@ impl Part for ValuesPart {
             stream::iter(self.doors.hubs.values.all().into_iter().filter_map(held)).map(async |(gid, seen)| {
                 progress.waits_for(format!("another member to take the values of {gid}"));
                 while until_held(&self.doors, &gid, &seen).await.is_err() {
-                    if self.is_saved() || !self.has_seed_outside().await {
+                    if self.is_saved() || !self.has_seed_on_its_way(&gid).await {
                         return Some(gid.to_string());
                     }
                     self.state.clock.sleep(SEED_PAUSE).await;
@@ -96,9 +96,9 @@ impl ValuesPart {
         self.state.saving.as_ref().is_some_and(|saving| !saving.is_failing())
     }
 
-    /// Whether a seed runs that is no member. A seed without seeds of its own is ready at once after a restart, before this node has found
-    /// it again. The membership is about to join it, and it can then take the values.
-    async fn has_seed_outside(&self) -> bool {
+    /// Whether a seed runs that is outside the cluster, or counts itself in the group. A seed without seeds of its own is ready at once
+    /// after a restart, before the two have found each other again. The membership is about to join it, and it can then take the values.
+    async fn has_seed_on_its_way(&self, gid: &Gid) -> bool {
         let state = &self.state;
         for seed in state.settings.membership.seeds.iter().filter(|_| state.settings.membership.on) {
             for address in state.transport.resolve(seed.host(), seed.port()).await.unwrap_or_default() {
@@ -108,9 +108,16 @@ impl ValuesPart {
                 };
                 // a seed can state another address than the one that leads to it
                 let Ok(nid) = ask("nid").await.map(Answer::into_value) else { continue };
-                let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
-                if nid.as_str().and_then(|nid| nid.parse().ok()).is_none_or(|nid| all.contains(&nid)) {
+                let Some(nid) = nid.as_str().and_then(|nid| nid.parse::<Nid>().ok()).filter(|nid| *nid != state.nid)
+                else {
                     continue;
+                };
+                if state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&nid)) {
+                    let members = Call::new(Gid::local(), "groups", "get", vec![gid.to_string().into()]);
+                    let members = state.call(&address, members, SEED_TIME).await.map(Answer::into_value);
+                    if !members.is_ok_and(|members| members.get(&nid.sid().to_string()).is_some()) {
+                        continue;
+                    }
                 }
                 let phase = ask("lifecycle")
                     .await
