@@ -136,6 +136,7 @@ fn the_cost_of_joining_through_one_seed_grows_with_the_logarithm() {
 fn the_cost_of_a_new_tag_on_every_member_grows_with_the_logarithm() {
     assert_logarithmic(|nodes| {
         let cost = strangers(nodes).run(|net| async move {
+            net.advance(Duration::from_millis(100)).await;
             put_on_all(&net).await;
             cost_until_rest(&net, 0, 0).await;
             let before = net.counts().requests;
