@@ -181,9 +181,9 @@ fn a_rumor_that_is_older_than_the_node_is_not_performed_although_no_history_has_
     let (mut driver, mut new) = (Driver::of(2), newcomer(1));
     let asked = sends(&driver.tell(&mut new, enter(None)));
     assert!(has_entered(&driver.answer(&mut new, &asked[0], seen(false, vec![]))));
-    // the node is a second old; the age of rumor 4 is too low, but it comes before 5
+    // the node is a second old, to within the millisecond of the wire; the age of rumor 4 is too low, but it comes before 5
     let performed =
-        [(5, 1_001), (4, 0), (6, 999)].map(|(sequence, age)| performs_aged(&mut driver, &mut new, sequence, age));
+        [(5, 1_002), (4, 0), (6, 1_001)].map(|(sequence, age)| performs_aged(&mut driver, &mut new, sequence, age));
     assert_eq!(performed, [0, 0, 1]);
 }
 
