@@ -174,6 +174,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         unheard: state.unheard.clone(),
         joined: state.joined.clone(),
         phase: watch::Sender::new(Machine::new(Vec::new())),
+        stirred: Arc::default(),
         stopping: AtomicBool::new(false),
     });
     for (name, value) in tags.iter().chain(&state.settings.membership.tags) {
@@ -294,6 +295,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         running.borrow_mut().close_with([close]);
     }
     lifecycle.start(make);
+    crate::runtime::task::spawn(stir(caller.doors()));
     let former = state
         .returning
         .iter()
@@ -525,6 +527,25 @@ where
         start();
         Response::delivered(actor.deliver(request))
     })
+}
+
+/// Passes each change of the groups or the phase on to the hubs, until the node has ended.
+fn stir(doors: &Doors) -> impl Future<Output = ()> + use<> {
+    let (mut groups, mut phases) = (doors.group_changes.subscribe(), doors.phase.subscribe());
+    let stirred = doors.stirred.clone();
+    async move {
+        loop {
+            stirred.notify_waiters();
+            let changed = tokio::select! {
+                biased;
+                changed = groups.changed() => changed,
+                changed = phases.changed() => changed,
+            };
+            if changed.is_err() {
+                return;
+            }
+        }
+    }
 }
 
 #[cfg(test)]

@@ -171,6 +171,8 @@ pub(crate) struct Doors {
     pub joined: Arc<AtomicBool>,
     /// Where the node is in its life. Only `node/phases.rs` changes it.
     pub phase: watch::Sender<Lifecycle>,
+    /// Wakes the hubs after a change of the groups or the phase. A `watch` would wake them in a random order, which no seed repeats.
+    pub stirred: Arc<tokio::sync::Notify>,
     /// Set when the node refuses calls, and never cleared. Every call reads it, so it needs no lock.
     pub stopping: AtomicBool,
 }
