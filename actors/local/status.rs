@@ -5,7 +5,7 @@
 //! | `get(key)` | `nid`, `sid`, `ip`, `port`, `counts`, `heapTotal`, `heapUsed`, `load`; `about` (the program), `metrics`, `calls`, `groups`, `services`, `offers` | unknown key |
 //! | `get("rumors"[, mid])` | how the last messages of gossip came to this node, or the one with this id | |
 //! | `get("lifecycle")` | `{phase, waitsFor}`: the phase of the node, and what each part waits for | |
-//! | `ready()` | the node's configuration; the node stops waiting for what it has not caught up with | |
+//! | `ready()` | the node's configuration; the node stops waiting for what it has not caught up with | the node has left |
 //! | `drain()` | the node's configuration; then it gets no more messages that others can take, finishes its work, and stops | |
 //! | `drain({wait: true})` | `{notHandedOver}`, by part, when the drain has ended | |
 //! | `stop()` | the node's configuration; then it stops | |
@@ -26,7 +26,7 @@ use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Reply},
     identity::NodeAddr,
-    lifecycle::{Input, Lifecycle},
+    lifecycle::{Input, Lifecycle, Phase},
     value::{Function, Object, Value},
 };
 use tokio::{
@@ -258,6 +258,10 @@ impl Handler<Request> for Status {
                         doors.phase.borrow().kept().iter().map(|(part, what)| (part.as_str(), what.as_str())).collect();
                     value(Object::from_iter([("notHandedOver", kept)]))
                 }))
+            }
+            "ready" if self.caller.doors().phase() == Phase::Left => {
+                let why = format!("{} has left its cluster; `chinwag join HOST:PORT` brings it back", self.state.me);
+                Response::Now(Err(CallError::new(ErrorKind::Unsupported, why)))
             }
             change @ ("drain" | "ready" | "stop") => {
                 let (me, lifecycle) = (self.state.me.to_value(), &self.caller.doors().lifecycle);

@@ -13,7 +13,7 @@
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallContext, CallError},
+    call::{Call, CallContext, CallError, ErrorKind},
     envelope,
     identity::{Gid, NodeAddr},
     lifecycle::Acknowledgement,
@@ -103,7 +103,7 @@ async fn ask(state: &NodeState, member: &NodeAddr, asked: Acknowledgement) -> Re
                 state.clock.sleep(NOTICE).await;
                 return Err(why);
             }
-            Err(why) if why.is_refusal() || why.kind == CallError::stopping("").kind || !is_member() => {
+            Err(why) if why.is_refusal() || why.kind == ErrorKind::Stopping || !is_member() => {
                 return Err(why);
             }
             Err(_) => state.clock.sleep(AGAIN).await,

@@ -81,7 +81,9 @@ impl Place<Values> {
         self.joined_hub().await?;
         hub.until(|values, now| match values.schedule.has_caught_up() {
             false if now >= end || self.caller.doors().is_stopping() => {
-                Err(catching_up(&self.caller, &format_args!("the values of {}", hub.gid)))
+                let awaited: Vec<_> = values.schedule.awaited().take(3).map(|nid| nid.sid().to_string()).collect();
+                let source = if awaited.is_empty() { "a member".to_owned() } else { awaited.join(", ") };
+                Err(catching_up(&self.caller, &format_args!("the values of {}", hub.gid), &source))
             }
             has_caught_up => Ok(has_caught_up.then_some(())),
         })

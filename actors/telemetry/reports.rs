@@ -108,7 +108,8 @@ impl Reports {
 
     /// Returns the name to show, unless it has had this warning recently, or too many others have.
     fn due(&self, warning: &'static str, method: &dyn fmt::Display) -> Option<String> {
-        let method: String = method.to_string().escape_debug().take(160).collect();
+        let escaped = |letter: char| if letter == '"' { "\"".into() } else { letter.escape_debug().to_string() };
+        let method: String = method.to_string().chars().take(160).map(escaped).collect();
         let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
         warned.retain(|_, last| last.elapsed() < WARNING_INTERVAL);
         let alike = warned.keys().filter(|(other, _)| *other == warning).count();

@@ -87,11 +87,10 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     let mut findings = Findings::default();
     let shown = waiting(format!("examining {} and its members", client.node));
     let me = client.stated_address().await?;
-    let members = cluster::members(&client).await?;
+    let members = lifecycles(&client, cluster::members(&client).await?, &mut findings).await;
     about(&client, &members, &mut findings).await?;
     reachable(&client, &me, &members, &mut findings).await;
     links(&client, &me, &members, &mut findings).await;
-    lifecycles(&client, &members, &mut findings).await;
     // the advice for a member that has failed does not help one that runs
     let others = shut_out(&client, &members, &mut findings).await;
     if others.len() == members.len() || others.iter().any(is_gone) {
@@ -270,13 +269,19 @@ async fn indirect_pairs<'a>(client: &Client, alive: &[&'a Member]) -> Vec<(&'a M
     pairs
 }
 
-/// Whether members are still catching up. Those of earlier releases do not say.
-async fn lifecycles(client: &Client, members: &[Member], findings: &mut Findings) {
+/// Whether members are still catching up. Those of earlier releases do not say. Returns the members that do not refuse calls because they
+/// are about to end.
+async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Findings) -> Vec<Member> {
     let mut quick = client.of(client.node.clone());
     quick.timeout = quick.timeout.min(LINK);
     let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
     let (remote, arguments) = (Remote::new("status", "get"), ["lifecycle".into()]);
-    let mut answers = Outcome::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await.done;
+    let Outcome { done: mut answers, failed, .. } =
+        Outcome::of(cluster::ask_each(&quick, targets, &remote, &arguments)).await;
+    for (target, _) in failed.iter().filter(|(_, why)| why.kind == ErrorKind::Stopping) {
+        findings.well(format!("{} at {} drains, and is about to end", target.sids.join(", "), target.node));
+        members.retain(|member| !target.sids.contains(&member.sid));
+    }
     answers.sort_by(|(one, _), (other, _)| one.sids.cmp(&other.sids));
     for (target, lifecycle) in answers {
         let Some(phase @ ("starting" | "catching up")) = lifecycle.get("phase").and_then(Value::as_str) else {
@@ -284,7 +289,7 @@ async fn lifecycles(client: &Client, members: &[Member], findings: &mut Findings
         };
         let parts = lifecycle.get("waitsFor").and_then(Value::as_object).into_iter().flat_map(Object::iter);
         let waits: String =
-            parts.filter_map(|(part, text)| Some(format!("; {part} waits for {}", text.as_str()?))).collect();
+            parts.filter_map(|(part, text)| Some(format!("; it waits for {} ({part})", text.as_str()?))).collect();
         findings.wrong(
             format!("{} at {} is still {phase}{waits}", target.sids.join(", "), target.node),
             format!(
@@ -294,6 +299,7 @@ async fn lifecycles(client: &Client, members: &[Member], findings: &mut Findings
             ),
         );
     }
+    members
 }
 
 fn statuses(members: &[Member], me: &NodeAddr, findings: &mut Findings) {
@@ -311,7 +317,8 @@ fn statuses(members: &[Member], me: &NodeAddr, findings: &mut Findings) {
             _ => continue,
         };
         is_well = false;
-        findings.wrong(format!("{sid} at {node} is {status}"), remedy);
+        let verb = if matches!(status.as_str(), "failed" | "left") { "has" } else { "is" };
+        findings.wrong(format!("{sid} at {node} {verb} {status}"), remedy);
     }
     if is_well {
         let alive = members.iter().filter(|member| member.status == "alive").count();
@@ -370,8 +377,10 @@ async fn views(client: &Client, me: &NodeAddr, findings: &mut Findings) -> Resul
                 );
             }
         }
-        for (target, why) in
-            outcome.failed.iter().filter(|(_, why)| why.is_answer() && remedy_for_access(why).is_none())
+        for (target, why) in outcome
+            .failed
+            .iter()
+            .filter(|(_, why)| why.is_answer() && why.kind != ErrorKind::Stopping && remedy_for_access(why).is_none())
         {
             agrees = false;
             findings.wrong(

@@ -65,7 +65,7 @@ fn members_that_fail_hang_or_were_never_there_are_found() {
     second.signal("-KILL");
     second.ended();
     let sid = second.node.sid();
-    finds(&first, &at, &format!("{sid} at {} is failed", second.node), &format!("chinwag leave {sid}"));
+    finds(&first, &at, &format!("{sid} at {} has failed", second.node), &format!("chinwag leave {sid}"));
     // the advice works
     for sid in [sid, nobody.sid()] {
         let left = typed(&format!("leave {sid} --connect {at}"), 80);
@@ -90,7 +90,7 @@ fn a_running_member_that_is_made_to_leave_is_found_and_can_join_again() {
     wait_for(|| if is_in_group() { Ok(()) } else { Err("it has not joined".to_owned()) });
     assert_eq!(typed(&format!("leave {sid} --connect {at}"), 80).code, Some(0));
     assert!(!is_in_group());
-    finds(&second, &other, &format!("{sid} at {other} is left"), "chinwag join");
+    finds(&second, &other, &format!("{sid} at {other} has left"), "chinwag join");
     assert_eq!(typed(&format!("join {at} --connect {other}"), 80).code, Some(0));
     assert!(is_in_group());
     is_well(&other);

@@ -113,5 +113,17 @@ async fn the_streams_of_a_node_that_leaves_end_after_a_gap() {
     assert!(events.contains("event: gap") && nodes[1].phase() == Phase::Left, "{events}");
     let (is_published, said) = command(nodes[1].addr(), "pub town room 1").await;
     assert!(!is_published && said.contains("has left its cluster"), "{said}");
+    let (is_ready, said) = command(nodes[1].addr(), "call local status ready").await;
+    assert!(!is_ready && said.contains("chinwag join"), "{said}");
+    stop(nodes).await;
+}
+
+#[tokio::test]
+async fn doctor_says_that_a_member_drains_and_blames_nobody() {
+    let nodes = town(3).await;
+    nodes[2].handle().refuse_calls();
+    let (_, said) = command(nodes[0].addr(), "doctor").await;
+    let blames = |line: &str| line.starts_with("!!") && !line.contains("files");
+    assert!(said.contains(&format!("{} drains", nodes[2].addr())) && !said.lines().any(blames), "{said}");
     stop(nodes).await;
 }

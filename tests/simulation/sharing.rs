@@ -267,3 +267,19 @@ fn small_networks_keep_the_promises_of_topics_and_values() {
     let report = swarm.run((1..).filter(shares).take(number("CHINWAG_SEEDS", 10) as usize)).unwrap();
     assert!(report.shown.is_empty(), "{}", serde_json::to_string_pretty(&report.shown).unwrap());
 }
+
+#[test]
+fn routine_comparisons_with_a_silent_member_make_no_calls_on_third_nodes() {
+    let calls = Simulation::new(3).nodes(5).run(async |net| {
+        town(&net, 0).map::<u8, u8>("flags").set(1, 1).await.unwrap();
+        net.advance(MINUTE).await;
+        net.vanish(4);
+        net.advance(5 * MINUTE).await;
+        join_all((0..4).map(async |node| metrics(&net.node(node)).await.calls.methods)).await
+    });
+    let called: Vec<_> = calls.unwrap().into_iter().flatten().map(|calls| calls.method).collect();
+    assert!(
+        called.iter().any(|method| method == "compare") && !called.iter().any(|method| method == "send"),
+        "{called:?}"
+    );
+}

@@ -104,7 +104,10 @@ impl Request {
         PAUSE + Duration::from_secs_f64((self.sealed.bytes().len() + self.answer_bytes) as f64 / BYTES_IN_A_SECOND)
     }
 
-    fn send_directly(&self, doors: &Arc<Doors>) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
+    pub(super) fn send_directly(
+        &self,
+        doors: &Arc<Doors>,
+    ) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
         let call = Call::new(Gid::local(), "comm", self.method, Vec::new()).within(CallContext::new(self.time_left));
         typed::send(doors, &self.target, call, self.sealed.clone()).map(read_result::<String>)
     }

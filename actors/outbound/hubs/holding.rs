@@ -34,16 +34,18 @@ const HEDGE: (Duration, usize) = (Duration::from_millis(200), 3);
 /// The pause before a member is asked again. It doubles from the first to the second.
 const PAUSE: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(100)];
 
-/// Asks a question of a comparison. Returns the answer, whether the member has caught up, and whether it stays in the group.
+/// Asks a question of a comparison. Returns the answer, whether the member has caught up, and whether it stays in the group. The
+/// question takes no detour if `has_substitute` says that another member would do as well.
 pub(super) async fn ask(
     doors: &Arc<Doors>,
     (gid, target): (&Gid, &Arc<Target>),
     question: (&Question, Purpose),
-    is_first: bool,
+    (is_first, has_substitute): (bool, bool),
 ) -> Result<(Answer, bool, bool), CallError> {
     let (sealed, target) = (envelope::seal(gid, &doors.me.key(), &question), target.clone());
     let (answer_bytes, time_left) = if is_first { (0, FIRST_ANSWER) } else { (MOST_VALUE_BYTES, DEFAULT_DEADLINE) };
-    let text = send(doors, Request { target, method: "compare", sealed, answer_bytes, time_left }).await?;
+    let request = Request { target, method: "compare", sealed, answer_bytes, time_left };
+    let text = if has_substitute { request.send_directly(doors).await? } else { send(doors, request).await? };
     // a node of an earlier release does not state the last, and refuses the question once it stops
     let ((answer, has_caught_up), stays) = envelope::read_extended_answer(&text)?;
     Ok((answer, has_caught_up, stays.unwrap_or(true)))
@@ -84,7 +86,7 @@ enum Failure {
 async fn confirm(doors: &Arc<Doors>, (gid, target): (&Gid, Arc<Target>), writes: &Seen) -> Result<(), Failure> {
     let (question, mut pause) = (Question::everything(), PAUSE[0]);
     loop {
-        match ask(doors, (gid, &target), (&question, Purpose::HandOver), true).await {
+        match ask(doors, (gid, &target), (&question, Purpose::HandOver), (true, false)).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
             Ok((.., true)) => doors.clock.sleep(pause).await,
             Err(why) if why.kind == ErrorKind::Stopping => return Err(Failure::Unable),

@@ -132,7 +132,9 @@ async fn run(mut view: View<Values>) {
                 hub.with(|values| values.schedule.next(now, &view.me, &members, view.doors.offers.draw()))
             {
                 let (doors, hub, target) = (view.doors.clone(), hub.clone(), view.target(peer));
-                under_way.push(async move { (peer, compare(&doors, &hub, peer, target).await) });
+                // a third member passes the values on by its own comparisons
+                let has_substitute = members.len() > 2 && hub.with(|values| values.schedule.has_caught_up());
+                under_way.push(async move { (peer, compare(&doors, &hub, (peer, target), has_substitute).await) });
             }
         }
         drop(hub);
@@ -191,9 +193,14 @@ async fn take_notice(view: &mut View<Values>, notice: Notice) {
 }
 
 /// Pulls what a peer has. Returns `None` if the comparison was dropped.
-async fn compare(doors: &Arc<Doors>, hub: &Hub<Values>, peer: Nid, target: Option<Arc<Target>>) -> Option<Outcome> {
+async fn compare(
+    doors: &Arc<Doors>,
+    hub: &Hub<Values>,
+    (peer, target): (Nid, Option<Arc<Target>>),
+    has_substitute: bool,
+) -> Option<Outcome> {
     let Some(target) = target else { return Some(Outcome::Absent) };
-    let why = match pull(doors, hub, peer, &target).await {
+    let why = match pull(doors, hub, (peer, &target), has_substitute).await {
         Ok(outcome) => return outcome,
         Err(why) => why,
     };
@@ -219,15 +226,15 @@ async fn compare(doors: &Arc<Doors>, hub: &Hub<Values>, peer: Nid, target: Optio
 async fn pull(
     doors: &Arc<Doors>,
     hub: &Hub<Values>,
-    peer: Nid,
-    target: &Arc<Target>,
+    (peer, target): (Nid, &Arc<Target>),
+    has_substitute: bool,
 ) -> Result<Option<Outcome>, CallError> {
     let ((mut comparison, mut question), waits) =
         hub.with(|values| (Comparison::begin(&values.replica), values.schedule.waits_for(&peer)));
     let (purpose, mut outcome) = (if waits { Purpose::Follow } else { Purpose::Compare }, None);
     loop {
         let (answer, has_caught_up, _) =
-            ask(doors, (&hub.gid, target), (&question, purpose), outcome.is_none()).await?;
+            ask(doors, (&hub.gid, target), (&question, purpose), (outcome.is_none(), has_substitute)).await?;
         let outcome = *outcome.get_or_insert(Outcome::Pulled { differed: answer.shows_difference(), has_caught_up });
         match hub.with(|values| comparison.next(hub.now(), &mut values.replica, answer))? {
             Step::Ask(_) if !hub.with(|values| values.schedule.pulls_from(peer)) => return Ok(None),
