@@ -4,7 +4,8 @@
 //!
 //! ```text
 //! the group stands    `chinwag up N --once --json`: its launch_ms    as many bare actix-web servers start
-//! the first rumor     its rumor_ms                                   an event of serf, from the first agent to the last
+//! the first rumor     its rumor_ms                                   an event of serf, from the first agent to the last;
+//!                                                                    the floor of a rumor, with a new connection for each send
 //! requests            `chinwag up N --json`: the nodes' own counters once all know all, with their tags
 //! idle                those nodes, after a pause                     idle agents of serf; memory of the bare servers
 //! a killed node       nodes that have joined through one seed: from SIGKILL until the last has removed it; the same for serf
@@ -60,6 +61,7 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
         launches.push(Launch::run(nodes).unwrap());
     }
     let launch = Launch::median(&launches);
+    let floor = work::floor::one_rumor(nodes, work::floor::Connections::New).await;
     let thrice = Launch::median(&(0..rounds.min(3)).map(|_| Launch::run(3 * nodes).unwrap()).collect::<Vec<_>>());
     let up = Up::start(nodes);
     let requests: f64 = up.requests_until_formed().await.values().sum();
@@ -89,6 +91,7 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
     let rows = [
         row(format!("{up}: the group stands, ms"), launch.stands, 0, of_bare(median(&bare_starts))),
         row(format!("{up}: the first rumor is everywhere, ms"), launch.rumor, 0, of_serf(|serf| serf.event)),
+        row(format!("{up}: the same, beside its floor"), launch.rumor, 0, Some(("new connections", floor))),
         row(format!("{up}: requests of a node until all know all"), requests, 1, None),
         row(format!("{up} --once: the whole command, ms"), launch.whole, 0, None),
         row(format!("up {} --once: the whole command, ms", 3 * nodes), thrice.whole, 0, Some((&up, launch.whole))),

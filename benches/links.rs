@@ -58,7 +58,7 @@ async fn protected(report: &mut Report, quick: bool) {
         eprintln!("with a secret and with TLS: {row}");
         let mut cells = vec![words(row.to_string())];
         for protection in [Protection::Secret, Protection::Tls] {
-            cells.push(figure(chinwag::measure(row, protection, work::time(quick)).await.0, row.decimals()));
+            cells.push(figure(chinwag::measure(row, protection, quick).await.0, row.decimals()));
         }
         rows.push(cells);
     }

@@ -1,14 +1,16 @@
 //! The work on chinwag nodes.
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     path::{Path, PathBuf},
     rc::Rc,
     time::{Duration, Instant, SystemTime},
 };
 
 use actix::{Actor, Context, Handler, Message, MessageResult};
-use chinwag::{Builder, CallError, GroupActor, MapChange, Node, Offer, RemoteMessage, Scope, Service, TlsFiles};
+use chinwag::{
+    Builder, CallError, GroupActor, MapChange, Node, Offer, RemoteMessage, RemoteRecipient, Scope, Service, TlsFiles,
+};
 use futures_util::{
     StreamExt as _,
     future::{join_all, try_join_all},
@@ -18,7 +20,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Load, Protection, Row,
+    BETWEEN, BURST, Load, Protection, Row, SINGLES,
     subscriber::{Had, Said},
 };
 use crate::support::{
@@ -28,11 +30,27 @@ use crate::support::{
 
 #[derive(Clone, Default, Message, Serialize, Deserialize)]
 #[rtype(result = "usize")]
-struct Work {
+pub(super) struct Work {
     text: String,
     rows: Vec<Item>,
     #[serde(with = "serde_bytes")]
     bytes: Vec<u8>,
+}
+
+impl Work {
+    pub(super) fn of(load: Load) -> Work {
+        let item = |id| Item {
+            id,
+            name: format!("item {id}"),
+            price: f64::from(id) * 1.5,
+            tags: vec!["red".into(), "small".into()],
+        };
+        match load {
+            Load::Text => Work { text: "x".repeat(100), ..Work::default() },
+            Load::Rows => Work { rows: (0..100).map(item).collect(), ..Work::default() },
+            Load::Bytes => Work { bytes: (0..=u16::MAX).map(|number| number as u8).collect(), ..Work::default() },
+        }
+    }
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -56,7 +74,7 @@ struct Ask;
 
 /// The actor of each node.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Sink {
+pub(super) struct Sink {
     notes: u64,
     out_of_order: u64,
     last: Option<SystemTime>,
@@ -172,10 +190,11 @@ fn certificates() -> PathBuf {
 }
 
 /// Returns the figure of a row, and how often a member has received each payload if the row is a stream.
-pub async fn measure(row: Row, protection: Protection, time: Duration) -> (f64, Option<f64>) {
+pub async fn measure(row: Row, protection: Protection, quick: bool) -> (f64, Option<f64>) {
+    let time = super::time(quick);
     let nodes = match row {
-        Row::Requests(..) => 2,
-        Row::Stream(nodes) | Row::One(nodes) | Row::Call(nodes) => nodes,
+        Row::Requests(..) | Row::Tell => 2,
+        Row::Stream(nodes) | Row::Burst(nodes) | Row::One(nodes) | Row::Call(nodes) => nodes,
     };
     let cluster = Cluster::start(nodes, protection).await;
     let measured = match row {
@@ -185,7 +204,19 @@ pub async fn measure(row: Row, protection: Protection, time: Duration) -> (f64, 
             let (rate, copies) = cluster.stream(time).await;
             (rate, Some(copies))
         }
-        Row::One(_) => (cluster.one_message(time).await, None),
+        Row::Burst(_) => {
+            cluster.stream(time).await;
+            let mut rates = Vec::new();
+            for end in (1..=3).map(|_| cluster.sent.get() + BURST) {
+                rates.push(cluster.gossip_while(|| cluster.sent.get() < end).await.0);
+            }
+            (median(&rates), None)
+        }
+        Row::Tell => (cluster.tell(time).await, None),
+        Row::One(_) => {
+            let is_long = nodes >= 100 && protection == Protection::None && !quick;
+            (cluster.one_message(if is_long { Duration::from_secs(60) } else { time }).await, None)
+        }
         Row::Call(_) => (cluster.call().await, None),
     };
     cluster.stop().await;
@@ -228,21 +259,25 @@ impl Cluster {
         self.driver.group("work").actor("sink", method)
     }
 
-    async fn requests(&self, load: Load, in_flight: usize, time: Duration) -> f64 {
-        let item = |id| Item {
-            id,
-            name: format!("item {id}"),
-            price: f64::from(id) * 1.5,
-            tags: vec!["red".into(), "small".into()],
-        };
-        let work = match load {
-            Load::Text => Work { text: "x".repeat(100), ..Work::default() },
-            Load::Rows => Work { rows: (0..100).map(item).collect(), ..Work::default() },
-            Load::Bytes => Work { bytes: (0..=u16::MAX).map(|number| number as u8).collect(), ..Work::default() },
-        };
-        let providers = self.actor::<Work>("work").providers().await.unwrap();
+    /// Returns the address of the actor of another process.
+    async fn other<M: RemoteMessage>(&self, method: &str) -> RemoteRecipient<M> {
+        let providers = self.actor::<M>(method).providers().await.unwrap();
         let peer = providers.iter().find(|provider| !provider.node.is_same_node(self.driver.addr())).unwrap();
-        let sink = self.actor::<Work>("work").on(&peer.node);
+        self.actor(method).on(&peer.node)
+    }
+
+    async fn tell(&self, time: Duration) -> f64 {
+        let (sink, began, start) = (self.other::<Note>("note").await, Instant::now(), SystemTime::now());
+        while began.elapsed() < time {
+            sink.tell(self.note()).await.unwrap();
+        }
+        let Sink { notes, out_of_order, last } = self.other::<Ask>("ask").await.send(Ask).await.unwrap();
+        assert_eq!((notes, out_of_order), (self.sent.get(), 0));
+        notes as f64 / last.unwrap().duration_since(start).unwrap().as_secs_f64()
+    }
+
+    async fn requests(&self, load: Load, in_flight: usize, time: Duration) -> f64 {
+        let (work, sink) = (Work::of(load), self.other::<Work>("work").await);
         let run = async |time| {
             let (began, count) = (Instant::now(), Cell::new(0));
             let sender = async |_| {
@@ -264,11 +299,15 @@ impl Cluster {
 
     /// Gossips for a while. Returns the messages per second, and how often a member has received each.
     pub async fn stream(&self, time: Duration) -> (f64, f64) {
-        let (notes, before, copies) = (self.actor::<Note>("note"), self.sent.get(), self.copies().await);
+        let began = OnceCell::new();
+        self.gossip_while(|| began.get_or_init(Instant::now).elapsed() < time).await
+    }
 
-        let (began, start) = (Instant::now(), SystemTime::now());
+    async fn gossip_while(&self, goes_on: impl Fn() -> bool) -> (f64, f64) {
+        let (notes, before, copies) = (self.actor::<Note>("note"), self.sent.get(), self.copies().await);
+        let start = SystemTime::now();
         let sender = async |_| {
-            while began.elapsed() < time {
+            while goes_on() {
                 notes.gossip(self.note()).await.unwrap();
             }
         };
@@ -292,7 +331,7 @@ impl Cluster {
     async fn until_all_have(&self, start: SystemTime) -> Duration {
         let (ask, began) = (self.actor::<Ask>("ask").all(), Instant::now());
         loop {
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            tokio::time::sleep(BETWEEN).await;
             let sinks = ask.send(Ask).await.unwrap().values;
             assert!(sinks.values().all(|sink| sink.out_of_order == 0), "a member has got a message out of order");
             if sinks.values().filter(|sink| sink.notes == self.sent.get()).count() > self.members.len() {
@@ -302,11 +341,15 @@ impl Cluster {
         }
     }
 
-    pub(super) async fn one_message(&self, time: Duration) -> f64 {
-        self.stream(2 * time).await;
+    /// Returns the milliseconds until all have one message, after 200 others and a pause.
+    pub(super) async fn one_message(&self, pause: Duration) -> f64 {
         let (notes, mut times) = (self.actor::<Note>("note"), Vec::new());
-        notes.providers().await.unwrap();
-        for _ in 0..21 {
+        for _ in 0..200 {
+            notes.gossip(self.note()).await.unwrap();
+            tokio::time::sleep(BETWEEN / 5).await;
+        }
+        tokio::time::sleep(pause).await;
+        for _ in 0..SINGLES {
             let start = SystemTime::now();
             notes.gossip(self.note()).await.unwrap();
             times.push(self.until_all_have(start).await.as_secs_f64() * 1e3);

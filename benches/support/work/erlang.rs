@@ -8,25 +8,36 @@ use std::{
     time::Duration,
 };
 
-use super::{Load, Row};
+use super::{BURST, Load, Row};
 use crate::support::program::OwnedChild;
 
-/// The folder of the compiled module.
-pub struct Erlang(PathBuf);
+/// The folder of the compiled module, and that of the programs.
+pub struct Erlang(PathBuf, PathBuf);
+
+/// Returns the folder on the path that has the newest release.
+fn newest() -> Option<PathBuf> {
+    let release = |folder: PathBuf| {
+        let print = "io:put_chars(erlang:system_info(otp_release)), halt().";
+        let said = Command::new(folder.join("erl")).args(["-noshell", "-eval", print]).output().ok()?.stdout;
+        Some((String::from_utf8(said).ok()?.parse::<u32>().ok()?, folder))
+    };
+    std::env::split_paths(&std::env::var_os("PATH")?).filter_map(release).max().map(|(_, folder)| folder)
+}
 
 impl Erlang {
     pub fn compile() -> Result<Erlang, String> {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("links-erlang");
         std::fs::create_dir_all(&folder).unwrap();
         std::fs::write(folder.join("work.erl"), include_str!("work.erl")).unwrap();
-        let compiled = Command::new("erlc").arg("work.erl").current_dir(&folder).status();
+        let programs = newest().ok_or("erl is not on the path")?;
+        let compiled = Command::new(programs.join("erlc")).arg("work.erl").current_dir(&folder).status();
         let status = compiled.map_err(|why| format!("erlc does not start: {why}"))?;
-        status.success().then_some(Erlang(folder)).ok_or_else(|| format!("erlc ended with {status}"))
+        status.success().then_some(Erlang(folder, programs)).ok_or_else(|| format!("erlc ended with {status}"))
     }
 
     fn start(&self, index: usize, port: u16, expression: &str) -> OwnedChild {
         let (name, address) = (format!("n@127.1.0.{index}"), format!("{{127,1,0,{index}}}"));
-        let mut command = Command::new("erl");
+        let mut command = Command::new(self.1.join("erl"));
         command.args([
             "-noshell",
             "-setcookie",
@@ -55,6 +66,8 @@ impl Erlang {
                 (2, format!("work:requests({load}, {in_flight}, {milliseconds})"))
             }
             Row::Stream(nodes) => (nodes, format!("work:stream({nodes}, {milliseconds})")),
+            Row::Burst(nodes) => (nodes, format!("work:burst({nodes}, {BURST})")),
+            Row::Tell => (2, format!("work:tell({milliseconds})")),
             Row::One(nodes) => (nodes, format!("work:one({nodes})")),
             Row::Call(nodes) => (nodes, format!("work:call({nodes})")),
         };

@@ -6,14 +6,17 @@
 //! requests          run for 2 s with a fixed number in flight, and are answered with a number; the sender clones the message for each
 //! messages to all   have a number and 100 characters; the time runs until the last process has the last one. chinwag gossips with 64
 //!                   in flight, Erlang sends to each process without acknowledgement or repair, and NATS to subscribers that count bytes
-//! one message       the median time until the last process has it, after a stream has opened the connections
+//! a burst           the same for 1,000 messages
+//! one-way messages  the same messages, told to one actor of another process for 2 s
+//! one message       the median time until the last process has it, after 200 others and, among 100, a pause of a minute
 //! a call on all     the median time until all have answered
 //! ```
 //!
-//! Erlang needs `erl` and `erlc` (Debian's `erlang-base`), and NATS `nats-server`. Each is left out if it is not on the path.
+//! Erlang needs `erl` and `erlc`, of which the newest on the path are taken, and NATS `nats-server`. Each is left out if it is not there.
 
 pub mod chinwag;
 mod erlang;
+pub mod floor;
 pub mod nats;
 pub mod sharing;
 mod subscriber;
@@ -36,25 +39,35 @@ pub enum Row {
     Requests(Load, usize),
     /// To so many processes.
     Stream(usize),
+    Burst(usize),
+    Tell,
     One(usize),
     Call(usize),
 }
 
-pub const ROWS: [Row; 9] = [
+/// The messages of a burst, and how many single ones are timed, with what pause between two.
+const BURST: u64 = 1_000;
+const SINGLES: usize = 21;
+const BETWEEN: Duration = Duration::from_millis(150);
+
+pub const ROWS: [Row; 12] = [
     Row::Requests(Load::Text, 1),
     Row::Requests(Load::Text, 64),
     Row::Requests(Load::Rows, 16),
     Row::Requests(Load::Bytes, 4),
+    Row::Tell,
     Row::Stream(5),
     Row::Stream(20),
     Row::Stream(100),
+    Row::Burst(100),
+    Row::One(5),
     Row::One(100),
     Row::Call(100),
 ];
 
 impl Row {
     pub fn decimals(self) -> usize {
-        usize::from(matches!(self, Row::One(_) | Row::Call(_)))
+        if matches!(self, Row::One(_) | Row::Call(_)) { 2 } else { 0 }
     }
 }
 
@@ -65,6 +78,8 @@ impl fmt::Display for Row {
             Row::Requests(Load::Rows, in_flight) => write!(f, "requests/s, 100 small structs, {in_flight} in flight"),
             Row::Requests(Load::Bytes, in_flight) => write!(f, "requests/s, 64 kB of bytes, {in_flight} in flight"),
             Row::Stream(nodes) => write!(f, "messages/s to all of {nodes} processes"),
+            Row::Burst(nodes) => write!(f, "messages/s to all of {nodes}, a burst of {BURST}"),
+            Row::Tell => write!(f, "one-way messages/s, 100 bytes, to one actor"),
             Row::One(nodes) => write!(f, "one message to {nodes} processes, ms"),
             Row::Call(nodes) => write!(f, "a call on {nodes} processes, ms"),
         }
@@ -83,30 +98,34 @@ pub fn time(quick: bool) -> Duration {
     Duration::from_secs(if quick { 1 } else { 2 })
 }
 
-/// Adds a table with these rows. The figures of requests are medians of three turns.
+/// Adds a table with these rows. The figures of requests and one-way messages are medians of three turns.
 pub async fn compare(report: &mut Report, rows: &[Row], quick: bool) {
     let erlang = erlang::Erlang::compile().inspect_err(|why| report.skipped("Erlang", why)).ok();
     let has_nats = nats::check().inspect_err(|why| report.skipped("NATS", why)).is_ok();
     let mut table = Vec::new();
     for &row in rows {
-        let (mut ours, mut theirs, mut copies) = (Vec::new(), Vec::new(), None);
-        for _ in 0..if quick || !matches!(row, Row::Requests(..)) { 1 } else { 3 } {
-            let measured = chinwag::measure(row, Protection::None, time(quick)).await;
+        let (mut ours, mut theirs, mut floors, mut copies) = (Vec::new(), Vec::new(), Vec::new(), None);
+        for _ in 0..if quick || !matches!(row, Row::Requests(..) | Row::Tell) { 1 } else { 3 } {
+            let measured = chinwag::measure(row, Protection::None, quick).await;
             copies = measured.1;
             ours.push(measured.0);
             theirs.extend(erlang.as_ref().map(|erlang| erlang.measure(row, time(quick))));
+            match row {
+                Row::Requests(load, in_flight) => floors.push(floor::requests(load, in_flight, time(quick)).await),
+                Row::One(nodes) => floors.push(floor::one_rumor(nodes, floor::Connections::Open).await),
+                _ => {}
+            }
         }
-        let (ours, theirs) = (median(&ours), erlang.as_ref().map(|_| median(&theirs)));
         let nats = if let (Row::Stream(nodes), true) = (row, has_nats) { Some(nats::stream(nodes - 1)) } else { None };
         let cell = |value: Option<f64>, decimals| value.map_or_else(none, |value| figure(value, decimals));
-        table.push(vec![
-            words(row.to_string()),
-            figure(ours, row.decimals()),
-            cell(theirs, row.decimals()),
-            cell(theirs.map(|theirs| ours / theirs), 2),
-            cell(nats, 0),
-            cell(copies, 2),
-        ]);
+        let (ours, mut cells) = (median(&ours), vec![words(row.to_string())]);
+        cells.push(figure(ours, row.decimals()));
+        for beside in [theirs, floors].map(|figures| (!figures.is_empty()).then(|| median(&figures))) {
+            cells.extend([cell(beside, row.decimals()), cell(beside.map(|beside| ours / beside), 2)]);
+        }
+        cells.extend([cell(nats, 0), cell(copies, 2)]);
+        table.push(cells);
     }
-    report.table("work", &["work", "chinwag", "Erlang", "ratio", "NATS", "payloads per member"], &table);
+    let columns = ["work", "chinwag", "Erlang", "ratio", "floor", "ratio to it", "NATS", "payloads per member"];
+    report.table("work", &columns, &table);
 }

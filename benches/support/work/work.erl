@@ -1,6 +1,6 @@
 %% The work of mod.rs on Erlang nodes. The driver is n@127.1.0.1, and prints one figure.
 -module(work).
--export([member/0, requests/3, stream/2, one/1, call/1]).
+-export([member/0, requests/3, stream/2, tell/1, burst/2, one/1, call/1]).
 
 %% Runs a member until its standard input ends.
 -spec member() -> no_return().
@@ -53,10 +53,19 @@ requests(Load, InFlight, Milliseconds) ->
     say(repeat(Next, Milliseconds) * 1000 / Milliseconds).
 
 -spec stream(pos_integer(), pos_integer()) -> no_return().
-stream(Nodes, Milliseconds) ->
-    {Sinks, Note} = {sinks(Nodes), {note, #{number => 1, text => text()}}},
-    Start = os:system_time(microsecond),
-    Count = repeat(fun() -> [Sink ! Note || Sink <- Sinks] end, Milliseconds),
+stream(Nodes, Milliseconds) -> notes(sinks(Nodes), fun(Send) -> repeat(Send, Milliseconds) end).
+
+-spec tell(pos_integer()) -> no_return().
+tell(Milliseconds) -> notes(tl(sinks(2)), fun(Send) -> repeat(Send, Milliseconds) end).
+
+-spec burst(pos_integer(), pos_integer()) -> no_return().
+burst(Nodes, Count) -> notes(sinks(Nodes), fun(Send) -> length([Send() || _ <- lists:seq(1, Count)]) end).
+
+%% Says how many notes per second reach all sinks. Run sends them, and returns their number.
+-spec notes([{sink, node()}], fun((fun()) -> non_neg_integer())) -> no_return().
+notes(Sinks, Run) ->
+    {Note, Start} = {{note, #{number => 1, text => text()}}, os:system_time(microsecond)},
+    Count = Run(fun() -> [Sink ! Note || Sink <- Sinks] end),
     say(Count * 1.0e6 / (lists:max(ask(Sinks, {ask, self()})) - Start)).
 
 -spec one(pos_integer()) -> no_return().
@@ -65,7 +74,7 @@ one(Nodes) ->
     say(median(21, fun() ->
         Start = os:system_time(microsecond),
         [Sink ! {note, #{number => 1, text => text()}} || Sink <- Sinks],
-        timer:sleep(100),
+        timer:sleep(150),
         lists:max(ask(Sinks, {ask, self()})) - Start
     end)).
 
