@@ -58,8 +58,18 @@ fn measure(options: Options) -> Report {
         &protocols(2 * runs),
     );
     report.line("25 nodes, 100 ms a message, 100 operations a second for 20 s, half of them local reads; answers count as messages");
-    let broadcasts = ["log", "3", "all"].map(broadcasts);
-    report.table("broadcasts", &["fan-out", "messages per operation", "median ms", "most ms"], &broadcasts);
+    let broadcasts = [
+        ("log", None),
+        ("all", None),
+        ("log", Some(60)),
+        ("log", Some(70)),
+        ("log", Some(80)),
+        ("log", Some(90)),
+        ("5", Some(100)),
+        ("5", Some(120)),
+    ]
+    .map(broadcasts);
+    report.table("broadcasts", &["fan-out", "round ms", "messages per operation", "median ms", "most ms"], &broadcasts);
     report.line("one rumor and one sum, 25 ms a message; with faults, 1% of the members are dead, half of them silent, and 1% is lost");
 
     report.table("sums", &["nodes", "faults", "virtual ms", "exact", "wall s", "MB"], &sums);
@@ -95,11 +105,15 @@ fn protocols(runs: u64) -> Vec<Vec<Cell>> {
 }
 
 /// Our reproduction of the efficient broadcast of the Gossip Glomers challenges. A read is local, and costs no message.
-fn broadcasts(fanout: &str) -> Vec<Cell> {
+fn broadcasts((fanout, round): (&str, Option<u32>)) -> Vec<Cell> {
     const WRITES: usize = 1_000;
-    let group = GroupConfig::new(GROUP.parse().expect("a name")).with("subset", fanout);
-    let simulation = Simulation::new(1).nodes(25).without_scripts().latency(Latency::Constant(100)).group(group);
+    let group = GroupConfig::new(GROUP.parse().expect("a name")).with("subset", fanout).with("round", round);
+    let simulation = Simulation::realistic(1).nodes(25).without_scripts().latency(Latency::Constant(100)).group(group);
     let measured = simulation.run(async |net| {
+        // the nodes of the challenge need no connections, so these open their links first
+        for node in 0..net.len() {
+            net.node(node).group(GROUP).status().get("sid").await.expect("an answer");
+        }
         let (before, mut sent) = (net.counts(), Vec::new());
         for number in 0..WRITES {
             sent.push((number.to_string(), net.now()));
@@ -112,9 +126,10 @@ fn broadcasts(fanout: &str) -> Vec<Cell> {
             times.extend(net.reach(&message).curve.last().map(|(last, _)| (*last - at).as_secs_f64() * 1_000.0));
         }
         times.sort_by(f64::total_cmp);
-        let (messages, times) = (2 * net.counts().since(before).requests, Percentiles::of(&times).expect("times"));
+        let (messages, times) = (net.counts().since(before).frames, Percentiles::of(&times).expect("times"));
         vec![
             words(fanout),
+            round.map_or_else(none, |round| count(round.into())),
             figure(messages as f64 / (2 * WRITES) as f64, 1),
             figure(times.p50, 0),
             figure(times.max, 0),

@@ -12,8 +12,7 @@ use chinwag_protocol::{
 pub(super) fn write_call(call: &Call) -> Result<Parcel, CallError> {
     let body = wire::encode_arguments(&call.arguments, &Limits::default())
         .map_err(|why| CallError::unwritten_arguments(call, &why))?;
-    let head = Call::new(call.gid.clone(), call.service.clone(), call.method.clone(), Vec::new());
-    Ok(Parcel { call: head.within(call.context.clone()), body: body.into(), is_packed: false })
+    Ok(Parcel::of_values(call, body.into()))
 }
 
 pub(super) fn read_arguments(body: &[u8]) -> Result<Vec<Value>, CallError> {

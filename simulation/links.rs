@@ -14,14 +14,14 @@ use std::{
 
 use chinwag_actors::{
     handle::NodeHandle,
-    link::{self, Bytes, Dialled, Host, Serving, Socket},
+    link::{self, Bytes, Dialled, Host, Peer, Serving, Socket},
     request::Response,
     transport::{Replier, Transport as _, TransportFuture, Typed},
 };
 use chinwag_protocol::{
     call::{CallError, MAX_DEADLINE},
     identity::NodeAddr,
-    link::Parcel,
+    link::{Parcel, VERSION},
     wire::Limits,
 };
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
@@ -72,6 +72,7 @@ impl End {
             / self.network.conditions.get().bandwidth.unwrap_or(u64::MAX) as f64;
         let free_at = pipe.free_at.unwrap_or(now).max(now) + Duration::from_secs_f64(seconds);
         pipe.free_at = Some(free_at);
+        self.network.recorder.count(|counts| counts.frames += u64::from(batch.is_some()));
         pipe.push(free_at + self.network.transit(self.me, self.peer), batch);
     }
 }
@@ -133,7 +134,7 @@ impl Host for Called {
 
 impl Called {
     async fn serve(mut self) {
-        let mut serving = Serving::new(Limits::default().bytes, MAX_DEADLINE);
+        let mut serving = Serving::new(Limits::default().bytes, MAX_DEADLINE, self.1.callers.clone());
         while let Some(batch) = poll_fn(|task| serving.poll(&mut self, task)).await {
             self.0.write(Some(batch));
             poll_fn(|task| self.0.poll_room(task)).await;
@@ -178,7 +179,8 @@ impl link::Network for NodeTransport {
                 timers: [(); 2].map(|()| Box::pin(sleep(Duration::ZERO))),
             };
             process.spawn(Called(end(to, from, 1), server, node).serve());
-            Dialled::Open(end(from, to, 0), ())
+            network.recorder.count(|counts| counts.frames += 2);
+            Dialled::Open(end(from, to, 0), Peer { identity: (), version: VERSION })
         })
     }
 

@@ -17,7 +17,6 @@ use std::{
 use chinwag_actors::{
     environment::{Environment, GroupServices},
     handle::NodeHandle,
-    link::Links,
     local::membership::Seed,
     node,
     prelude::Event,
@@ -30,7 +29,6 @@ use chinwag_protocol::{
     group::{Group, GroupConfig, Sharing},
     identity::{Gid, NodeAddr},
     overlay::Neighbours,
-    wire::Limits,
 };
 use futures_util::future::LocalBoxFuture;
 use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng};
@@ -317,7 +315,7 @@ impl Net {
         if conditions.is_realistic {
             return Rc::new(RealisticTransport::new(transport(None)));
         }
-        Rc::new(transport(conditions.bandwidth.map(|_| Links::new(transport(None), Limits::default().bytes))))
+        Rc::new(transport(conditions.bandwidth.map(|_| transport(None).into_links())))
     }
 
     pub(crate) fn skew(&self, index: usize) -> Skew {

@@ -23,7 +23,7 @@
 //!
 //! A paused node does nothing until it resumes ([`Process`](super::process::Process)), and calls to it wait.
 //!
-//! Among realistic nodes, every message is encoded, and most take links (`transport.rs`). Among others, requests of gossip and
+//! Among realistic nodes, every message is encoded, and takes a link (`transport.rs`). Among others, requests of gossip and
 //! membership pass from node to node unchanged, and only typed messages take links, if the network has a bandwidth.
 //!
 //! Connections other than links (`links.rs`) are not simulated, but their end is. A membership ping that asks for it
@@ -42,7 +42,7 @@ use std::{
 
 use chinwag_actors::{
     clock::Clock,
-    link::{Bytes, Links},
+    link::{Bytes, KEPT_LINKS, Links},
     transport::{Replier, Transport, Typed},
 };
 use chinwag_protocol::{
@@ -51,6 +51,7 @@ use chinwag_protocol::{
     link::Lane,
     peer::{self, Outgoing},
     value::Value,
+    wire::Limits,
 };
 use futures_util::{
     FutureExt as _,
@@ -68,7 +69,7 @@ use super::{
     connections::Connections,
     keys::Keys,
     latency::Latency,
-    outbound::{Outbound, answer_payloads, contains, is_same},
+    outbound::{Outbound, answer_of_call, answer_payloads, contains, is_same},
     pending_calls::{CallInfo, Key, PendingCalls},
     pipe::Pipes,
     recorder::Recorder,
@@ -301,19 +302,11 @@ pub(super) struct NodeTransport {
 
 impl Transport for NodeTransport {
     fn call(&self, to: &NodeAddr, call: Call) -> LocalBoxFuture<'static, Reply> {
-        let time_left = call.context.time_left;
-        let asking = self.request(to, Outbound::Call(Box::new(call)), time_left);
-        let answered = async move {
-            match asking.await? {
-                peer::Answer::Performed(answer) => Ok(answer),
-                _ => Err(CallError::new(ErrorKind::BadAnswer, "not the answer to a call")),
-            }
-        };
-        answered.boxed_local()
+        self.request(to, Outbound::Call(Box::new(call))).map(answer_of_call).boxed_local()
     }
 
     fn ask(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> LocalBoxFuture<'static, peer::Reply> {
-        self.request(to, Outbound::Request(request, time_left), time_left)
+        self.request(to, Outbound::Request(request, time_left))
     }
 
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
@@ -339,6 +332,16 @@ impl Transport for NodeTransport {
 pub(super) struct Noted(Option<(Rc<Network>, CallInfo, String, Duration)>);
 
 impl Noted {
+    /// Writes down a notice. A link does not say when one has arrived, so this takes the usual latency.
+    pub(super) fn sent(self) {
+        let Some((network, CallInfo { from, to, recorded: Some(number), .. }, _, sent)) = self.0 else { return };
+        let latency = network.link(from, to).latency.unwrap_or(network.conditions.get().latency).mean();
+        if let Some(recording) = network.recording.as_ref().filter(|_| network.connected(from, to)) {
+            let arrival = sent + Duration::from_secs_f64(latency / 1_000.0);
+            recording.borrow_mut().outcome(arrival, number, Direction::Request, &Outcome::Arrived);
+        }
+    }
+
     pub(super) fn answered(self, reply: impl FnOnce() -> peer::Reply) {
         let Some((network, info, name, sent)) = self.0 else { return };
         let (reply, now) = (reply(), network.now());
@@ -357,6 +360,12 @@ impl Noted {
 }
 
 impl NodeTransport {
+    /// Returns the links of a node that makes its plain requests with this.
+    pub(super) fn into_links(self) -> Links<NodeTransport> {
+        let id = (self.index as u64) << 32 | u64::from(self.life);
+        Links::new(self, Limits::default().bytes, id, (KEPT_LINKS, Duration::MAX))
+    }
+
     /// Runs `act`, whose tasks then belong to the node.
     pub(super) fn within_process<T>(&self, act: impl FnOnce() -> T) -> T {
         let slots = self.network.slots.borrow();
@@ -393,10 +402,10 @@ impl NodeTransport {
         index(to).into_iter().for_each(|to| self.network.kept.keep(self.index, to));
     }
 
-    fn request(&self, to: &NodeAddr, outbound: Outbound, time_left: Duration) -> LocalBoxFuture<'static, peer::Reply> {
+    pub(super) fn request(&self, to: &NodeAddr, outbound: Outbound) -> LocalBoxFuture<'static, peer::Reply> {
         let (network, from, life) = (self.network.clone(), self.index, self.life);
         let to = index(to).unwrap_or(usize::MAX);
-        let deadline = Instant::now() + self.clock.to_real(time_left.min(MAX_DEADLINE));
+        let deadline = Instant::now() + self.clock.to_real(outbound.time_left().min(MAX_DEADLINE));
         if network.state(from) != NodeState::Paused {
             return network.send(from, life, to, outbound, deadline);
         }
@@ -461,6 +470,7 @@ impl Network {
     fn send_message(&self, kind: EventKind, key: Key) {
         let Some(info) = self.calls.info(key) else { return };
         let (direction, from, to) = endpoints(kind, info);
+        self.recorder.count(|counts| counts.frames += 1);
         self.carries(info.has_payload);
         match self.depart(from, to) {
             Ok(latency) => self.schedule.add(Instant::now() + latency, kind, to, key),

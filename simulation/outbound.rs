@@ -4,7 +4,7 @@ use std::{rc::Rc, time::Duration};
 
 use chinwag_actors::handle::NodeHandle;
 use chinwag_protocol::{
-    call::{self, Call, CallContext},
+    call::{self, Call, CallContext, CallError, ErrorKind},
     peer::{Answer, Body, Gossip, Method, Outgoing, Reply},
     rumor,
     value::Value,
@@ -30,6 +30,23 @@ impl Outbound {
             Outbound::Call(call) => call.to_string(),
             Outbound::Request(request, _) => request.request().to_string(),
         }
+    }
+
+    /// How long its sender waits.
+    pub(super) fn time_left(&self) -> Duration {
+        match self {
+            Outbound::Call(call) => call.context.time_left,
+            Outbound::Request(_, time_left) => *time_left,
+        }
+    }
+
+    /// The same message, for which its sender waits this long.
+    pub(super) fn within(mut self, time: Duration) -> Outbound {
+        match &mut self {
+            Outbound::Call(call) => call.context.time_left = time,
+            Outbound::Request(_, time_left) => *time_left = time,
+        }
+        self
     }
 
     /// Whether it is a membership ping whose connection stays open.
@@ -74,6 +91,14 @@ impl Outbound {
                 request.request().method().read_reply(serve(&call).await)
             }
         }
+    }
+}
+
+/// The reply to an [`Outbound::Call`], as its caller gets it.
+pub(super) fn answer_of_call(reply: Reply) -> call::Reply {
+    match reply? {
+        Answer::Performed(answer) => Ok(answer),
+        _ => Err(CallError::new(ErrorKind::BadAnswer, "not the answer to a call")),
     }
 }
 

@@ -22,6 +22,8 @@ use super::address::index;
 pub struct Counts {
     /// Calls from one node to another, whether or not they arrived.
     pub requests: u64,
+    /// What has left a node in one piece: a plain request, its answer, or a batch on a link in either direction. Opening a link takes two.
+    pub frames: u64,
     /// The comparisons among the requests. Nodes make them at every tick.
     pub comparisons: u64,
     /// The comparisons that found a difference, whether or not the answer arrived.
@@ -57,6 +59,7 @@ impl Counts {
     pub fn since(self, before: Counts) -> Counts {
         Counts {
             requests: self.requests - before.requests,
+            frames: self.frames - before.frames,
             comparisons: self.comparisons - before.comparisons,
             differences: self.differences - before.differences,
             payloads: self.payloads - before.payloads,

@@ -3,7 +3,11 @@
 use std::{cell::Cell, rc::Rc, time::Duration};
 
 use chinwag_actors::{
-    crossing::Crossing, handle::NodeHandle, link::Bytes, local::membership::FAREWELL, request::Response,
+    crossing::Crossing,
+    handle::NodeHandle,
+    link::{Bytes, Callers},
+    local::membership::FAREWELL,
+    request::Response,
 };
 use chinwag_protocol::{call::CallError, lifecycle::STOP_TIME, link::Parcel, peer};
 use tokio::{
@@ -27,6 +31,8 @@ pub(super) struct Server {
     pub told_to_stop: Notify,
     /// Whether a task waits for that.
     pub is_awaited: Cell<bool>,
+    /// Who has links to the node.
+    pub callers: Callers,
     is_closed: Cell<bool>,
     /// Each call that is under way holds a clone.
     under_way: Rc<()>,

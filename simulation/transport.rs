@@ -1,165 +1,110 @@
-//! The transport of a [realistic](crate::Simulation::realistic) node, which chooses between a link and a request as that of a real node does.
-//!
-//! | what | goes |
-//! |---|---|
-//! | a typed message | over a link, which it opens and waits for |
-//! | a call with values; a push, offer or pull of gossip | over a link if one is open; a second one within 20 s opens it |
-//! | a probe of a member that watches this node | the same, but the first one opens the link, and keeps it open |
-//! | any other request of membership and gossip | over a link if one is open |
+//! The transport of a [realistic](crate::Simulation::realistic) node, which takes links as that of a real node does.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
+use std::{rc::Rc, time::Duration};
 
 use chinwag_actors::{
-    link::{Bytes, Links},
+    link::{Bytes, Carried, Links, Manner},
     transport::{Replier, Transport, TransportFuture, Typed},
 };
 use chinwag_protocol::{
-    call::{Call, CallContext, CallError, ErrorKind, Reply},
-    identity::{Gid, NodeAddr},
+    call::{Call, CallError, ErrorKind, Reply},
+    identity::NodeAddr,
     link::{Lane, Parcel},
-    peer::{self, Method, Outgoing},
+    peer::{self, Outgoing},
     wire::Limits,
 };
+use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
 use super::{
-    address::index,
     encoding::{read_reply, write_call},
     network::NodeTransport,
-    outbound::Outbound,
+    outbound::{Outbound, answer_of_call},
 };
 
-/// Within what time a second contact opens a link, and how long an unused link stays open that its peer watches.
-const SOON_AGAIN: Duration = Duration::from_secs(20);
-const KEPT: Duration = Duration::from_secs(60);
-
-/// The transport of one life of a node. Clones share their links.
+/// The transport of one life of a node. The network of its links makes the plain requests.
 #[derive(Clone)]
-pub(super) struct RealisticTransport(Rc<Contacts>);
-
-struct Contacts {
-    /// Their network makes the plain requests.
-    links: Links<NodeTransport>,
-    /// When each node without a link has last answered.
-    met: RefCell<BTreeMap<usize, Instant>>,
-}
-
-/// When a call opens a link.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Opens {
-    Never,
-    IfFrequent,
-    Watched,
-}
+pub(super) struct RealisticTransport(Rc<Links<NodeTransport>>);
 
 impl RealisticTransport {
     pub(super) fn new(plain: NodeTransport) -> RealisticTransport {
-        let links = Links::new(plain, Limits::default().bytes);
-        RealisticTransport(Rc::new(Contacts { links, met: RefCell::default() }))
+        RealisticTransport(Rc::new(plain.into_links()))
     }
 
     fn plain(&self) -> &NodeTransport {
-        self.0.links.network()
+        self.0.network()
     }
 
-    /// Opens a link whose task belongs to the node, whoever makes the call.
-    fn open(&self, to: &NodeAddr, idle: Option<Duration>) {
-        if self.plain().lives() {
-            self.plain().within_process(|| self.0.links.open(to, idle));
-        }
-    }
-
-    /// Returns whether a call goes over a link, and opens one for later calls if that is due.
-    fn takes_link(&self, to: &NodeAddr, opens: Opens) -> bool {
-        let is_open = self.0.links.usable(to).is_some();
-        let met = || self.0.met.borrow().get(&index(to)?).copied();
-        match opens {
-            Opens::Watched if is_open => self.open(to, Some(KEPT)),
-            Opens::IfFrequent if !is_open && met().is_some_and(|met| met.elapsed() < SOON_AGAIN) => self.open(to, None),
-            _ => {}
-        }
-        is_open
-    }
-
-    /// Makes a call over the link. Returns `None` if it has to be made again as a request.
-    async fn over_link(&self, to: &NodeAddr, parcel: Parcel) -> Option<Result<Bytes, CallError>> {
-        let ((replier, answer), is_repeatable) = (Replier::new(), parcel.call.is_repeatable());
-        self.0.links.call(to, parcel, replier);
-        match answer.await {
-            Err(why) if is_repeatable && why.kind == ErrorKind::Interrupted && !why.is_answer() => None,
-            answer => Some(answer),
-        }
-    }
-
-    /// Notes how a plain request has ended.
-    fn note_request<T>(&self, to: &NodeAddr, opens: Opens, reply: &Result<T, CallError>) {
-        match opens {
-            _ if reply.as_ref().is_err_and(|why| !why.is_answer()) => {}
-            Opens::Watched => self.open(to, Some(KEPT)),
-            Opens::IfFrequent => self.0.met.borrow_mut().extend(index(to).map(|to| (to, Instant::now()))),
-            Opens::Never => {}
-        }
-    }
-
-    async fn make(self, to: NodeAddr, mut call: Call) -> Reply {
-        let (began, parcel) = (Instant::now(), write_call(&call)?);
-        let opens = if call.is_protocol() { Opens::Never } else { Opens::IfFrequent };
-        if self.takes_link(&to, opens) {
-            let noted = self.plain().note_on_link(&to, || Outbound::Call(Box::new(call.clone())));
-            if let Some(answer) = self.over_link(&to, parcel).await {
-                let reply = answer.and_then(|answer| read_reply(&answer));
-                noted.answered(|| reply.clone().map(peer::Answer::Performed));
-                return reply;
+    /// Carries a message over a link. Returns `None` if it has to be a plain request, and no reply for a notice.
+    async fn over_link(
+        &self,
+        to: &NodeAddr,
+        outbound: &Outbound,
+        how: (Instant, Manner),
+    ) -> Option<Option<peer::Reply>> {
+        let (mut noted, mut is_packed) = (None, false);
+        let write = |version| {
+            noted = Some(self.plain().note_on_link(to, || outbound.clone()));
+            if outbound.keeps_connection() {
+                self.plain().keep_link(to);
             }
-            call.context.time_left = call.context.time_left.saturating_sub(began.elapsed());
-        }
-        let reply = self.plain().call(&to, call).await;
-        self.note_request(&to, opens, &reply);
-        reply
-    }
-
-    async fn request(self, to: NodeAddr, request: Outgoing, time_left: Duration) -> peer::Reply {
-        let (began, method) = (Instant::now(), request.request().method());
-        let opens = match method {
-            _ if request.request().keeps_connection() => Opens::Watched,
-            Method::Recv | Method::Offer | Method::Pull => Opens::IfFrequent,
-            _ => Opens::Never,
-        };
-        if self.takes_link(&to, opens) {
-            let noted = self.plain().note_on_link(&to, || Outbound::Request(request.clone(), time_left));
-            if opens == Opens::Watched {
-                self.plain().keep_link(&to);
-            }
-            let context = CallContext::new(time_left);
-            let reply = match request.packed() {
-                Some(message) => {
-                    let call = Call::new(Gid::local(), "gossip", method.name(), Vec::new()).within(context);
-                    let answer = self.over_link(&to, Parcel { call, body: message.into(), is_packed: true }).await;
-                    answer.map(|answer| method.read_packed_reply(answer.map(Into::into)))
-                }
-                None => {
-                    let answer = self.over_link(&to, write_call(&request.call().within(context))?).await;
-                    answer.map(|answer| method.read_reply(answer.and_then(|answer| read_reply(&answer))))
+            let parcel = match outbound {
+                Outbound::Call(call) => write_call(call),
+                Outbound::Request(request, _) => {
+                    request.parcel(version).map_or_else(|| write_call(&request.call()), Ok)
                 }
             };
-            if let Some(reply) = reply {
-                noted.answered(|| reply.clone());
+            parcel.inspect(|parcel: &Parcel| is_packed = parcel.is_packed)
+        };
+        // the task of a new link belongs to the node, whoever makes the call
+        let carrying = self.plain().lives().then(|| self.plain().within_process(|| self.0.carry(to, how, write)))?;
+        let answer: Result<Bytes, CallError> = match carrying.await {
+            Ok(Carried::NoLink) => return None,
+            Ok(Carried::Sent) => {
+                noted.into_iter().for_each(|noted| noted.sent());
+                return Some(None);
+            }
+            Ok(Carried::Answered(answer, _)) => Ok(answer),
+            Err(why) => Err(why),
+        };
+        let reply = match outbound {
+            Outbound::Request(request, _) if is_packed => {
+                request.request().method().read_packed_reply(answer.map(Into::into))
+            }
+            Outbound::Request(request, _) => {
+                request.request().method().read_reply(answer.and_then(|answer| read_reply(&answer)))
+            }
+            Outbound::Call(_) => answer.and_then(|answer| read_reply(&answer)).map(peer::Answer::Performed),
+        };
+        noted.into_iter().for_each(|noted| noted.answered(|| reply.clone()));
+        Some(Some(reply))
+    }
+
+    /// Returns the reply to a message, or `None` if it has left as a notice.
+    fn carry(&self, to: &NodeAddr, outbound: Outbound, manner: Manner) -> TransportFuture<Option<peer::Reply>> {
+        let (transport, to, began) = (self.clone(), to.clone(), Instant::now());
+        Box::pin(async move {
+            let time_left = outbound.time_left();
+            if let Some(reply) = transport.over_link(&to, &outbound, (began + time_left, manner)).await {
                 return reply;
             }
-        }
-        let reply = self.plain().ask(&to, request, time_left.saturating_sub(began.elapsed())).await;
-        self.note_request(&to, opens, &reply);
-        reply
+            Some(transport.plain().request(&to, outbound.within(time_left.saturating_sub(began.elapsed()))).await)
+        })
     }
 }
 
 impl Transport for RealisticTransport {
     fn call(&self, to: &NodeAddr, call: Call) -> TransportFuture<Reply> {
-        Box::pin(self.clone().make(to.clone(), call))
+        let manner = if call.is_repeatable() { Manner::Repeatable } else { Manner::Once };
+        Box::pin(self.carry(to, Outbound::Call(Box::new(call)), manner).map(|reply| answer_of_call(answered(reply))))
     }
 
     fn ask(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<peer::Reply> {
-        Box::pin(self.clone().request(to.clone(), request, time_left))
+        Box::pin(self.carry(to, Outbound::Request(request, time_left), Manner::Repeatable).map(answered))
+    }
+
+    fn notify(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<Option<peer::Reply>> {
+        self.carry(to, Outbound::Request(request, time_left), Manner::Notice)
     }
 
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
@@ -173,14 +118,18 @@ impl Transport for RealisticTransport {
             return replier.reply(Err(CallError::new(ErrorKind::BadArgument, why)));
         }
         self.plain().note_on_link(to, || Outbound::Call(Box::new(typed.call.clone())));
-        self.plain().within_process(|| self.0.links.send(to, typed, replier));
+        self.plain().within_process(|| self.0.send(to, typed, replier));
     }
 
     fn is_linked(&self, to: &NodeAddr) -> bool {
-        self.0.links.has(to)
+        self.0.has(to)
     }
 
     fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
-        self.0.links.flush(to, lane, replier);
+        self.0.flush(to, lane, replier);
     }
+}
+
+fn answered(reply: Option<peer::Reply>) -> peer::Reply {
+    reply.unwrap_or_else(|| Err(CallError::other("a request has left as a notice")))
 }

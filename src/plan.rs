@@ -74,7 +74,7 @@ impl Plan {
         let transport = move || -> Rc<dyn Transport> {
             let transport =
                 HttpTransport::new(limits.clone()).sharing(peers.clone()).with_keys(keys.clone()).secured(tls.clone());
-            let transport = transport.resolving(resolver.clone());
+            let transport = transport.resolving(resolver.clone()).of_node();
             match faults.clone() {
                 Some(faults) => Rc::new(FaultyTransport::new(transport, faults)),
                 None => Rc::new(transport),

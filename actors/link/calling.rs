@@ -1,131 +1,96 @@
 //! [`Links`]: the links that one thread of a node has opened.
 //!
 //! ```text
-//! no link -> opening -> open -> over: it is unused, silent, or the least recently used of too many
-//!               |         '---> broken: the calls under way are `Interrupted`, and the next call opens another link
-//!               '-> refused: the messages that wait become plain requests, as do those of the next ten seconds
+//! no link -> opening -> open -> over: it is silent, or stale and does not answer, or the least recently used of too many
+//!               |         '---> broken: the calls under way are `Interrupted`
+//!               '-> refused: the calls that wait become plain requests, as do those of the next ten seconds
 //! ```
+//!
+//! What waits for a link outlives it, and opens the next one.
 
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
     fmt,
-    future::poll_fn,
-    pin::{Pin, pin},
     rc::{Rc, Weak},
-    task::{Context, Poll, ready},
     time::Duration,
 };
 
 use bytes::Bytes;
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, MAX_DEADLINE},
+    call::{CallError, ErrorKind},
     identity::NodeAddr,
-    link::{CallerEnd, Ended, Health, Lane, Parcel},
+    link::{Health, Lane, Parcel, Succession},
+    routing::hash_key,
     value::Text,
 };
-use futures_util::task::AtomicWaker;
-use tokio::time::{Instant, Sleep, sleep, sleep_until};
+use tokio::time::Instant;
 
+use super::{
+    outgoing::{Link, Unsent, Waiting},
+    socket::{Dialled, Network, Peer},
+};
 use crate::{
-    platform::transport::{Replier, TransportFuture, Typed},
+    platform::transport::{Replier, Typed},
     runtime::task::spawn,
 };
 
 /// The most links of one thread. A guess: as many as a large cluster of processes has members.
 pub const MOST_LINKS: usize = 1_024;
 
-/// How long a link stays open without a call, unless its peer watches it. Shorter than the time for which a server keeps it.
+/// How many of them stay open without a call. Each further one closes after [`IDLE`]. Both are guesses: a group of this size has links
+/// between all its members, and a thousand nodes on one machine do not fill its memory with sockets.
+pub const KEPT_LINKS: usize = 128;
 const IDLE: Duration = Duration::from_secs(20);
 
-/// How long a peer is not asked again that knows no links, and how long one attempt to open a link may take. Both are guesses.
-const REFUSAL: Duration = Duration::from_secs(10);
-const ATTEMPT: Duration = Duration::from_secs(10);
-
-/// How often the messages that wait for a link are checked for senders that have given up. A guess.
-const CHECK: Duration = Duration::from_millis(100);
+/// How long a peer is not asked again that knows no links, and one that opens none at present. Both are guesses.
+const UNSUPPORTED: Duration = Duration::from_secs(10);
+const REFUSED: Duration = Duration::from_secs(1);
 
 /// The deadline of a flush: the longest that a node grants by default.
 const FLUSH: Duration = Duration::from_secs(60);
 
-/// Carries whole batches to a peer and back, in order.
-pub trait Socket {
-    /// Returns the next batch that has arrived, or `None` if the connection has ended.
-    fn poll_receive(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>>;
-
-    /// Sends batches while `next` has some and the connection takes them, and wakes the task when it takes more. Returns false if the
-    /// connection has ended.
-    fn send(&mut self, task: &mut Context<'_>, next: &mut dyn FnMut() -> Option<Bytes>) -> bool;
-
-    /// Counts the bytes of unfinished answers as memory of the peer. Returns false if there is no room for them.
-    fn hold(&mut self, _task: &mut Context<'_>, _bytes: usize) -> bool {
-        true
-    }
-
-    /// Tells the peer that the link ends on purpose.
-    fn close(&mut self, task: &mut Context<'_>);
+/// What a call that needs no order allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Manner {
+    /// It is made at most once.
+    Once,
+    /// It can be made again.
+    Repeatable,
+    /// It can be made again, can be lost, and needs no answer.
+    Notice,
 }
 
-/// How an attempt to open a link has ended.
+/// What has become of a call that needs no order.
 #[derive(Debug)]
-pub enum Dialled<S, I> {
-    /// There is a socket, and this is known of the peer.
-    Open(S, I),
-    /// The peer knows no links.
-    Unsupported,
-    /// The peer opens no link now. A plain request finds out why.
-    Refused,
-    /// There is no connection.
-    Failed(CallError),
-}
-
-/// What links need of a transport.
-pub trait Network: 'static {
-    /// The socket of a link.
-    type Socket: Socket;
-    /// What a connection proves of the peer.
-    type Identity: Clone;
-
-    /// Opens a socket to a peer.
-    fn dial(&self, to: &NodeAddr) -> TransportFuture<Dialled<Self::Socket, Self::Identity>>;
-
-    /// Sends a message without a link.
-    fn send_plain(&self, to: &NodeAddr, typed: Typed, replier: Replier);
+pub enum Carried<I> {
+    /// This is the answer of a peer.
+    Answered(Bytes, Peer<I>),
+    /// It has left as a notice.
+    Sent,
+    /// It has to be made as a plain request.
+    NoLink,
 }
 
 /// The links of a transport. They close when it is dropped and their calls have ended.
 pub struct Links<N: Network>(Rc<Pool<N>>);
 
-type Peer = (u16, Text, Text);
+type Key = (u16, Text, Text);
 
 struct Pool<N: Network> {
     network: N,
     longest: usize,
+    /// How many links stay open without a call, and for how long.
+    kept: (usize, Duration),
     began: Instant,
-    links: RefCell<BTreeMap<Peer, Rc<Link<N::Identity>>>>,
-    /// Until when each peer counts as one without links.
-    refusals: RefCell<BTreeMap<Peer, Instant>>,
+    links: RefCell<BTreeMap<Key, Rc<Link<N::Identity>>>>,
+    /// The last link that was opened, to any peer.
+    last: Cell<Succession>,
+    /// Until when each peer gets plain requests, and whether typed messages are among these.
+    refusals: RefCell<BTreeMap<Key, (Instant, bool)>>,
 }
 
-struct Link<I> {
-    to: NodeAddr,
-    began: Instant,
-    end: RefCell<CallerEnd<Replier>>,
-    /// What waits while the link opens, each with its deadline. `None` once it is open.
-    opening: RefCell<Option<Vec<(Waiting, Instant, Replier)>>>,
-    identity: RefCell<Option<I>>,
-    health: Cell<Health>,
-    idle: Cell<Duration>,
-    task: AtomicWaker,
-}
-
-#[allow(clippy::large_enum_variant, reason = "flushes are rare")]
-enum Waiting {
-    Message(Typed),
-    Flush(Lane),
-}
-
-fn peer(to: &NodeAddr) -> Peer {
+fn key(to: &NodeAddr) -> Key {
     (to.port(), to.ip().into(), to.prefix().into())
 }
 
@@ -137,20 +102,16 @@ impl<N: Network> fmt::Debug for Links<N> {
 
 impl<N: Network> Drop for Pool<N> {
     fn drop(&mut self) {
-        self.links.get_mut().values().for_each(|link| link.close_when_unused());
+        self.links.get_mut().values().for_each(|link| link.close_after(Duration::ZERO));
     }
 }
 
 impl<N: Network> Links<N> {
-    /// Begins without links. They read answers of at most `longest` bytes.
-    pub fn new(network: N, longest: usize) -> Links<N> {
-        Links(Rc::new(Pool {
-            network,
-            longest,
-            began: Instant::now(),
-            links: RefCell::default(),
-            refusals: RefCell::default(),
-        }))
+    /// Begins without links. They read answers of at most `longest` bytes. No other thread that calls the same nodes has the same `id`.
+    /// `kept` says how many links stay open without a call, and for how long.
+    pub fn new(network: N, longest: usize, id: u64, kept: (usize, Duration)) -> Links<N> {
+        let (last, (links, refusals)) = (Cell::new(Succession { caller: id, number: 0 }), Default::default());
+        Links(Rc::new(Pool { network, longest, kept, began: Instant::now(), links, last, refusals }))
     }
 
     /// Returns the network.
@@ -160,123 +121,143 @@ impl<N: Network> Links<N> {
 
     /// Returns whether a link to a peer is open or opens.
     pub fn has(&self, to: &NodeAddr) -> bool {
-        self.0.links.borrow().contains_key(&peer(to))
+        self.0.links.borrow().contains_key(&key(to))
     }
 
-    /// Returns what is known of a peer, if a link to it is open and the peer answers on it.
-    pub fn usable(&self, to: &NodeAddr) -> Option<N::Identity> {
-        self.0.links.borrow().get(&peer(to)).filter(|link| link.health.get() == Health::Good)?.identity.borrow().clone()
+    /// Returns whether a link to a peer is open, and the peer answers on it.
+    pub fn is_usable(&self, to: &NodeAddr) -> bool {
+        self.0.find(to).is_some_and(|link| link.health.get() == Health::Good && link.peer.borrow().is_some())
     }
 
-    /// Begins to open a link unless there is one, and keeps it open for at least this long after each call.
-    pub fn open(&self, to: &NodeAddr, idle: Option<Duration>) {
-        if let Some((link, idle)) = self.0.link(to).zip(idle) {
-            link.idle.set(idle.min(MAX_DEADLINE));
+    /// Begins to open a link unless there is one.
+    pub fn open(&self, to: &NodeAddr) {
+        self.0.link(to, false);
+    }
+
+    /// Notes that a peer has answered as one that knows no links.
+    pub fn note_unsupported(&self, to: &NodeAddr) {
+        self.0.note_refusal(to, true);
+    }
+
+    /// Makes a call that needs no order over a link, which this opens now if necessary. `write` returns the call for a version of the link.
+    pub fn carry<W: FnOnce(u32) -> Result<Parcel, CallError>>(
+        &self,
+        to: &NodeAddr,
+        (deadline, manner): (Instant, Manner),
+        write: W,
+    ) -> impl Future<Output = Result<Carried<N::Identity>, CallError>> + use<N, W> {
+        let (link, pool) = (self.0.link(to, false), self.0.clone());
+        async move {
+            let (mut link, mut now) = (link, pool.began.elapsed());
+            let (link, peer) = loop {
+                let Some(first) = link.filter(|link| link.health.get() == Health::Good) else {
+                    return Ok(Carried::NoLink);
+                };
+                let peer = first.peer.borrow().clone();
+                if let Some(peer) =
+                    peer.filter(|_| manner == Manner::Notice || first.admits(now, manner != Manner::Once))
+                {
+                    break (first, peer);
+                }
+                let (replier, turn) = Replier::new();
+                first.waiting.borrow_mut().push(Waiting { what: Unsent::Call, deadline, replier });
+                first.task.wake();
+                turn.await?;
+                (link, now) = (pool.find(&first.to), pool.began.elapsed());
+            };
+            let mut parcel = write(peer.version)?;
+            parcel.call.context.time_left = deadline.saturating_duration_since(pool.began + now);
+            link.task.wake();
+            if manner == Manner::Notice && peer.version > 1 && link.end.borrow().takes_notice(parcel.body.len()) {
+                link.end.borrow_mut().notify(now, parcel);
+                return Ok(Carried::Sent);
+            }
+            let (replier, answer) = Replier::new();
+            link.end.borrow_mut().call(now, None, parcel, replier);
+            drop((link, pool));
+            match answer.await {
+                Ok(answer) => Ok(Carried::Answered(answer, peer)),
+                // over HTTP, a node also says why it refuses a key
+                Err(why) if why.is_refused_as(&ErrorKind::Unauthorized) => Ok(Carried::NoLink),
+                Err(why) if manner != Manner::Once && why.kind == ErrorKind::Interrupted && !why.is_answer() => {
+                    Ok(Carried::NoLink)
+                }
+                Err(why) => Err(why),
+            }
         }
-    }
-
-    /// Makes a call that needs no order over a link that is [usable](Self::usable).
-    pub fn call(&self, to: &NodeAddr, parcel: Parcel, replier: Replier) {
-        let Some(link) = self.0.links.borrow().get(&peer(to)).cloned() else { return replier.reply(Err(broken(to))) };
-        link.end.borrow_mut().call(link.began.elapsed(), None, parcel, replier);
-        link.task.wake();
     }
 
     /// Sends a typed message, over a link if the peer takes one.
     pub fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
-        match self.0.link(to) {
-            Some(link) => link.send(typed.call.context.time_left, Waiting::Message(typed), replier),
+        match self.0.link(to, true) {
+            Some(link) => {
+                let time_left = typed.call.context.time_left;
+                link.send(Unsent::Message(typed), time_left, replier);
+            }
             None => self.0.network.send_plain(to, typed, replier),
         }
     }
 
     /// Replies once the peer has begun with the messages of a lane.
     pub fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
-        match self.0.links.borrow().get(&peer(to)) {
-            Some(link) => link.send(FLUSH, Waiting::Flush(lane), replier),
+        match self.0.find(to) {
+            Some(link) => link.send(Unsent::Flush(lane), FLUSH, replier),
             None => replier.reply(Ok(Bytes::new())),
         }
     }
 }
 
 impl<N: Network> Pool<N> {
+    fn find(&self, to: &NodeAddr) -> Option<Rc<Link<N::Identity>>> {
+        self.links.borrow().get(&key(to)).cloned()
+    }
+
     /// Returns the link to a peer, which may have yet to open. Returns `None` if the peer takes none, or all links have calls under way.
-    fn link(self: &Rc<Self>, to: &NodeAddr) -> Option<Rc<Link<N::Identity>>> {
-        let (peer, mut links) = (peer(to), self.links.borrow_mut());
-        if let Some(link) = links.get(&peer) {
-            return Some(link.clone());
+    fn link(self: &Rc<Self>, to: &NodeAddr, is_ordered: bool) -> Option<Rc<Link<N::Identity>>> {
+        if let Some(link) = self.find(to) {
+            return Some(link);
         }
-        if self.refusals.borrow().get(&peer).is_some_and(|until| Instant::now() < *until) {
+        let (key, mut links) = (key(to), self.links.borrow_mut());
+        let refuses = |(until, for_all): &(Instant, bool)| (*for_all || !is_ordered) && Instant::now() < *until;
+        if self.refusals.borrow().get(&key).is_some_and(refuses) {
             return None;
         }
         if links.len() >= MOST_LINKS {
-            let open = links.iter().filter(|(_, link)| link.opening.borrow().is_none());
-            let (_, oldest) =
-                open.filter_map(|(peer, link)| Some((link.end.borrow().unused_since()?, peer.clone()))).min()?;
-            links.remove(&oldest)?.close_when_unused();
+            let open = links.iter().filter(|(_, link)| link.peer.borrow().is_some());
+            let (_, oldest) = open.filter_map(|(key, link)| Some((link.end.borrow().unused_since()?, key))).min()?;
+            let oldest = oldest.clone();
+            links.remove(&oldest)?.close_after(Duration::ZERO);
         }
-        let link = Rc::new(Link {
-            to: to.clone(),
-            began: self.began,
-            end: RefCell::new(CallerEnd::new(self.began.elapsed(), self.longest)),
-            opening: RefCell::new(Some(Vec::new())),
-            identity: RefCell::default(),
-            health: Cell::new(Health::Good),
-            idle: Cell::new(IDLE),
-            task: AtomicWaker::new(),
-        });
-        links.insert(peer, link.clone());
+        let (most, life) = self.kept;
+        let stay = || links.values().filter(|link| link.idle.get() == life).count();
+        let idle = if links.len() < most || stay() < most { life } else { life.min(IDLE) };
+        let link = Rc::new(Link::new(to.bare(), self.began, self.longest, idle));
+        links.insert(key, link.clone());
         spawn(Running { link: link.clone(), pool: Rc::downgrade(self) }.run(self.clone()));
         Some(link)
     }
 
-    fn note_refusal(&self, to: &NodeAddr) {
-        let (mut refusals, now) = (self.refusals.borrow_mut(), Instant::now());
+    /// Returns the succession of a new link. Two addresses can lead to one node, and their links do not replace each other.
+    fn succession(&self, to: &NodeAddr) -> Succession {
+        let Succession { caller, number } = self.last.get();
+        self.last.set(Succession { caller, number: number + 1 });
+        Succession { caller: caller ^ hash_key(&to.to_string()).unwrap_or_default(), number }
+    }
+
+    fn note_refusal(&self, to: &NodeAddr, is_lasting: bool) {
+        let mut refusals = self.refusals.borrow_mut();
         if refusals.len() >= MOST_LINKS {
             refusals.pop_first();
         }
-        refusals.insert(peer(to), now + REFUSAL);
-    }
-}
-
-impl<I> Link<I> {
-    fn send(&self, time_left: Duration, waiting: Waiting, replier: Replier) {
-        if let Some(opening) = &mut *self.opening.borrow_mut() {
-            opening.push((waiting, Instant::now() + time_left, replier));
-            return self.task.wake();
-        }
-        let (mut end, now) = (self.end.borrow_mut(), self.began.elapsed());
-        match waiting {
-            Waiting::Flush(lane) => end.flush(now, lane, time_left, replier),
-            Waiting::Message(Typed { mut call, message, lane }) => {
-                call.context.time_left = time_left;
-                end.call(now, Some(lane), Parcel { call, body: message.into(), is_packed: true }, replier);
-            }
-        }
-        self.task.wake();
+        refusals.insert(key(to), (Instant::now() + if is_lasting { UNSUPPORTED } else { REFUSED }, is_lasting));
     }
 
-    fn close_when_unused(&self) {
-        self.idle.set(Duration::ZERO);
-        self.task.wake();
+    /// Lets something that has waited go on without a link.
+    fn without_link(&self, to: &NodeAddr, Waiting { what, deadline, replier }: Waiting) {
+        let Unsent::Message(mut typed) = what else { return replier.reply(Ok(Bytes::new())) };
+        typed.call.context.time_left = deadline.saturating_duration_since(Instant::now());
+        self.network.send_plain(to, typed, replier);
     }
-
-    /// Ends what has waited for too long for the link to open. Returns when to do so again, if anything still waits.
-    fn expire_waiting(&self) -> Option<Instant> {
-        let (mut opening, now) = (self.opening.borrow_mut(), Instant::now());
-        let waiting = opening.as_mut()?;
-        for (_, _, replier) in waiting.extract_if(.., |(_, deadline, replier)| *deadline <= now || replier.is_gone()) {
-            replier.reply(Err(CallError::new(
-                ErrorKind::DeadlineExceeded,
-                format!("{} did not open a link in time", self.to),
-            )));
-        }
-        waiting.iter().map(|(_, deadline, _)| (*deadline).min(now + CHECK)).min()
-    }
-}
-
-fn broken(to: &NodeAddr) -> CallError {
-    CallError::new(ErrorKind::Interrupted, format!("{to}: the connection ended before the answer"))
 }
 
 /// The task of a link. Dropping it ends the calls, also when the runtime ends.
@@ -287,193 +268,57 @@ struct Running<N: Network> {
 
 impl<N: Network> Drop for Running<N> {
     fn drop(&mut self) {
-        self.retire();
-        let waiting = self.link.opening.take().into_iter().flatten().map(|(_, _, replier)| replier);
+        self.remove();
+        self.link.health.set(Health::Over);
+        let broken = || {
+            CallError::new(ErrorKind::Interrupted, format!("{}: the connection ended before the answer", self.link.to))
+        };
+        let waiting = self.link.waiting.take().into_iter().map(|waiting| waiting.replier);
         let under_way = self.link.end.borrow_mut().end();
-        waiting
-            .chain(under_way.map(|ended| ended.caller))
-            .for_each(|replier| replier.reply(Err(broken(&self.link.to))));
+        waiting.chain(under_way.map(|ended| ended.caller)).for_each(|replier| replier.reply(Err(broken())));
     }
 }
 
 impl<N: Network> Running<N> {
     /// Makes the next call open another link.
-    fn retire(&self) {
+    fn remove(&self) {
         let Some(pool) = self.pool.upgrade() else { return };
-        let (peer, mut links) = (peer(&self.link.to), pool.links.borrow_mut());
-        if links.get(&peer).is_some_and(|link| Rc::ptr_eq(link, &self.link)) {
-            links.remove(&peer);
+        if pool.find(&self.link.to).is_some_and(|link| Rc::ptr_eq(&link, &self.link)) {
+            pool.links.borrow_mut().remove(&key(&self.link.to));
             self.link.idle.set(Duration::ZERO);
         }
     }
 
+    /// Passes what waits to another link.
+    fn retire(&self) {
+        self.remove();
+        let Some(pool) = self.pool.upgrade() else { return };
+        for waiting in self.link.take_waiting() {
+            match pool.link(&self.link.to, true) {
+                Some(next) => next.waiting.borrow_mut().push(waiting),
+                None => pool.without_link(&self.link.to, waiting),
+            }
+        }
+    }
+
     async fn run(self, pool: Rc<Pool<N>>) {
-        let Some(mut socket) = self.open(pool).await else { return };
-        let mut timer = pin!(sleep(Duration::ZERO));
-        poll_fn(|task| self.poll(&mut socket, timer.as_mut(), task)).await;
-    }
-
-    /// Opens the socket, and passes on what has waited for it.
-    async fn open(&self, pool: Rc<Pool<N>>) -> Option<N::Socket> {
         let (link, to) = (&*self.link, &self.link.to);
-        let (mut dialling, mut began) = (pool.network.dial(to), Instant::now());
-        // This sleeps unless messages wait. A thousand nodes that polled here would starve the one that they all wait for.
-        let mut timer = pin!(sleep(ATTEMPT));
-        let opening = poll_fn(|task| {
-            loop {
-                link.task.register(task.waker());
-                if let Poll::Ready(dialled) = dialling.as_mut().poll(task) {
-                    return Poll::Ready(Some(dialled));
-                }
-                let check = link.expire_waiting();
-                if began.elapsed() < ATTEMPT {
-                    timer.as_mut().reset(check.unwrap_or(began + ATTEMPT).min(began + ATTEMPT));
-                    ready!(timer.as_mut().poll(task));
-                } else if check.is_some() {
-                    // TCP waits longer and longer between its own attempts
-                    (dialling, began) = (pool.network.dial(to), Instant::now());
-                } else {
-                    return Poll::Ready(None);
-                }
+        // in a box, so that the task of an open link is small
+        match Box::pin(link.dial(&pool.network)).await {
+            None => {}
+            Some(Dialled::Open(socket, peer)) => {
+                let succession = pool.succession(to);
+                drop(pool);
+                link.run(socket, peer, succession, || self.retire()).await;
+                self.retire();
             }
-        });
-        let dialled = opening.await?;
-        link.expire_waiting();
-        let waiting = link.opening.take().into_iter().flatten();
-        let waiting = waiting
-            .map(|(waiting, deadline, replier)| (waiting, deadline.saturating_duration_since(Instant::now()), replier));
-        match dialled {
-            Dialled::Open(socket, identity) => {
-                link.identity.replace(Some(identity));
-                waiting.for_each(|(waiting, time_left, replier)| link.send(time_left, waiting, replier));
-                return Some(socket);
+            Some(Dialled::Failed(why)) => {
+                link.take_waiting().into_iter().for_each(|waiting| waiting.replier.reply(Err(why.clone())));
             }
-            Dialled::Failed(why) => waiting.for_each(|(_, _, replier)| replier.reply(Err(why.clone()))),
-            Dialled::Unsupported | Dialled::Refused => {
-                if matches!(dialled, Dialled::Unsupported) {
-                    pool.note_refusal(to);
-                }
-                for (waiting, time_left, replier) in waiting {
-                    let Waiting::Message(mut typed) = waiting else { continue };
-                    typed.call.context.time_left = time_left;
-                    pool.network.send_plain(to, typed, replier);
-                }
+            Some(refusal) => {
+                pool.note_refusal(to, matches!(refusal, Dialled::Unsupported));
+                link.take_waiting().into_iter().for_each(|waiting| pool.without_link(to, waiting));
             }
         }
-        None
-    }
-
-    /// Receives answers and sends calls until the link ends.
-    fn poll(&self, socket: &mut N::Socket, mut timer: Pin<&mut Sleep>, task: &mut Context<'_>) -> Poll<()> {
-        let link = &*self.link;
-        link.task.register(task.waker());
-        let (mut end, now) = (link.end.borrow_mut(), link.began.elapsed());
-        while let Poll::Ready(batch) = socket.poll_receive(task) {
-            if batch.is_none_or(|batch| end.receive(now, batch, Replier::reply).is_err()) {
-                return Poll::Ready(());
-            }
-        }
-        if timer.as_mut().poll(task).is_ready() {
-            for Ended { caller, names: [service, method] } in end.sweep(now, Replier::is_gone) {
-                let late = format!("{} did not answer {service}.{method} in time", link.to);
-                caller.reply(Err(CallError::new(ErrorKind::DeadlineExceeded, late)));
-            }
-        }
-        link.health.set(end.health(now, link.idle.get()));
-        match link.health.get() {
-            Health::Over => {
-                socket.close(task);
-                return Poll::Ready(());
-            }
-            Health::Retired => self.retire(),
-            Health::Good | Health::Doubted => {}
-        }
-        if !socket.hold(task, end.frames.unfinished()) || !socket.send(task, &mut || end.frames.next_batch()) {
-            return Poll::Ready(());
-        }
-        let wake_at = link.began + end.wake_at(link.idle.get());
-        if timer.is_elapsed() || wake_at != timer.deadline() {
-            timer.set(sleep_until(wake_at));
-            if timer.poll(task).is_ready() {
-                task.waker().wake_by_ref();
-            }
-        }
-        Poll::Pending
-    }
-}
-
-#[cfg(test)]
-mod tests {
-
-    use super::*;
-
-    /// Opens every link at once, to a peer that says nothing.
-    struct Silent;
-
-    impl Socket for Silent {
-        fn poll_receive(&mut self, _: &mut Context<'_>) -> Poll<Option<Bytes>> {
-            Poll::Pending
-        }
-
-        fn send(&mut self, _: &mut Context<'_>, _: &mut dyn FnMut() -> Option<Bytes>) -> bool {
-            true
-        }
-
-        fn close(&mut self, _: &mut Context<'_>) {}
-    }
-
-    impl Network for Silent {
-        type Socket = Silent;
-        type Identity = ();
-
-        fn dial(&self, _: &NodeAddr) -> TransportFuture<Dialled<Silent, ()>> {
-            Box::pin(async { Dialled::Open(Silent, ()) })
-        }
-
-        fn send_plain(&self, _: &NodeAddr, _: Typed, _: Replier) {}
-    }
-
-    /// Opens no link, and counts how often it is asked whether it has.
-    struct Slow(Rc<Cell<u32>>);
-
-    impl Network for Slow {
-        type Socket = Silent;
-        type Identity = ();
-
-        fn dial(&self, _: &NodeAddr) -> TransportFuture<Dialled<Silent, ()>> {
-            let polls = self.0.clone();
-            Box::pin(poll_fn(move |_| {
-                polls.set(polls.get() + 1);
-                Poll::Pending
-            }))
-        }
-
-        fn send_plain(&self, _: &NodeAddr, _: Typed, _: Replier) {}
-    }
-
-    #[test]
-    fn a_link_that_opens_sleeps_until_it_gives_up() {
-        actix::System::new().block_on(async {
-            tokio::time::pause();
-            let (links, peer) = (Links::new(Slow(Rc::default()), 1 << 10), NodeAddr::new("127.0.0.1", 1));
-            links.open(&peer, None);
-            sleep(2 * ATTEMPT).await;
-            assert!(!links.has(&peer) && links.network().0.get() < 5, "{:?}", links.network().0);
-        });
-    }
-
-    #[test]
-    fn the_number_of_links_is_bounded_and_the_least_recently_used_give_way() {
-        actix::System::new().block_on(async {
-            let (links, peer) =
-                (Links::new(Silent, 1 << 10), |number: usize| NodeAddr::new("127.0.0.1", 1 + number as u16));
-            for number in 0..MOST_LINKS + 10 {
-                links.open(&peer(number), None);
-                while links.usable(&peer(number)).is_none() {
-                    tokio::task::yield_now().await;
-                }
-            }
-            assert!((0..MOST_LINKS + 10).all(|number| links.has(&peer(number)) == (number >= 10)));
-        });
     }
 }

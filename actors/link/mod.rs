@@ -2,11 +2,16 @@
 //! in the simulator.
 
 mod calling;
+mod outgoing;
 mod serving;
+mod socket;
+#[cfg(test)]
+mod tests;
 
 pub use bytes::Bytes;
 
 pub use self::{
-    calling::{Dialled, Links, MOST_LINKS, Network, Socket},
-    serving::{Host, Serving},
+    calling::{Carried, KEPT_LINKS, Links, MOST_LINKS, Manner},
+    serving::{Callers, Host, Serving},
+    socket::{Dialled, Network, Peer, Socket},
 };

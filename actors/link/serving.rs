@@ -2,6 +2,10 @@
 
 use std::{
     collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
     task::{Context, Poll},
     time::Duration,
 };
@@ -9,7 +13,8 @@ use std::{
 use bytes::Bytes;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
-    link::{BATCH, Frames, Malformed, Parcel, Request, read_request, write_answer},
+    link::{BATCH, Frames, Malformed, NOTICE, Parcel, Request, Succession, read_request, write_answer},
+    release_if_empty,
 };
 use futures_util::{
     FutureExt as _, StreamExt as _,
@@ -40,6 +45,25 @@ pub trait Host {
 type Answer = Result<Bytes, CallError>;
 type Answering = LocalBoxFuture<'static, Answer>;
 
+/// The number of the latest link of each caller that has links to a node. Clones share the numbers.
+#[derive(Clone, Debug, Default)]
+pub struct Callers(Arc<Mutex<BTreeMap<u64, Weak<AtomicU64>>>>);
+
+impl Callers {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Weak<AtomicU64>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes a link, and returns the number of its caller's latest one.
+    fn add(&self, Succession { caller, number }: Succession) -> Arc<AtomicU64> {
+        let mut callers = self.lock();
+        let latest = callers.get(&caller).and_then(Weak::upgrade).unwrap_or_default();
+        callers.insert(caller, Arc::downgrade(&latest));
+        latest.fetch_max(number, Ordering::AcqRel);
+        latest
+    }
+}
+
 /// The calls that have arrived over a link.
 pub struct Serving {
     frames: Frames,
@@ -50,6 +74,22 @@ pub struct Serving {
     handles: BTreeMap<u32, AbortHandle>,
     /// Whether the turn is over, so that the actors run before the link goes on.
     has_to_yield: bool,
+    callers: Callers,
+    /// What the caller has stated of this link, and the number of its latest one.
+    succession: Option<(Succession, Arc<AtomicU64>)>,
+    has_read: bool,
+    /// Whether the connection has ended or was malformed. Nothing is read after that.
+    has_ended: bool,
+}
+
+impl Drop for Serving {
+    fn drop(&mut self) {
+        let Some((Succession { caller, .. }, latest)) = self.succession.take() else { return };
+        let mut callers = self.callers.lock();
+        if Arc::into_inner(latest).is_some() {
+            callers.remove(&caller);
+        }
+    }
 }
 
 impl std::fmt::Debug for Serving {
@@ -60,9 +100,21 @@ impl std::fmt::Debug for Serving {
 
 impl Serving {
     /// Begins a link whose messages have at most `longest` bytes.
-    pub fn new(longest: usize, longest_deadline: Duration) -> Serving {
-        let (fresh, slow, handles) = Default::default();
-        Serving { frames: Frames::new(longest), longest_deadline, fresh, slow, handles, has_to_yield: false }
+    pub fn new(longest: usize, longest_deadline: Duration, callers: Callers) -> Serving {
+        let (fresh, slow, handles, has_to_yield, succession, has_read, has_ended) = Default::default();
+        let frames = Frames::new(longest);
+        Serving {
+            frames,
+            longest_deadline,
+            fresh,
+            slow,
+            handles,
+            has_to_yield,
+            callers,
+            succession,
+            has_read,
+            has_ended,
+        }
     }
 
     /// Returns the number of calls that have no answer yet.
@@ -80,8 +132,12 @@ impl Serving {
     pub fn poll(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
         if !self.has_to_yield {
             self.collect(task);
-            if self.frames.unsent() < BATCH && self.read(host, task).is_err() {
+            if self.has_ended {
                 return Poll::Ready(self.frames.next_batch());
+            }
+            if self.frames.unsent() < BATCH && self.read(host, task).is_err() {
+                // the calls that came before get a turn to be answered
+                (self.has_ended, self.has_to_yield) = (true, true);
             }
         }
         // answers that were there at once leave with those of the actors
@@ -92,6 +148,9 @@ impl Serving {
         }
         if std::mem::take(&mut self.has_to_yield) {
             task.waker().wake_by_ref();
+        } else if self.fresh.is_empty() {
+            // a link at rest is small
+            self.fresh = Vec::new();
         }
         Poll::Pending
     }
@@ -100,7 +159,7 @@ impl Serving {
     fn collect(&mut self, task: &mut Context<'_>) {
         for (id, mut answering) in self.fresh.drain(..) {
             match (&mut answering).now_or_never() {
-                Some(answer) => write_answer(&mut self.frames, id, answer),
+                Some(answer) => answer_call(&mut self.frames, id, answer),
                 None => {
                     let (handle, registration) = AbortHandle::new_pair();
                     self.handles.insert(id, handle);
@@ -112,9 +171,10 @@ impl Serving {
         while let Poll::Ready(Some(ended)) = self.slow.poll_next_unpin(task) {
             if let Ok((id, answer)) = ended {
                 self.handles.remove(&id);
-                write_answer(&mut self.frames, id, answer);
+                answer_call(&mut self.frames, id, answer);
             }
         }
+        release_if_empty(&mut self.handles);
     }
 
     /// Begins the calls that have arrived, for one turn. An error ends the link.
@@ -133,6 +193,12 @@ impl Serving {
                 }
                 continue;
             };
+            if !std::mem::replace(&mut self.has_read, true)
+                && let Some(succession) = Succession::read(&message)
+            {
+                self.succession = Some((succession, self.callers.add(succession)));
+                continue;
+            }
             let began = *began.get_or_insert_with(Instant::now);
             let is_at_once = self.begin(read_request(&message, self.longest_deadline)?, host);
             calls += 1;
@@ -143,6 +209,10 @@ impl Serving {
         }
     }
 
+    fn is_replaced(&self) -> bool {
+        self.succession.as_ref().is_some_and(|(own, latest)| latest.load(Ordering::Acquire) > own.number)
+    }
+
     /// Begins a request, and returns whether it has been answered.
     fn begin(&mut self, request: Request, host: &mut impl Host) -> bool {
         let (id, response) = match request {
@@ -151,7 +221,14 @@ impl Serving {
                 self.handles.remove(&id).inspect(AbortHandle::abort);
                 return false;
             }
-            Request::Ping(id) => (id, Response::Now(Ok(Bytes::new()))),
+            Request::Ping(id) => {
+                write_answer(&mut self.frames, id, Ok(Bytes::new()));
+                return true;
+            }
+            Request::Call(id, Ok(parcel)) if self.is_replaced() && parcel.is_packed && !parcel.call.is_protocol() => {
+                let late = "the sender has given this message up, and has sent later ones over another link";
+                (id, Response::Now(Err(CallError::new(ErrorKind::Stale, late))))
+            }
             Request::Call(id, _) if self.under_way() >= MOST_UNDER_WAY => {
                 let full = format!("this link has {MOST_UNDER_WAY} calls under way");
                 (id, Response::Now(Err(CallError::new(ErrorKind::Busy, full))))
@@ -162,7 +239,7 @@ impl Serving {
         // the first poll gives a service its call, so that most answers are there in the next turn
         match response.now() {
             Ok(answer) => {
-                write_answer(&mut self.frames, id, answer);
+                answer_call(&mut self.frames, id, answer);
                 true
             }
             Err(answering) => {
@@ -170,5 +247,11 @@ impl Serving {
                 false
             }
         }
+    }
+}
+
+fn answer_call(frames: &mut Frames, id: u32, answer: Answer) {
+    if id != NOTICE {
+        write_answer(frames, id, answer);
     }
 }

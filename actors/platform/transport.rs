@@ -87,6 +87,17 @@ pub trait Transport {
         Box::pin(async move { method.read_reply(reply.await) })
     }
 
+    /// Makes a request of gossip whose answer is not needed. Returns `None` if it has left over a connection that delivers it unless the
+    /// peer ends. Any other transport asks, and returns the reply.
+    fn notify(
+        &self,
+        to: &NodeAddr,
+        request: peer::Outgoing,
+        time_left: Duration,
+    ) -> TransportFuture<Option<peer::Reply>> {
+        Box::pin(self.ask(to, request, time_left).map(Some))
+    }
+
     /// Resolves a host's name and a port to the addresses of nodes. A transport without names returns the name itself.
     ///
     /// # Errors

@@ -201,6 +201,17 @@ impl NodeState {
         self.transport.ask(to, request, time_left)
     }
 
+    /// Does the same for a request whose answer is not needed. Returns `None` if it has left as a notice.
+    pub(crate) fn notify(
+        &self,
+        to: &NodeAddr,
+        request: Outgoing,
+        time_left: Duration,
+    ) -> LocalBoxFuture<'static, Option<peer::Reply>> {
+        *self.requests.borrow_mut().entry(request.request().method().name()).or_default() += 1;
+        self.transport.notify(to, request, time_left)
+    }
+
     /// This node as the sender of a request: its address alone.
     pub(crate) fn sender(&self) -> Member {
         Member { nid: self.nid, node: self.me.bare() }

@@ -1,12 +1,12 @@
 //! [`CallerEnd`]: the end of a link that makes calls.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
 
 use super::{
-    frames::{Frames, Lane, Malformed},
-    message::{Head, Parcel, read_answer},
+    frames::{BATCH, Frames, Lane, Malformed},
+    message::{Head, NOTICE, Parcel, Succession, read_answer},
 };
 use crate::{call::CallError, value::Text};
 
@@ -22,6 +22,13 @@ const PING: Duration = Duration::from_millis(500);
 const DOUBT: Duration = Duration::from_secs(2);
 const RETIRE: Duration = Duration::from_secs(10);
 
+/// After how long without a byte from the peer a link is *stale*: a NAT or a firewall may have forgotten it. A guess: they keep a
+/// connection for half a minute at least.
+const STALE: Duration = Duration::from_secs(10);
+
+/// The least time in which a stale link has to answer a ping. A guess: short enough to leave a probe time for another connection.
+const PROOF: Duration = Duration::from_millis(250);
+
 /// What a link is good for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Health {
@@ -29,9 +36,10 @@ pub enum Health {
     Good,
     /// The peer may be gone, or TCP may wait long before it sends again. Only calls that need its order use the link.
     Doubted,
-    /// No new call uses the link.
+    /// No new call uses the link. Typed messages wait until the peer answers again, or until none is under way on this link.
     Retired,
-    /// The link can be closed: no call is under way, and it is unused or the peer is silent.
+    /// The link can be closed: no call is under way, and it is unused or the peer is silent. Or it was stale, and has
+    /// not answered.
     Over,
 }
 
@@ -46,8 +54,10 @@ pub struct Ended<T> {
 
 #[derive(Debug)]
 struct Pending<T> {
+    id: u32,
     ended: Ended<T>,
     lane: Lane,
+    is_ordered: bool,
     deadline: Duration,
 }
 
@@ -56,12 +66,17 @@ struct Pending<T> {
 pub struct CallerEnd<T> {
     /// The bytes in both directions.
     pub frames: Frames,
-    pending: BTreeMap<u32, Pending<T>>,
+    /// In the order in which they were made, which most answers have, too.
+    pending: VecDeque<Pending<T>>,
     last_id: u32,
     last_call: Duration,
+    last_heard: Duration,
     /// Since when an answer has been awaited and nothing has arrived.
     silent_since: Option<Duration>,
     is_pinged: bool,
+    /// Whether the link is stale and its ping has no answer yet, and how long that may take.
+    is_unproven: bool,
+    proof_time: Duration,
     /// No deadline is earlier than this.
     next_sweep: Option<Duration>,
     /// Whether the last call came soon after the one before it.
@@ -71,16 +86,42 @@ pub struct CallerEnd<T> {
 impl<T> CallerEnd<T> {
     /// Begins a link that reads answers of at most `longest` bytes.
     pub fn new(now: Duration, longest: usize) -> CallerEnd<T> {
-        let (frames, pending) = (Frames::new(longest), BTreeMap::new());
         CallerEnd {
-            frames,
-            pending,
+            frames: Frames::new(longest),
+            pending: VecDeque::new(),
             last_id: 0,
             last_call: now,
+            last_heard: now,
             silent_since: None,
             is_pinged: false,
+            is_unproven: false,
+            proof_time: PROOF,
             next_sweep: None,
             is_hot: false,
+        }
+    }
+
+    /// Notes that the connection has opened, which shows how long the peer takes to answer. A peer of version 1 is told no succession.
+    pub fn opened(&mut self, now: Duration, succession: Option<Succession>) {
+        self.proof_time = now.saturating_sub(self.last_heard).saturating_mul(2).clamp(PROOF, DOUBT);
+        self.last_heard = now;
+        if let Some(succession) = succession {
+            self.frames.push(Lane::own(NOTICE), NOTICE, &Head::Follows(succession), Bytes::new());
+        }
+    }
+
+    /// Returns whether a call may be sent now. A stale link is pinged, and until it answers takes only calls that can be made again.
+    pub fn admits(&mut self, now: Duration, is_repeatable: bool) -> bool {
+        if self.silent_since.is_none() && now.saturating_sub(self.last_heard) >= STALE {
+            (self.is_unproven, self.silent_since, self.next_sweep) = (true, Some(now), Some(now + SWEEP));
+            self.ping();
+        }
+        (is_repeatable || !self.is_unproven) && self.silence(now) < RETIRE
+    }
+
+    fn ping(&mut self) {
+        if !std::mem::replace(&mut self.is_pinged, true) {
+            self.frames.push(Lane::own(NOTICE), NOTICE, &Head::Ping { id: NOTICE }, Bytes::new());
         }
     }
 
@@ -91,6 +132,17 @@ impl<T> CallerEnd<T> {
         parcel.write(&mut self.frames, lane, id);
     }
 
+    /// Returns whether a notice of so many bytes may be sent. Nothing ends a notice that waits, so only few do.
+    pub fn takes_notice(&self, bytes: usize) -> bool {
+        self.frames.unsent() + bytes <= BATCH / 2
+    }
+
+    /// Sends a call that gets no answer.
+    pub fn notify(&mut self, now: Duration, parcel: Parcel) {
+        self.last_call = now;
+        parcel.write(&mut self.frames, Lane::own(NOTICE), NOTICE);
+    }
+
     /// Asks for an empty answer, which shows that the earlier calls of a lane have begun.
     pub fn flush(&mut self, now: Duration, lane: Lane, time_left: Duration, caller: T) {
         let (id, lane) =
@@ -99,14 +151,24 @@ impl<T> CallerEnd<T> {
     }
 
     fn begin(&mut self, now: Duration, lane: Option<Lane>, time_left: Duration, ended: Ended<T>) -> (u32, Lane) {
-        // 0 is the id of the link's own pings
-        self.last_id = self.last_id.checked_add(1).unwrap_or(1);
-        let (lane, deadline) = (lane.unwrap_or(Lane::own(self.last_id)), now + time_left);
-        self.pending.insert(self.last_id, Pending { ended, lane, deadline });
+        self.last_id = self.last_id.checked_add(1).unwrap_or(NOTICE + 1);
+        let (id, is_ordered, deadline) = (self.last_id, lane.is_some(), now + time_left);
+        let lane = lane.unwrap_or(Lane::own(id));
+        self.pending.push_back(Pending { id, ended, lane, is_ordered, deadline });
         (self.is_hot, self.last_call) = (now.saturating_sub(self.last_call) < HOT, now);
         self.silent_since.get_or_insert(now);
         self.next_sweep = Some(self.next_sweep.unwrap_or(now + SWEEP).min(deadline));
-        (self.last_id, lane)
+        (id, lane)
+    }
+
+    /// Takes the call with an id out of those under way. Ids rise from that of the oldest, and wrap around.
+    fn take(&mut self, id: u32) -> Option<Pending<T>> {
+        let oldest = self.pending.front()?.id;
+        if id == oldest {
+            return self.pending.pop_front();
+        }
+        let place = self.pending.binary_search_by_key(&id.wrapping_sub(oldest), |call| call.id.wrapping_sub(oldest));
+        self.pending.remove(place.ok()?)
     }
 
     /// Takes a batch, and passes on each answer that is complete.
@@ -122,33 +184,36 @@ impl<T> CallerEnd<T> {
         self.frames.receive(batch);
         while let Some(message) = self.frames.next_message()? {
             let (id, reply) = read_answer(&message)?;
-            if let Some(pending) = self.pending.remove(&id) {
+            if let Some(pending) = self.take(id) {
                 answer(pending.ended.caller, reply);
             }
         }
-        (self.silent_since, self.is_pinged) = ((!self.pending.is_empty()).then_some(now), false);
+        (self.silent_since, self.last_heard) = ((!self.pending.is_empty()).then_some(now), now);
+        (self.is_pinged, self.is_unproven) = (false, false);
         // a timer for nothing wakes the process, and one that moves with every call costs a busy link more
-        self.next_sweep = self.next_sweep.filter(|_| self.is_hot || !self.pending.is_empty());
+        if self.pending.is_empty() && !self.is_hot {
+            (self.next_sweep, self.pending) = (None, VecDeque::new());
+        }
         Ok(())
     }
 
     /// Ends the calls that are late or whose callers are gone, and returns them.
     pub fn sweep(&mut self, now: Duration, is_gone: impl Fn(&T) -> bool) -> Vec<Ended<T>> {
         let is_over = |pending: &Pending<T>| pending.deadline <= now || is_gone(&pending.ended.caller);
-        let over: Vec<u32> = self.pending.iter().filter(|(_, pending)| is_over(pending)).map(|(id, _)| *id).collect();
-        let mut ended = Vec::new();
-        for (id, pending) in over.into_iter().filter_map(|id| self.pending.remove_entry(&id)) {
-            if !self.frames.withdraw(pending.lane, id) {
-                self.frames.push(pending.lane, 0, &Head::Cancel { id }, Bytes::new());
+        let (over, under_way): (Vec<_>, Vec<_>) = self.pending.drain(..).partition(is_over);
+        self.pending = under_way.into();
+        for Pending { id, lane, .. } in &over {
+            if !self.frames.withdraw(*lane, *id) {
+                self.frames.push(*lane, NOTICE, &Head::Cancel { id: *id }, Bytes::new());
             }
-            ended.push(pending.ended);
         }
-        if self.silence(now) >= PING && !std::mem::replace(&mut self.is_pinged, true) {
-            self.frames.push(Lane::own(0), 0, &Head::Ping { id: 0 }, Bytes::new());
+        if self.silence(now) >= PING {
+            self.ping();
         }
-        let deadlines = self.pending.values().map(|pending| pending.deadline);
-        self.next_sweep = deadlines.chain(self.silent_since.map(|_| now + SWEEP)).min();
-        ended
+        let deadlines = self.pending.iter().map(|pending| pending.deadline);
+        let proof = self.silent_since.filter(|_| self.is_unproven).map(|since| since + self.proof_time);
+        self.next_sweep = deadlines.chain(proof).chain(self.silent_since.map(|_| now + SWEEP)).min();
+        over.into_iter().map(|pending| pending.ended).collect()
     }
 
     /// Returns when to call [`sweep`](Self::sweep) and to ask for the [`health`](Self::health) again.
@@ -159,6 +224,13 @@ impl<T> CallerEnd<T> {
     /// Returns what the link is good for, if it may be unused for as long as `idle`.
     pub fn health(&self, now: Duration, idle: Duration) -> Health {
         match self.silence(now) {
+            silence if self.is_unproven => {
+                if silence < self.proof_time {
+                    Health::Good
+                } else {
+                    Health::Over
+                }
+            }
             silence if self.pending.is_empty() && (silence >= DOUBT || now.saturating_sub(self.last_call) >= idle) => {
                 Health::Over
             }
@@ -172,13 +244,18 @@ impl<T> CallerEnd<T> {
         self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
 
+    /// Returns whether a call is under way that later ones must not overtake on another link.
+    pub fn has_ordered_calls(&self) -> bool {
+        self.pending.iter().any(|pending| pending.is_ordered)
+    }
+
     /// Returns when the last call was made, unless calls are under way.
     pub fn unused_since(&self) -> Option<Duration> {
-        self.pending.is_empty().then_some(self.last_call)
+        (self.pending.is_empty() && !self.is_unproven).then_some(self.last_call)
     }
 
     /// Ends all calls, because the connection has ended.
     pub fn end(&mut self) -> impl Iterator<Item = Ended<T>> + use<T> {
-        std::mem::take(&mut self.pending).into_values().map(|pending| pending.ended)
+        std::mem::take(&mut self.pending).into_iter().map(|pending| pending.ended)
     }
 }

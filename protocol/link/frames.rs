@@ -141,7 +141,8 @@ impl Frames {
     /// Returns what is ready to be sent, if anything is.
     pub fn next_batch(&mut self) -> Option<Bytes> {
         while self.ready.len() < FRAME && self.write_next() {}
-        (!self.ready.is_empty()).then(|| self.ready.split().freeze())
+        // a link at rest keeps no buffer
+        (!self.ready.is_empty()).then(|| std::mem::take(&mut self.ready).freeze())
     }
 
     /// Writes a frame of the next lane that can send one.
@@ -167,6 +168,7 @@ impl Frames {
         }
         if queue.is_empty() {
             self.lanes.remove(&lane);
+            crate::release_if_empty(&mut self.lanes);
         }
         true
     }
@@ -208,7 +210,8 @@ impl Frames {
 }
 
 fn write_frame(batch: &mut BytesMut, kind: u8, length: usize, content: impl bytes::Buf) {
-    batch.reserve(4 + length);
+    // a guess: the answers of a turn fit without growing
+    batch.reserve((4 + length).max(if batch.is_empty() { 500 } else { 0 }));
     batch.put_u32(u32::from(kind) << 24 | length as u32);
     batch.put(content);
 }

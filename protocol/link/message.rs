@@ -40,6 +40,28 @@ pub(super) enum Head<'a> {
         id: u32,
         is_error: bool,
     },
+    Follows(Succession),
+}
+
+/// The id of a call that gets no answer.
+pub const NOTICE: u32 = 0;
+
+/// The place of a link among those that one thread has opened to one node. A typed message that its sender has given up can still be in
+/// an earlier connection, and must not arrive after a later message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Succession {
+    /// The same for all of these links, and for no others.
+    pub caller: u64,
+    /// Higher for a later link.
+    pub number: u64,
+}
+
+impl Succession {
+    /// Reads a message if it states a succession.
+    pub fn read(message: &Received) -> Option<Succession> {
+        let Ok(Head::Follows(succession)) = postcard::from_bytes(&message.bytes) else { return None };
+        Some(succession)
+    }
 }
 
 /// A call whose arguments are bytes.
@@ -54,6 +76,12 @@ pub struct Parcel {
 }
 
 impl Parcel {
+    /// Returns a call whose arguments have been encoded as `body`.
+    pub fn of_values(call: &Call, body: Bytes) -> Parcel {
+        let head = Call::new(call.gid.clone(), call.service.clone(), call.method.clone(), Vec::new());
+        Parcel { call: head.within(call.context.clone()), body, is_packed: false }
+    }
+
     pub(super) fn write(self, frames: &mut Frames, lane: Lane, id: u32) {
         let Call { gid, service, method, context, .. } = &self.call;
         let trace = context.trace.map(|trace| trace.to_string());
@@ -76,7 +104,7 @@ impl Parcel {
 #[derive(Clone, Debug, PartialEq)]
 #[allow(clippy::large_enum_variant, reason = "nearly all requests are calls, and none is stored")]
 pub enum Request {
-    /// A call, or the error that answers it.
+    /// A call, or the error that answers it. Its id can be [`NOTICE`].
     Call(u32, Result<Parcel, CallError>),
     /// Nobody waits for the answer to the call with this id any more.
     Cancel(u32),
@@ -92,7 +120,7 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
     match postcard::take_from_bytes(bytes).map_err(|_| Malformed)? {
         (Head::Cancel { id }, _) => Ok(Request::Cancel(id)),
         (Head::Ping { id }, _) => Ok(Request::Ping(id)),
-        (Head::Answer { .. }, _) => Err(Malformed),
+        (Head::Answer { .. } | Head::Follows(_), _) => Err(Malformed),
         (
             Head::Call {
                 id,

@@ -1,18 +1,20 @@
 //! A *link*: one connection that carries the calls of a node on another, many at a time.
 //!
 //! ```text
-//! caller -> node   Call { id, names, context, is_packed }, arguments
+//! caller -> node   Follows { caller, number }        the first message: typed messages on earlier links of this caller are void
+//!                  Call { id, names, context, is_packed }, arguments
+//!                  Call { id: 0, … }                a *notice*, which gets no answer
 //!                  Cancel { id }                    nobody waits for the answer any more
 //!                  Ping { id }                      answered once the earlier calls of its lane have begun
 //! node -> caller   Answer { id, is_error }, answer
 //! ```
 //!
 //! The arguments are one [packed](crate::packed) message, or the body that the same call would have over HTTP. So is the answer.
-//! Gossip and membership are calls like any other, and one-way messages are calls that carry [`posts`].
+//! The pushes and offers of relays are notices. The other requests of gossip and membership are calls like any other, and one-way messages are calls that carry [`posts`].
 //!
 //! - `frames.rs` cuts messages into frames and joins frames into batches. It keeps the order within a *lane*, which is an actor.
 //! - `message.rs` has the heads of the messages.
-//! - `caller.rs` is the end that makes calls: their deadlines, and when the link is silent or unused.
+//! - `caller.rs` is the end that makes calls: their deadlines, and when the link is silent, unused or stale.
 //!
 //! Nothing here knows the socket, which carries whole batches in order: a WebSocket between processes, a queue in the simulator. The
 //! socket also authenticates. A link has one direction, so that the node that is called knows of each call who makes it.
@@ -27,8 +29,8 @@ mod tests;
 pub use self::{
     caller::{CallerEnd, Ended, Health},
     frames::{BATCH, Frames, Lane, Malformed, Received},
-    message::{Parcel, Request, read_request, write_answer},
+    message::{NOTICE, Parcel, Request, Succession, read_request, write_answer},
 };
 
-/// The version of the messages. It rises when one of them changes.
-pub const VERSION: u32 = 1;
+/// The version of the messages. It rises when one of them changes. A node of version 1 knows no `Follows`, and answers notices.
+pub const VERSION: u32 = 2;

@@ -18,6 +18,7 @@ use crate::{
     facts::{Compare, Compared},
     group::Member,
     identity::{Gid, Nid, NodeAddr},
+    link::Parcel,
     packed::Packed,
     rumor,
     value::{ConversionError, Object, Value},
@@ -212,6 +213,16 @@ impl Outgoing {
     /// Returns the request as a packed message, if it has that form.
     pub fn packed(&self) -> Option<Packed> {
         self.0.packed.get_or_init(|| self.0.request.pack().map(Box::new)).as_deref().cloned()
+    }
+
+    /// Returns the request as a packed call on a link of this [version](crate::link::VERSION), if it has that form there.
+    pub fn parcel(&self, _version: u32) -> Option<Parcel> {
+        let body = self.packed()?.into();
+        Some(Parcel {
+            call: Call::new(Gid::local(), "gossip", self.0.request.method().name(), Vec::new()),
+            body,
+            is_packed: true,
+        })
     }
 
     /// Returns the request for its receiver.

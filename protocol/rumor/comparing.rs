@@ -44,7 +44,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Stage::Entering(_) | Stage::Inside => {}
         }
         let is_recent = micros(turn.now).saturating_sub(self.pace.compared) < micros(self.tick_length() * STREAM_TICKS);
-        if stretch > 1 || !self.has_entered() || is_recent && self.is_streaming(turn.now) {
+        if stretch > 1 || !self.has_entered() || is_recent && (self.is_streaming(turn.now) || self.has_rounds()) {
             return;
         }
         // Usually one peer is drawn. A reference node cannot compare: it is sent what it may have missed, and another

@@ -49,6 +49,12 @@ pub struct GossipConfig {
     ///
     /// A request with its headers and two ids has several hundred bytes anyway, and a push saves the pull. Guessed.
     pub eager_bytes: usize,
+    /// The time between two rounds in which a relay pushes all its young, small rumors together. From 1 ms; default `None`: each rumor is
+    /// passed on by itself, at once.
+    ///
+    /// Rounds cost each node as many frames as the fan-out, however many rumors there are, and add half a round to each hop. They send
+    /// each payload a dozen times to each node, so they suit many small rumors on a slow network.
+    pub round: Option<Duration>,
     /// The most times that a rumor is passed on. From 1; default `None`, no limit.
     ///
     /// A rumor that has come this far is performed but not held, so that it is neither offered nor found by comparison.
@@ -66,7 +72,7 @@ pub struct GossipConfig {
     pub retained_age: Duration,
     /// The most peers to which each node sends a calm rumor, including the two neighbours. From 1; default 3.
     ///
-    /// Each further peer costs one request per node, usually over a new connection, as random peers rarely repeat.
+    /// Each further peer costs one request per node.
     /// Default: the fewest with which all nodes receive the rumor without a comparison if no request is lost.
     pub calm_fanout: usize,
     /// The least time between two turns in which a node spreads the calm rumors of others together. From 0; default 100
@@ -152,6 +158,7 @@ impl Default for GossipConfig {
             offers: 4,
             pushes: 1,
             eager_bytes: 1024,
+            round: None,
             hop_limit: None,
             retained_count: 4096,
             retained_bytes: 32 << 20,

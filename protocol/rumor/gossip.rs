@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use rand::RngExt;
 
 use super::{
-    BroadcastError, Context, Input, Load, Manner, Output, Timer, View,
+    BroadcastError, Context, Input, Load, Manner, Output, Timer, Token, View,
     config::GossipConfig,
     doubts::Doubts,
     former::Former,
@@ -54,6 +54,8 @@ pub struct Gossip<P, M> {
     pub(super) pace: Pace,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
+    /// When this node has last passed on a rumor of another, and how much it has passed on since it last asked for answers.
+    pub(super) unanswered: (Birth, u8),
     /// Whether the driver has as much to perform as it takes.
     pub(super) is_full: bool,
 }
@@ -104,6 +106,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             former: None,
             pace: Pace::default(),
             calm_due: Birth::MIN,
+            unanswered: (Birth::MIN, 0),
             is_full: false,
         }
     }
@@ -396,6 +399,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
         }
         self.work(turn);
+    }
+
+    /// Returns whether a request under way is a *notice*. The driver may report [`Answer::Noted`] for it as soon as a connection has taken
+    /// it that delivers it unless the peer ends.
+    pub fn is_notice(&self, token: Token) -> bool {
+        let mut sent = self.traffic.iter().flat_map(|traffic| traffic.sent.iter().rev());
+        sent.find(|(number, _)| *number == token.number).is_some_and(|(_, sent)| sent.is_notice)
     }
 
     /// Returns how much is held, remembered and under way.

@@ -27,6 +27,12 @@
 //! Without loss both take two requests and three latencies. With loss, the node that lacks the rumor notices, and knows
 //! the other nodes that offered it: it asks one at a time, and the next if one fails.
 //!
+//! *A relay needs few answers.* Most of its pushes and offers are [notices](Gossip::is_notice), which a connection may carry one way. It asks
+//! for answers after every few rumors that follow each other closely, and while it is busy, because only answers show that there is load.
+//!
+//! *Small rumors can share [rounds](GossipConfig::round).* A relay then pushes all that it has learned in its last few rounds to F peers
+//! that it draws afresh, as notices. A connection carries those for one peer in one frame, so the cost does not grow with the rate.
+//!
 //! *Under load, relays only offer, and several rumors at once.* A relay that has requests under way pushes nothing, and offers to its
 //! neighbours and [`GossipConfig::pushes`] random peers. What arrives until these have answered makes its next offer.
 //!
@@ -165,6 +171,7 @@ mod order;
 mod pace;
 mod receiving;
 mod resuming;
+mod rounds;
 mod seen;
 mod spreading;
 mod stage;
@@ -400,7 +407,7 @@ pub enum Timer {
     Tick,
     /// It is time to ask again for the history.
     Entry,
-    /// It is time to spread the rumors that wait: calm ones, or those of a stream.
+    /// It is time to spread the rumors that wait: calm ones, those of a stream, or those of a round.
     Calm,
 }
 

@@ -336,6 +336,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.wake(turn);
             }
             Sending::Verify(ids) => self.origin_answered(turn, &ids, None),
+            // the next rounds draw other peers
+            Sending::Push { .. } if sent.is_notice && self.has_rounds() => {}
             Sending::Push { id, .. } => self.replace(turn, sent.to, Arc::new([*id]), REPLACEMENTS),
             Sending::Offer { ids, replacements } => self.replace(turn, sent.to, ids, replacements),
         }

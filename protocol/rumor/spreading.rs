@@ -25,6 +25,10 @@ pub(super) const REPLACEMENTS: u8 = 1;
 /// two cores: 4 gives less than half the rate, and 32 no more.
 const STREAM_PERIOD: u32 = 16;
 
+/// How many small rumors a relay passes on as notices until it asks for answers, if they come within a quarter of a tick of each other. A
+/// larger one counts as several. A guess: few answers, and a burst is noticed early.
+const NOTICES: u8 = 8;
+
 /// The number of neighbours on the ring of all members.
 pub(super) const AROUND: usize = 2;
 
@@ -64,6 +68,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             traffic.wake_at(now, traffic.stream.start, turn.out);
         }
         self.spread_calm(turn);
+        self.spread_young(turn);
         if self.traffic.as_deref().is_some_and(Traffic::is_empty) && !self.is_streaming(turn.now) {
             self.traffic = None;
         }
@@ -193,12 +198,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         } else {
             AROUND + if eager || !may_push { self.config.pushes } else { self.config.offers }
         };
-        let around = if own { 0 } else { neighbours_among(count) };
+        let (around, first) = (if own { 0 } else { neighbours_among(count) }, self.number + 1);
+        if !calm && self.join_rounds(&id, size, turn.fanout) && !own {
+            return;
+        }
+        // calm rumors and streams are paced by their answers
+        let is_notice = !own && !calm && self.goes_unanswered(turn.now, size, is_busy);
         if !young && !eager {
             let (ids, from) = if calm { (Arc::from([id]), from) } else { self.gather(id, from) };
-            let first = self.number + 1;
             for peer in choose_around(turn.view, self.me, around, count, from, turn.chance) {
                 self.offer(turn, peer, &ids, REPLACEMENTS);
+            }
+            if is_notice {
+                self.mark_notices(turn, first);
             }
             if !calm {
                 let (offering, is_stream) = (first..self.number + 1, is_busy && size.wire > self.config.eager_bytes);
@@ -220,6 +232,25 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         if own {
             self.traffic_mut().settle(&id, turn.out);
+        } else if is_notice {
+            self.mark_notices(turn, first);
+        }
+    }
+
+    /// Counts a rumor that this node passes on, and returns whether it needs no answers.
+    fn goes_unanswered(&mut self, now: Duration, size: Size, is_busy: bool) -> bool {
+        let (now, (last, count)) = (micros(now), self.unanswered);
+        let count = if now.saturating_sub(last) < micros(self.config.tick / 4) { count } else { 0 };
+        let is_notice = !is_busy && count < NOTICES;
+        let weight = u8::try_from(size.wire / self.config.eager_bytes.max(1)).unwrap_or(u8::MAX).saturating_add(1);
+        self.unanswered = (now, if is_notice { count.saturating_add(weight) } else { 0 });
+        is_notice
+    }
+
+    /// Makes notices of the requests from this number on. Only an answer shows that a silent peer is back.
+    pub(super) fn mark_notices(&mut self, turn: &Turn<'_, P, M>, first: u64) {
+        for (_, sent) in self.traffic_mut().sent.iter_mut().rev().take_while(|(number, _)| *number >= first) {
+            sent.is_notice = !turn.view.is_silent(sent.to) && !turn.view.is_reference(sent.to);
         }
     }
 
@@ -298,7 +329,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn sending(&mut self, to: P, what: Sending<P>) -> Token {
         self.number += 1;
         let number = self.number;
-        self.traffic_mut().sent.push((number, Sent { to, what }));
+        self.traffic_mut().sent.push((number, Sent { to, what, is_notice: false }));
         Token { number }
     }
 }

@@ -24,6 +24,9 @@ pub(super) struct Traffic<P> {
     pub(super) queue: VecDeque<QueuedRumor<P>>,
     /// The calm rumors of others, which wait to be spread together.
     pub(super) calm: VecDeque<QueuedRumor<P>>,
+    /// The small rumors of the next round, each with the number of rounds that it has left, and when that round may begin.
+    pub(super) young: Vec<(Id<P>, u8)>,
+    pub(super) next_round: Birth,
     /// The memory that the messages in both queues take.
     pub(super) queue_bytes: usize,
     /// When the timer for the rumors that wait expires, if it is running.
@@ -67,6 +70,7 @@ pub(super) struct QueuedRumor<P> {
 pub(super) struct Sent<P> {
     pub(super) to: P,
     pub(super) what: Sending<P>,
+    pub(super) is_notice: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -93,6 +97,8 @@ impl<P> Default for Traffic<P> {
             doubts: None,
             queue: VecDeque::new(),
             calm: VecDeque::new(),
+            young: Vec::new(),
+            next_round: Birth::MIN,
             queue_bytes: 0,
             timer: None,
             calm_turn: None,
@@ -109,6 +115,7 @@ impl<P: Copy + Ord> Traffic<P> {
     pub(super) fn is_empty(&self) -> bool {
         self.wants.is_empty()
             && self.queued() == 0
+            && self.young.is_empty()
             && self.sent.is_empty()
             && self.own.is_empty()
             && self.doubts.as_deref().is_none_or(Doubts::is_empty)

@@ -1,13 +1,8 @@
 //! [`HttpTransport`]: carries calls over links (`link/`), or as plain requests (`requests.rs`).
 //!
-//! | what | goes |
-//! |---|---|
-//! | a typed message | over a link, which it opens and waits for, unless the peer takes none |
-//! | a call with values; a push, offer or pull of gossip | over a link if one is open; a second one within 20 s opens it |
-//! | a probe of a member that watches this node | the same, but the first one opens the link, and keeps it open |
-//! | any other request of membership and gossip | over a link if one is open |
-//!
-//! So a node at rest has links to the few members that watch it, and a tool that makes one call has none.
+//! A node opens a link with its first call on a peer, and keeps it. A tool does so with its first typed message, or with its second call
+//! within 20 s, so one that makes a single call has none. Plain requests remain for peers that take no link, and for calls that need no
+//! order while their link is silent.
 
 use std::{
     cell::{OnceCell, RefCell},
@@ -17,17 +12,18 @@ use std::{
     time::Duration,
 };
 
+use actix_web::web::Bytes;
 use chinwag_actors::{
-    link::{Links, MOST_LINKS},
+    link::{Carried, KEPT_LINKS, Links, MOST_LINKS, Manner},
     transport::{Replier, Transport, TransportFuture, Typed},
 };
 use chinwag_protocol::{
     auth::Keyring,
     call::{Call, CallContext, CallError, ErrorKind, Reply, reply_from_pair},
     host,
-    identity::{Gid, NodeAddr},
+    identity::NodeAddr,
     link::{Lane, Parcel},
-    peer::{self, Method, Outgoing},
+    peer::{self, Outgoing},
     value::Text,
     wire::Limits,
 };
@@ -41,13 +37,9 @@ use crate::{keys::Keys, tls::Tls};
 #[cfg(feature = "tls")]
 use crate::tls::{TlsError, TlsFiles};
 
-/// Within what time a second contact opens a link, and how many peers are remembered for that. Both are guesses.
+/// Within what time the second call of a tool opens a link, and how many peers are remembered for that. Both are guesses.
 const SOON_AGAIN: Duration = Duration::from_secs(20);
 const MOST_MET: usize = MOST_LINKS;
-
-/// How long an unused link stays open that its peer watches. Shorter than the server's [`KEEP_ALIVE`](super::state::KEEP_ALIVE), and
-/// several times as long as the time between two probes of a peer.
-const KEPT: Duration = Duration::from_secs(60);
 
 /// Carries calls over links between nodes, or as HTTP requests. It is made on the thread that uses it.
 ///
@@ -69,18 +61,10 @@ pub struct HttpTransport {
     links: Rc<OnceCell<Links<Requests>>>,
     /// When chinwag nodes without a link have last answered.
     met: Rc<RefCell<LruCache<(Text, u16), Instant>>>,
-    /// How long an unused link stays open that its peer watches.
+    /// How long an unused link stays open.
     kept_life: Duration,
     /// Whether the first call opens a link.
     pub(crate) is_eager: bool,
-}
-
-/// When a call opens a link.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Opens {
-    Never,
-    IfFrequent,
-    Watched,
 }
 
 impl HttpTransport {
@@ -96,7 +80,7 @@ impl HttpTransport {
     /// ```
     pub fn new(limits: Limits) -> HttpTransport {
         let (requests, met) = (Requests::new(limits), Rc::new(RefCell::new(LruCache::unbounded())));
-        HttpTransport { requests, links: Rc::default(), met, kept_life: KEPT, is_eager: false }
+        HttpTransport { requests, links: Rc::default(), met, kept_life: Duration::MAX, is_eager: false }
     }
 
     /// Changes how requests are made. The links of a clone stay with the clone.
@@ -124,6 +108,11 @@ impl HttpTransport {
     #[must_use]
     pub(crate) fn with_keys(self, keys: Option<Arc<Keys>>) -> HttpTransport {
         self.with(|requests| requests.signer = keys.map(|keys| Rc::new(Signer::new(keys))))
+    }
+
+    /// Opens a link with the first call on each peer, as nodes do.
+    pub(crate) fn of_node(self) -> HttpTransport {
+        HttpTransport { is_eager: true, ..self }
     }
 
     /// Shares the addresses of names with the other transports of a node.
@@ -176,7 +165,7 @@ impl HttpTransport {
         self.with(|requests| requests.life = life)
     }
 
-    /// Sets how long a link stays open after a [`call_kept`](Transport::call_kept). A server keeps it for 75 s. Default: 60 s.
+    /// Sets how long a link stays open after its last call. Default: until there are too many.
     ///
     /// ```
     /// use std::time::Duration;
@@ -211,60 +200,92 @@ impl HttpTransport {
     /// # });
     /// ```
     pub fn has_link_to(&self, to: &NodeAddr) -> bool {
-        self.links().usable(to).is_some()
+        self.links().is_usable(to)
     }
 
     fn links(&self) -> &Links<Requests> {
-        self.links.get_or_init(|| Links::new(self.requests.clone(), self.requests.bounds.limits.bytes))
+        self.links.get_or_init(|| {
+            // the connections that the node accepts may take three quarters of the files
+            let most = crate::files::most_open().map_or(KEPT_LINKS, |files| KEPT_LINKS.min(files / 8));
+            Links::new(self.requests.clone(), self.requests.bounds.limits.bytes, rand::random(), (most, self.kept_life))
+        })
     }
 
     /// Makes a call with values.
-    fn make(&self, to: &NodeAddr, call: Call, opens: Opens) -> TransportFuture<Reply> {
+    fn make(&self, to: &NodeAddr, call: Call, is_kept: bool) -> TransportFuture<Reply> {
         let deadline = Instant::now() + call.context.time_left;
         let (transport, to) = (self.clone(), to.clone());
         Box::pin(async move {
-            let (body, _held) = transport.requests.body(&to, &call)?;
-            let peer = (Text::from(to.ip()), to.port());
-            let is_frequent = || {
-                transport.is_eager || transport.met.borrow().peek(&peer).is_some_and(|met| met.elapsed() < SOON_AGAIN)
-            };
-            let identity = transport.links().usable(&to);
-            if opens == Opens::Watched && identity.is_some() {
-                transport.links().open(&to, Some(transport.kept_life));
-            } else if opens == Opens::IfFrequent && identity.is_none() && is_frequent() {
-                transport.links().open(&to, None);
-            }
-            if let Some(identity) = identity {
-                let (replier, answer) = Replier::new();
-                let mut head = Call::new(call.gid.clone(), call.service.clone(), call.method.clone(), Vec::new())
-                    .within(call.context.clone());
-                head.context.time_left = deadline.saturating_duration_since(Instant::now());
-                transport.links().call(&to, Parcel { call: head, body: body.clone(), is_packed: false }, replier);
-                match answer.await {
-                    Ok(answer) => {
-                        let (error, value) =
-                            transport.requests.read(&to, &call, answer.into(), identity.as_ref()).await?;
-                        return reply_from_pair(error, value);
-                    }
-                    Err(why) if needs_request(&why, call.is_repeatable()) => {}
-                    Err(why) => return Err(why),
+            let (links, (body, _held)) = (transport.links(), transport.requests.body(&to, &call)?);
+            if transport.is_eager || links.is_usable(&to) {
+                let write = |_| Ok(Parcel::of_values(&call, body.clone()));
+                let manner = if call.is_repeatable() { Manner::Repeatable } else { Manner::Once };
+                if let Carried::Answered(answer, peer) = links.carry(&to, (deadline, manner), write).await? {
+                    let (error, value) =
+                        transport.requests.read(&to, &call, answer.into(), peer.identity.as_ref()).await?;
+                    return reply_from_pair(error, value);
                 }
             }
             // in a box, because most calls do not need the memory
-            let (reply, is_chinwag) = Box::pin(transport.requests.call(&to, &call, &body, deadline)).await;
-            match opens {
-                Opens::Watched if is_chinwag => transport.links().open(&to, Some(transport.kept_life)),
-                Opens::IfFrequent if is_chinwag => {
-                    let mut met = transport.met.borrow_mut();
-                    met.put(peer, Instant::now());
-                    if met.len() > MOST_MET {
-                        met.pop_lru();
-                    }
-                }
-                _ => {}
-            }
-            reply
+            Box::pin(transport.request(&to, (&call, &body), deadline, is_kept)).await
         })
+    }
+
+    /// Makes a call as a plain request. A tool opens a link beside it, if the peer is watched or was called a moment ago.
+    async fn request(&self, to: &NodeAddr, (call, body): (&Call, &Bytes), deadline: Instant, is_kept: bool) -> Reply {
+        let (peer, may_open) = ((Text::from(to.ip()), to.port()), !self.is_eager && !call.is_protocol());
+        if may_open && self.met.borrow().peek(&peer).is_some_and(|met| met.elapsed() < SOON_AGAIN) {
+            self.links().open(to);
+        }
+        let (reply, is_chinwag) = self.requests.call(to, call, body, deadline).await;
+        if is_chinwag && is_kept {
+            self.links().open(to);
+        } else if is_chinwag && may_open {
+            let mut met = self.met.borrow_mut();
+            met.put(peer, Instant::now());
+            if met.len() > MOST_MET {
+                met.pop_lru();
+            }
+        } else if !is_chinwag && reply.is_ok() {
+            self.links().note_unsupported(to);
+        }
+        reply
+    }
+
+    /// Makes a request of gossip or membership. Returns `None` if it has left as a notice.
+    async fn tell(self, to: NodeAddr, request: Outgoing, (deadline, manner): (Instant, Manner)) -> Option<peer::Reply> {
+        let (method, links, mut held) = (request.request().method(), self.links(), None);
+        if self.is_eager || links.is_usable(&to) {
+            let write = |version| {
+                request.parcel(version).map_or_else(
+                    || {
+                        let call = request.call();
+                        let (body, charge) = self.requests.body(&to, &call)?;
+                        held = Some(charge);
+                        Ok(Parcel::of_values(&call, body))
+                    },
+                    Ok,
+                )
+            };
+            match links.carry(&to, (deadline, manner), write).await {
+                Ok(Carried::Sent) => return None,
+                Ok(Carried::Answered(answer, _)) if held.is_none() => {
+                    return Some(method.read_packed_reply(Ok(answer.into())));
+                }
+                Ok(Carried::Answered(answer, peer)) => {
+                    let pair = self.requests.read(&to, &request.call(), answer.into(), peer.identity.as_ref()).await;
+                    return Some(method.read_reply(pair.and_then(|(error, value)| reply_from_pair(error, value))));
+                }
+                Ok(Carried::NoLink) => drop(held),
+                Err(why) => return Some(Err(why)),
+            }
+        }
+        let plain = async {
+            let call = request.call().within(CallContext::new(deadline.saturating_duration_since(Instant::now())));
+            let (body, _held) = self.requests.body(&to, &call)?;
+            self.request(&to, (&call, &body), deadline, request.request().keeps_connection()).await
+        };
+        Some(method.read_reply(Box::pin(plain).await))
     }
 }
 
@@ -301,37 +322,20 @@ impl Transport for HttpTransport {
     }
 
     fn call(&self, to: &NodeAddr, call: Call) -> TransportFuture<Reply> {
-        let opens = if call.is_protocol() { Opens::Never } else { Opens::IfFrequent };
-        self.make(to, call, opens)
+        self.make(to, call, false)
     }
 
-    /// Makes a call, and keeps a link to the peer open for a minute.
     fn call_kept(&self, to: &NodeAddr, call: Call) -> TransportFuture<Reply> {
-        self.make(to, call, Opens::Watched)
+        self.make(to, call, true)
     }
 
     fn ask(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<peer::Reply> {
-        let method = request.request().method();
-        let opens = match method {
-            _ if request.request().keeps_connection() => Opens::Watched,
-            Method::Recv | Method::Offer | Method::Pull => Opens::IfFrequent,
-            _ => Opens::Never,
-        };
-        let (transport, to, deadline) = (self.clone(), to.clone(), Instant::now() + time_left);
-        Box::pin(async move {
-            if let Some(message) = transport.has_link_to(&to).then(|| request.packed()).flatten() {
-                let call =
-                    Call::new(Gid::local(), "gossip", method.name(), Vec::new()).within(CallContext::new(time_left));
-                let (replier, answer) = Replier::new();
-                transport.links().call(&to, Parcel { call, body: message.into(), is_packed: true }, replier);
-                match answer.await {
-                    Err(why) if needs_request(&why, true) => {}
-                    answer => return method.read_packed_reply(answer.map(Into::into)),
-                }
-            }
-            let context = CallContext::new(deadline.saturating_duration_since(Instant::now()));
-            method.read_reply(transport.make(&to, request.call().within(context), opens).await)
-        })
+        let asking = self.clone().tell(to.clone(), request, (Instant::now() + time_left, Manner::Repeatable));
+        Box::pin(asking.map(|reply| reply.unwrap_or_else(|| Err(CallError::other("a request has left as a notice")))))
+    }
+
+    fn notify(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<Option<peer::Reply>> {
+        Box::pin(self.clone().tell(to.clone(), request, (Instant::now() + time_left, Manner::Notice)))
     }
 
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
@@ -351,10 +355,4 @@ impl Transport for HttpTransport {
     fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
         self.links().flush(to, lane, replier);
     }
-}
-
-/// Whether a call that has failed on a link is made again as a request. Over HTTP, a node also says why it refuses a key.
-fn needs_request(why: &CallError, is_repeatable: bool) -> bool {
-    why.is_refused_as(&ErrorKind::Unauthorized)
-        || is_repeatable && why.kind == ErrorKind::Interrupted && !why.is_answer()
 }

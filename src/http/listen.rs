@@ -19,8 +19,10 @@ use super::{
     accepted::{Accepted, Links},
     identity::Identity,
     kept::{Connection, Report},
+    link::keep_alive,
     server::{self, Served},
     state::{HEAD_TIMEOUT, KEEP_ALIVE, ServerState},
+    upgrading::upgrade,
 };
 #[cfg(feature = "tls")]
 use crate::tls::Handshakes;
@@ -95,6 +97,8 @@ where
     T: AsyncRead + AsyncWrite + Unpin + 'static,
 {
     let address = listener.local_addr()?;
+    // The connections inherit this. Callers probe their links earlier, so this finds only those that are gone.
+    keep_alive((&listener).into(), KEEP_ALIVE)?;
     // At the limit on open files, nobody can connect, and the node can neither call others nor store its state. So the connections that it
     // keeps leave a quarter of the files. Another thread accepts new ones while the node is busy, and may take half of that quarter.
     let files = crate::files::most_open().unwrap_or(usize::MAX);
@@ -115,6 +119,8 @@ where
                 data.insert(Connection::new(&report, Some(accepted.link().clone()), identity, dialled));
             });
         let served = serve().map(Rc::new);
+        let upgraded = served.clone();
+        let http = http.upgrade(fn_service(move |asked| upgrade(asked, upgraded.clone())));
         let http = http.finish(server::service(served.clone()));
         // A node counts as stopped once this is dropped, and actix-http drops a connection's service before its socket.
         let held = Rc::new(served);

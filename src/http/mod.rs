@@ -31,6 +31,7 @@ mod slow;
 pub(crate) mod state;
 mod stated;
 pub(crate) mod streams;
+mod upgrading;
 
 use actix_web::http::header::{HeaderName, HeaderValue};
 use chinwag_protocol::call::{CallError, ErrorKind};

@@ -58,7 +58,7 @@ use super::{
     hosts::from_browser,
     identity::check_sender,
     kept::{Connection, keeper},
-    link::{self, CALLS},
+    link::{CALLS, Link},
     reading::{self, Asked, call_of, read},
     request::Head,
     response::{perform, refuse, respond},
@@ -98,7 +98,7 @@ pub(crate) fn service(
 }
 
 /// Answers one request.
-async fn serve(request: Request, served: Rc<Served>) -> Result<Sent, Infallible> {
+pub(super) async fn serve(request: Request, served: Rc<Served>) -> Result<Sent, Infallible> {
     let mut request = Cleared(request);
     let body = request.0.take_payload();
     if !Head::from(&request.0).is_call("") {
@@ -303,12 +303,12 @@ pub(super) async fn answer_other(
     }
     let path = request.path().strip_prefix(prefix).filter(|_| request.method() == Method::GET);
     if path == Some(CALLS) {
-        return match state.gate.check_signature(request, &stated, prefix) {
-            Ok(_) => link::open(request, body, node, &served.crossing, state, asking),
-            Err(refused) => refuse_unauthorized(refused, body, state).await,
+        return match open_link(request, &stated, prefix, served, asking) {
+            Ok((link, head)) => link.respond(head, body),
+            Err(NoCall::Refused(response)) => *response,
+            Err(NoCall::Unauthorized(refused)) => refuse_unauthorized(*refused, body, state).await,
         };
     }
-
     let admitted = match state.gate.check(request, &stated, prefix) {
         Ok(admitted) => admitted,
         Err(refused) => return refuse_unauthorized(refused, body, state).await,
@@ -328,6 +328,26 @@ pub(super) async fn answer_other(
         state.heartbeat,
         asking,
     )
+}
+
+fn open_link(
+    request: Head<'_>,
+    stated: &Stated<'_>,
+    prefix: &str,
+    Served { node, crossing, state, .. }: &Served,
+    asking: Option<Asking>,
+) -> Result<(Link, actix_http::Response<()>), NoCall> {
+    state.gate.check_signature(request, stated, prefix).map_err(|refused| NoCall::Unauthorized(Box::new(refused)))?;
+    Link::open(request, (node, crossing, state), asking).map_err(NoCall::Refused)
+}
+
+/// Returns the link that a request to the node's own server opens. If it opens none, [`serve`] answers it.
+pub(super) fn link_of(request: Head<'_>, served: &Served) -> Option<(Link, actix_http::Response<()>)> {
+    let (stated, is_link) = (Stated::of(request.headers()), request.method() == Method::GET && request.path() == CALLS);
+    if !is_link || refuse_at_once(request, &stated, &served.node, &served.state).is_some() {
+        return None;
+    }
+    open_link(request, &stated, "", served, request.connection().and_then(Connection::begin)).ok()
 }
 
 /// Refuses the method of a request, and names those that its path allows.

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_actors::{load::Fill, settings::Settings};
+use chinwag_actors::{link::Callers, load::Fill, settings::Settings};
 use chinwag_protocol::{
     call::{CallContext, MAX_DEADLINE},
     identity::Sid,
@@ -54,6 +54,8 @@ pub(crate) struct ServerState {
     pub heartbeat: Duration,
     /// The subscriptions of clients to topics.
     pub resumable: Resumable,
+    /// Who has links to the node.
+    pub callers: Callers,
     /// The number of ids that the node has given to requests.
     pub served: AtomicU64,
 }
@@ -74,6 +76,7 @@ impl ServerState {
             closed: AtomicBool::new(false),
             heartbeat: settings.membership.heartbeat,
             resumable: Resumable::default(),
+            callers: Callers::default(),
             served: AtomicU64::new(0),
         }
     }

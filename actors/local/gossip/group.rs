@@ -268,6 +268,10 @@ impl GroupGossip {
         self.flow.order.next_of(now, origin, &self.options.config, &mut self.machine)
     }
 
+    pub(super) fn is_notice(&self, token: rumor::Token) -> bool {
+        self.machine.is_notice(token)
+    }
+
     pub(super) fn knows(&self, id: &RumorId) -> bool {
         self.machine.knows(id)
     }

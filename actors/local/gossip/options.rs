@@ -7,6 +7,7 @@
 //! | `requestTimeout` | milliseconds after which an unanswered request counts as lost, at least 1 | 2,000 |
 //! | `hopLimit` | how many times a rumor is relayed, at least 1 | no limit |
 //! | `eagerBytes` | payloads up to this size are pushed where larger ones are offered | 1,024 |
+//! | `round` | milliseconds between two rounds in which a relay pushes all its young, small rumors together | no rounds |
 //! | `replay` | whether newcomers perform every rumor that is still retained, not only those sent after they entered | `false` |
 //! | `retainedCount`, `retainedAge` | how many rumors are retained for peers that lack them, and for how many milliseconds | as the node's settings say |
 
@@ -70,6 +71,7 @@ impl Options {
         if let Some(bytes) = number(group, "eagerBytes", 0.0, f64::from(u32::MAX))? {
             config.eager_bytes = bytes as usize;
         }
+        config.round = number(group, "round", 1.0, 60_000.0)?.map(|round| Duration::from_secs_f64(round / 1_000.0));
         if let Some(count) = number(group, "retainedCount", 1.0, 65_536.0)? {
             config.retained_count = count as usize;
         }

@@ -36,11 +36,18 @@ pub(crate) struct SentRequest {
 pub(crate) struct PendingRequest {
     /// Empty once the request has resolved.
     sent: Option<SentRequest>,
-    reply: LocalBoxFuture<'static, peer::Reply>,
+    reply: Awaited,
+}
+
+/// How a request ends.
+pub(crate) enum Awaited {
+    Reply(LocalBoxFuture<'static, peer::Reply>),
+    /// There is no reply if a link takes it.
+    Notice(LocalBoxFuture<'static, Option<peer::Reply>>),
 }
 
 impl PendingRequest {
-    pub(crate) fn new(sent: SentRequest, reply: LocalBoxFuture<'static, peer::Reply>) -> PendingRequest {
+    pub(crate) fn new(sent: SentRequest, reply: Awaited) -> PendingRequest {
         PendingRequest { sent: Some(sent), reply }
     }
 
@@ -51,10 +58,13 @@ impl PendingRequest {
 }
 
 impl Future for PendingRequest {
-    type Output = (SentRequest, peer::Reply);
+    type Output = (SentRequest, Option<peer::Reply>);
 
     fn poll(mut self: Pin<&mut Self>, task: &mut task::Context<'_>) -> Poll<Self::Output> {
-        let reply = task::ready!(self.reply.as_mut().poll(task));
+        let reply = task::ready!(match &mut self.reply {
+            Awaited::Reply(reply) => reply.as_mut().poll(task).map(Some),
+            Awaited::Notice(reply) => reply.as_mut().poll(task),
+        });
         // a request that has resolved is not polled again
         self.sent.take().map_or(Poll::Pending, |sent| Poll::Ready((sent, reply)))
     }

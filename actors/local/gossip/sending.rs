@@ -24,7 +24,7 @@ use super::{
     heard::{Hearing, Way},
     ordering::{asks_for_missing, denies},
     outcomes::PendingOutcome,
-    pending::{PendingRequest, SentRequest},
+    pending::{Awaited, PendingRequest, SentRequest},
     writer::Writer,
 };
 
@@ -67,9 +67,11 @@ impl Gossip {
                     let missing = asks_for_missing(&mut group.flow, to, &request);
                     let message = writer.message(gid, request, own_push.is_none());
                     let method = message.request().method();
+                    let timeout = group.request_timeout(method);
                     let reply = match address {
-                        Some(to) => self.state.ask(&to, message, group.request_timeout(method)),
-                        None => Box::pin(std::future::ready(Err(left_group()))),
+                        Some(to) if group.is_notice(token) => Awaited::Notice(self.state.notify(&to, message, timeout)),
+                        Some(to) => Awaited::Reply(self.state.ask(&to, message, timeout)),
+                        None => Awaited::Reply(Box::pin(std::future::ready(Err(left_group())))),
                     };
                     let (gid, instance) = (gid.clone(), group.instance);
                     let sent = SentRequest { gid, instance, token, to, method, own_push, missing };
@@ -110,13 +112,24 @@ impl Gossip {
         }
     }
 
-    /// Starts to poll the pending requests .
+    /// Starts to poll the pending requests.
     pub(super) fn start_polling(&self, context: &mut Context<Gossip>) {
         context.spawn(PollRequests);
     }
 
+    /// Handles a notice that a link has taken.
+    fn note_sent(&mut self, SentRequest { gid, instance, token, to, .. }: SentRequest, context: &mut Context<Gossip>) {
+        if self.shared.is_current(&gid, instance) {
+            // a deleted group needs no report
+            let _ = self.drive(&gid, context, |group, entry, state, out| {
+                group.input(entry, state, Input::Answer { token, from: to, answer: rumor::Answer::Noted }, out);
+                Ok(())
+            });
+        }
+    }
+
     /// Handles a request that a peer has answered, or that has failed.
-    fn complete(&mut self, (sent, reply): (SentRequest, peer::Reply), context: &mut Context<Gossip>) {
+    fn complete(&mut self, sent: SentRequest, reply: peer::Reply, context: &mut Context<Gossip>) {
         let SentRequest { gid, instance, token, to, method, own_push, missing } = sent;
         self.liveness.reply_received(to, &reply);
         if let Err(why) = &reply {
@@ -195,7 +208,8 @@ impl ActorFuture<Gossip> for PollRequests {
         loop {
             let completed = Pin::new(&mut *gossip.shared.requests.borrow_mut()).poll_next(task);
             match completed {
-                Poll::Ready(Some(completed)) => gossip.complete(completed, context),
+                Poll::Ready(Some((sent, Some(reply)))) => gossip.complete(sent, reply, context),
+                Poll::Ready(Some((sent, None))) => gossip.note_sent(sent, context),
                 Poll::Ready(None) | Poll::Pending => break,
             }
         }

@@ -1,38 +1,42 @@
 //! The socket of a link on the node that calls.
+//!
+//! This writes the opening request itself. awc would keep 16 kB of buffers for each link, and take longer to open one than a rumor needs to
+//! reach a hundred nodes over open ones.
 
 use std::{
-    pin::Pin,
+    future::poll_fn,
     rc::Rc,
     sync::Arc,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
-use actix_http::ws::{CloseCode, Frame, Message, ProtocolError};
+use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser, hash_key};
+use actix_tls::connect::{ConnectError, ConnectInfo, Connection};
 use actix_web::{
-    http::{
-        StatusCode, Uri,
-        header::{AUTHORIZATION, HOST, SEC_WEBSOCKET_PROTOCOL},
-    },
-    web::Bytes,
+    dev::Service,
+    http::Uri,
+    web::{Bytes, BytesMut},
 };
-use awc::error::WsClientError;
+use awc::error::SendRequestError;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use chinwag_actors::{
-    link::{Dialled, Network, Socket},
+    link::{Dialled, Network, Peer, Socket},
     transport::{Replier, TransportFuture, Typed},
 };
 use chinwag_protocol::{auth::Messages, call::ErrorKind, identity::NodeAddr};
-use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _};
 use tokio::time::Instant;
 
 use super::{
-    CALLS, NONCE, PROTOCOL,
-    messages::{Fragments, LONGEST, Read},
+    CALLS, NONCE, PROTOCOLS,
+    messages::Reader,
+    stream::{Source as _, Stream, keep_alive},
 };
 use crate::{
     http::{
-        THIS_VERSION, VERSION,
+        CURRENT_VERSION, VERSION,
         answers::PeerBounds,
-        connection::Exchange,
+        connection::Wire,
         identity::Identity,
         requests::{Requests, refused},
         slow::Charge,
@@ -40,15 +44,19 @@ use crate::{
     keys::Keys,
 };
 
-trait Frames: Stream<Item = Result<Frame, ProtocolError>> + Sink<Message, Error = ProtocolError> {}
-impl<T: Stream<Item = Result<Frame, ProtocolError>> + Sink<Message, Error = ProtocolError>> Frames for T {}
+/// After how long without a byte the system probes a link. A guess: less than the minute for which strict NATs keep a connection.
+const PROBE_AFTER: Duration = Duration::from_secs(45);
+
+/// The longest response to the opening request, in bytes and in headers. A guess: room for what proxies add.
+const LONGEST_HEAD: usize = 16 << 10;
+const MOST_HEADERS: usize = 64;
+
+type Opened = Dialled<WebSocket, Option<Identity>>;
 
 /// An open WebSocket to a peer.
 pub(in crate::http) struct WebSocket {
-    frames: Pin<Box<dyn Frames>>,
-    fragments: Fragments,
-    /// The bytes of the last ping that has no pong yet.
-    ping: Option<Bytes>,
+    stream: Stream<Box<dyn Wire>>,
+    reader: Reader,
     messages: Messages,
     opened: Instant,
     keys: Option<Arc<Keys>>,
@@ -62,40 +70,24 @@ impl Network for Requests {
     type Socket = WebSocket;
     type Identity = Option<Identity>;
 
-    fn dial(&self, to: &NodeAddr) -> TransportFuture<Dialled<WebSocket, Option<Identity>>> {
+    fn dial(&self, to: &NodeAddr) -> TransportFuture<Opened> {
         let (requests, to) = (self.clone(), to.clone());
         Box::pin(async move {
-            let authority = to.authority();
-            let Ok(url) = format!("http://{authority}{}{CALLS}", to.prefix()).parse::<Uri>() else {
+            let Ok(url) = format!("http://{}{}{CALLS}", to.authority(), to.prefix()).parse::<Uri>() else {
                 return Dialled::Refused;
             };
-            let mut request = (requests.client().ws(&url).protocols([PROTOCOL]).max_frame_size(LONGEST))
-                .set_header(HOST, authority.as_str())
-                .set_header(VERSION.clone(), THIS_VERSION.clone());
-            if let Some(stamp) = requests.signer.as_ref().and_then(|signer| signer.open(&url, to.prefix())) {
-                request = request.set_header(AUTHORIZATION, stamp);
+            let connected = match &requests.tls {
+                None => connect(&requests.resolver, url.clone()).await,
+                #[cfg(feature = "tls")]
+                Some(tls) => connect(&tls.over(requests.resolver.clone()), url.clone()).await,
+                #[cfg(not(feature = "tls"))]
+                Some(tls) => match *tls {},
+            };
+            match connected.map_err(|why| refused(&to, &SendRequestError::Connect(why.into()))) {
+                Ok(wire) => upgrade(requests, to, &url, wire).await,
+                Err(why) if why.kind == ErrorKind::Unreachable => Dialled::Failed(why),
+                Err(_) => Dialled::Refused,
             }
-            let exchange = Exchange::new(true);
-            let (response, frames) = match exchange.run(request.connect()).await {
-                Ok(opened) => opened,
-                Err(why) => return not_opened(&to, why),
-            };
-            let is_link = response.headers().get(SEC_WEBSOCKET_PROTOCOL).is_some_and(|protocol| protocol == PROTOCOL);
-            let nonce =
-                response.headers().get(&NONCE).and_then(|nonce| u128::from_str_radix(nonce.to_str().ok()?, 16).ok());
-            let Some(nonce) = nonce.filter(|_| is_link) else { return Dialled::Unsupported };
-            let socket = WebSocket {
-                frames: Box::pin(frames),
-                fragments: Fragments::default(),
-                ping: None,
-                messages: Messages::new(authority.as_bytes(), nonce.to_be_bytes()),
-                opened: Instant::now(),
-                keys: requests.signer.map(|signer| signer.keys().clone()),
-                peer: to,
-                bounds: requests.bounds,
-                charge: None,
-            };
-            Dialled::Open(socket, exchange.identity())
         })
     }
 
@@ -111,62 +103,114 @@ impl Network for Requests {
     }
 }
 
-fn not_opened(to: &NodeAddr, why: WsClientError) -> Dialled<WebSocket, Option<Identity>> {
-    log::debug!(target: "chinwag::http", peer:% = to, cause:% = why; "{to} takes no link: {why}");
-    match why {
-        WsClientError::SendRequest(why) => Some(refused(to, &why))
-            .filter(|why| why.kind == ErrorKind::Unreachable)
-            .map_or(Dialled::Refused, Dialled::Failed),
-        // a node that stops, a proxy without its node, and a key that the node lacks can be otherwise in a moment
-        WsClientError::InvalidResponseStatus(status)
-            if status.is_server_error() || status == StatusCode::UNAUTHORIZED =>
-        {
-            Dialled::Refused
-        }
-        _ => Dialled::Unsupported,
+async fn connect<W: Wire>(
+    connections: &impl Service<ConnectInfo<Uri>, Response = Connection<Uri, W>, Error = ConnectError>,
+    url: Uri,
+) -> Result<Box<dyn Wire>, ConnectError> {
+    let (wire, _) = connections.call(ConnectInfo::new(url)).await?.into_parts();
+    // a batch must not wait until the one before it is acknowledged
+    wire.tcp().set_nodelay(true).and_then(|()| keep_alive(wire.tcp().into(), PROBE_AFTER)).map_err(ConnectError::Io)?;
+    Ok(Box::new(wire))
+}
+
+/// Asks a peer to make a connection a link.
+async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire>) -> Opened {
+    let (identity, mut stream, host) = (wire.identity(), Stream::new(wire), to.authority());
+    let (key, [latest, first]) = (BASE64_STANDARD.encode(rand::random::<[u8; 16]>()), PROTOCOLS.map(|(name, _)| name));
+    let mut request = format!(
+        "GET {} HTTP/1.1\r\nhost: {host}\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
+         sec-websocket-key: {key}\r\nsec-websocket-protocol: {latest}, {first}\r\n{VERSION}: {CURRENT_VERSION}\r\n",
+        url.path()
+    )
+    .into_bytes();
+    if let Some(stamp) = requests.signer.as_ref().and_then(|signer| signer.open(url, to.prefix())) {
+        request.extend([b"authorization: ", stamp.as_bytes(), b"\r\n"].concat());
     }
+    request.extend(b"\r\n");
+    stream.start(request.into());
+    let (mut arrived, is_sent) = (BytesMut::new(), poll_fn(|task| stream.poll_send(task)).await.is_ok());
+    let (length, version, nonce) = loop {
+        if !is_sent || arrived.len() > LONGEST_HEAD || !poll_fn(|task| stream.poll_fill(task, &mut arrived)).await {
+            return Dialled::Refused;
+        }
+        match read_response(&arrived, &key) {
+            Ok(Some(accepted)) => break accepted,
+            Ok(None) => {}
+            Err(status) => {
+                log::debug!(target: "chinwag::http", peer:% = to; "{to} takes no link: it answers with the status {status}");
+                // a node that stops, a proxy without its node, and a key that the node lacks can be otherwise in a moment
+                return if matches!(status, 0 | 401 | 500 | 502..) { Dialled::Refused } else { Dialled::Unsupported };
+            }
+        }
+    };
+    let socket = WebSocket {
+        stream,
+        reader: Reader::new(false, &arrived[length..]),
+        messages: Messages::new(host.as_bytes(), nonce.to_be_bytes()),
+        opened: Instant::now(),
+        keys: requests.signer.map(|signer| signer.keys().clone()),
+        peer: to,
+        bounds: requests.bounds,
+        charge: None,
+    };
+    Dialled::Open(socket, Peer { identity, version })
+}
+
+/// Returns the length of the response that opens a link, with the link's version and nonce, or `None` if more has to arrive. The error is
+/// the status of any other response, or 0 for bytes that are none.
+fn read_response(bytes: &[u8], key: &str) -> Result<Option<(usize, u32, u128)>, u16> {
+    let mut headers = [httparse::EMPTY_HEADER; MOST_HEADERS];
+    let mut response = httparse::Response::new(&mut headers);
+    let httparse::Status::Complete(length) = response.parse(bytes).map_err(|_| 0_u16)? else { return Ok(None) };
+    let header = |name: &str| {
+        let found = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+        str::from_utf8(found.value).ok()
+    };
+    let accepted = || {
+        let is_accepted =
+            response.code == Some(101) && header("sec-websocket-accept")?.as_bytes() == hash_key(key.as_bytes());
+        let (_, version) = PROTOCOLS.into_iter().find(|(name, _)| header("sec-websocket-protocol") == Some(name))?;
+        is_accepted.then_some((length, version, u128::from_str_radix(header(NONCE.as_str())?, 16).ok()?))
+    };
+    accepted().map(Some).ok_or(response.code.unwrap_or(0))
 }
 
 impl WebSocket {
     /// Sends a frame that ends the link, if the connection takes it now.
-    fn end(&mut self, task: &mut Context<'_>, close: Message) {
-        if self.frames.start_send_unpin(close).is_ok() {
-            let _ = self.frames.poll_flush_unpin(task);
+    fn end(&mut self, task: &mut Context<'_>, reason: Option<CloseReason>) {
+        if let Poll::Ready(Ok(())) = self.stream.poll_send(task) {
+            let mut frame = BytesMut::new();
+            Parser::write_close(&mut frame, reason, true);
+            self.stream.start(frame.freeze());
+            let _ = self.stream.poll_send(task);
         }
     }
 }
 
 impl Socket for WebSocket {
     fn poll_receive(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
-        let reason = loop {
-            let Some(Ok(frame)) = ready!(self.frames.poll_next_unpin(task)) else { return Poll::Ready(None) };
-            match self.fragments.read(frame) {
-                Read::Message(batch) => return Poll::Ready(Some(batch)),
-                Read::Ping(bytes) => self.ping = Some(bytes),
-                Read::Close(reason) => break reason,
-                Read::Wrong(code) => break Some(code.into()),
-                Read::Nothing => {}
-            }
-        };
-        self.end(task, Message::Close(reason));
-        Poll::Ready(None)
+        let message = ready!(self.reader.poll_message(&mut self.stream, task));
+        Poll::Ready(message.map_err(|end| self.end(task, end.reason())).ok())
     }
 
     fn send(&mut self, task: &mut Context<'_>, next: &mut dyn FnMut() -> Option<Bytes>) -> bool {
         loop {
-            match self.frames.poll_flush_unpin(task) {
+            match self.stream.poll_send(task) {
                 Poll::Ready(Ok(())) => {}
-                flushed => return flushed.is_pending(),
+                sent => return sent.is_pending(),
             }
-            let message = self.ping.take().map(Message::Pong).or_else(|| {
-                let (batch, ring) = (next()?, self.keys.as_ref().map(|keys| keys.cluster()));
+            let mut frame = BytesMut::new();
+            if let Some(ping) = self.reader.ping.take() {
+                Parser::write_message(&mut frame, ping, OpCode::Pong, true, true);
+            } else if let Some(batch) = next() {
+                let ring = self.keys.as_ref().map(|keys| keys.cluster());
                 let key = ring.as_ref().and_then(|ring| ring.signing());
-                Some(Message::Binary(self.messages.sign(key, self.opened.elapsed(), &batch).into()))
-            });
-            let Some(message) = message else { return true };
-            if self.frames.start_send_unpin(message).is_err() {
-                return false;
+                let message = self.messages.sign(key, key.map_or(Duration::ZERO, |_| self.opened.elapsed()), &batch);
+                Parser::write_message(&mut frame, message, OpCode::Binary, true, true);
+            } else {
+                return true;
             }
+            self.stream.start(frame.freeze());
         }
     }
 
@@ -180,6 +224,6 @@ impl Socket for WebSocket {
     }
 
     fn close(&mut self, task: &mut Context<'_>) {
-        self.end(task, Message::Close(Some(CloseCode::Normal.into())));
+        self.end(task, Some(CloseCode::Normal.into()));
     }
 }

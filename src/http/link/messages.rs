@@ -1,48 +1,88 @@
 //! Reads the frames of a WebSocket as messages. A proxy may cut a message into fragments, and put control frames between them.
 
-use actix_http::ws::{CloseCode, CloseReason, Frame, Item};
+use std::task::{Context, Poll, ready};
+
+use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser};
 use actix_web::web::{Bytes, BytesMut};
 use chinwag_protocol::link::BATCH;
+
+use super::stream::Source;
 
 /// The longest message: a batch and its signature.
 pub(super) const LONGEST: usize = BATCH + 64;
 
-/// What a frame means.
-pub(super) enum Read {
-    Message(Bytes),
-    /// The peer waits for a pong with these bytes.
-    Ping(Bytes),
-    /// The peer has closed the link on purpose, and waits for a frame with this reason.
-    Close(Option<CloseReason>),
-    /// The frame has no place on a link, which closes with this code.
-    Wrong(CloseCode),
-    Nothing,
+/// The longest head of a frame.
+const HEAD: usize = 14;
+
+/// Reads the messages of one end of a WebSocket.
+pub(super) struct Reader {
+    is_server: bool,
+    /// What has arrived of the next frames.
+    pub arrived: BytesMut,
+    /// The fragments of a message so far.
+    fragments: Option<BytesMut>,
+    /// The bytes of the last ping that has no pong yet.
+    pub ping: Option<Bytes>,
 }
 
-/// The fragments of a message so far.
-#[derive(Default)]
-pub(super) struct Fragments(Option<BytesMut>);
+/// Why a WebSocket has no further message.
+pub(super) enum End {
+    /// The peer has closed it on purpose, and waits for a frame with this reason.
+    Closed(Option<CloseReason>),
+    /// The connection has ended, or a frame has no place on a link. It closes with this code.
+    Wrong(CloseCode),
+}
 
-impl Fragments {
-    pub(super) fn read(&mut self, frame: Frame) -> Read {
-        let (fragment, is_last) = match (frame, self.0.is_some()) {
-            (Frame::Binary(message), false) => return Read::Message(message),
-            (Frame::Ping(bytes), _) => return Read::Ping(bytes),
-            (Frame::Pong(_), _) => return Read::Nothing,
-            (Frame::Close(reason), _) => return Read::Close(reason.map(|reason| reason.code.into())),
-            (Frame::Text(_) | Frame::Continuation(Item::FirstText(_)), _) => {
-                return Read::Wrong(CloseCode::Unsupported);
-            }
-            (Frame::Continuation(Item::FirstBinary(fragment)), false)
-            | (Frame::Continuation(Item::Continue(fragment)), true) => (fragment, false),
-            (Frame::Continuation(Item::Last(fragment)), true) => (fragment, true),
-            (Frame::Binary(_) | Frame::Continuation(_), _) => return Read::Wrong(CloseCode::Protocol),
-        };
-        let message = self.0.get_or_insert_default();
-        if message.len() + fragment.len() > LONGEST {
-            return Read::Wrong(CloseCode::Size);
+impl End {
+    pub(super) fn reason(self) -> Option<CloseReason> {
+        match self {
+            End::Closed(reason) => reason,
+            End::Wrong(code) => Some(code.into()),
         }
-        message.extend_from_slice(&fragment);
-        self.0.take_if(|_| is_last).map_or(Read::Nothing, |message| Read::Message(message.freeze()))
+    }
+}
+
+impl Reader {
+    /// Begins with what has arrived behind the request or the response that opened the WebSocket.
+    pub(super) fn new(is_server: bool, arrived: &[u8]) -> Reader {
+        Reader { is_server, arrived: arrived.into(), fragments: None, ping: None }
+    }
+
+    pub(super) fn poll_message(
+        &mut self,
+        source: &mut impl Source,
+        task: &mut Context<'_>,
+    ) -> Poll<Result<Bytes, End>> {
+        let wrong = |code| Poll::Ready(Err(End::Wrong(code)));
+        loop {
+            let (is_last, kind, bytes) = match Parser::parse(&mut self.arrived, self.is_server, LONGEST) {
+                Ok(Some((is_last, kind, bytes))) => (is_last, kind, bytes.unwrap_or_default()),
+                // the parser waits for the whole frame before it looks at its length
+                Ok(None) if self.arrived.len() > HEAD + LONGEST => return wrong(CloseCode::Size),
+                Ok(None) if ready!(source.poll_fill(task, &mut self.arrived)) => continue,
+                Ok(None) | Err(_) => return wrong(CloseCode::Protocol),
+            };
+            match (kind, &mut self.fragments) {
+                (OpCode::Binary, None) if is_last => return Poll::Ready(Ok(bytes.freeze())),
+                (OpCode::Binary, None) => self.fragments = Some(bytes),
+                (OpCode::Continue, Some(message)) if message.len() + bytes.len() > LONGEST => {
+                    return wrong(CloseCode::Size);
+                }
+                (OpCode::Continue, Some(message)) => {
+                    message.extend_from_slice(&bytes);
+                    if let Some(message) = self.fragments.take_if(|_| is_last) {
+                        return Poll::Ready(Ok(message.freeze()));
+                    }
+                }
+                (OpCode::Ping, _) if is_last => self.ping = Some(bytes.freeze()),
+                (OpCode::Pong, _) if is_last => {}
+                (OpCode::Close, _) if is_last => {
+                    let Ok(reason) = Parser::try_parse_close_payload(&bytes) else { return wrong(CloseCode::Protocol) };
+                    return Poll::Ready(Err(End::Closed(reason.map(|reason| reason.code.into()))));
+                }
+                (OpCode::Text, _) => return wrong(CloseCode::Unsupported),
+                _ => return wrong(CloseCode::Protocol),
+            }
+        }
     }
 }

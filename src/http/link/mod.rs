@@ -1,7 +1,7 @@
 //! The sockets of [links](chinwag_protocol::link): WebSockets (RFC 6455) on the node's one port.
 //!
 //! ```text
-//! GET /local/comm/calls     Upgrade: websocket, Sec-WebSocket-Protocol: chinwag-link-1
+//! GET /local/comm/calls     Upgrade: websocket, Sec-WebSocket-Protocol: chinwag-link-2, chinwag-link-1
 //!                       ->  101, chinwag-nonce: NONCE
 //! from then on              one binary message for each batch
 //! ```
@@ -12,21 +12,23 @@
 //! ([`Messages`](chinwag_protocol::auth::Messages)). Who repeats a recorded opening request gets a link, and cannot make a call on it,
 //! because the nonce is another one.
 
+mod caller;
 mod client;
 mod idle;
 mod messages;
 mod server;
+mod stream;
 
 use actix_web::http::header::HeaderName;
 
-pub(super) use self::server::open;
+pub(super) use self::{server::Link, stream::keep_alive};
 
 /// The path that is upgraded to a link.
 pub(super) const CALLS: &str = "/local/comm/calls";
 
-/// The name of the messages, with their [version](chinwag_protocol::link::VERSION).
-const PROTOCOL: &str = "chinwag-link-1";
-const _: () = assert!(chinwag_protocol::link::VERSION == 1, "the protocol is named after the version of its messages");
+/// The names of the messages with their [versions](chinwag_protocol::link::VERSION), the latest first.
+const PROTOCOLS: [(&str, u32); 2] = [("chinwag-link-2", 2), ("chinwag-link-1", 1)];
+const _: () = assert!(chinwag_protocol::link::VERSION == PROTOCOLS[0].1, "the latest version has a name");
 
 /// The nonce of the link, which the signatures of its batches cover.
 static NONCE: HeaderName = HeaderName::from_static("chinwag-nonce");

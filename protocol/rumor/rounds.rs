@@ -1,0 +1,57 @@
+//! Pushing small rumors together, in [rounds](super::GossipConfig::round).
+
+use super::{
+    choice::choose,
+    gossip::Gossip,
+    message::{Content, Id, Size},
+    micros,
+    turn::Turn,
+};
+use crate::peer_id::PeerId;
+
+/// In how many rounds a node pushes each rumor. Simulated with 25 nodes, 100 ms of latency and a fan-out of 4: with 2, some rumors wait for
+/// a comparison, and 4 are no faster than 3.
+const ROUNDS: u8 = 3;
+
+impl<P: PeerId, M: Content> Gossip<P, M> {
+    /// Adds a rumor to the next rounds, if the group has rounds and they have room for it. Returns whether it has.
+    pub(super) fn join_rounds(&mut self, id: &Id<P>, size: Size, fanout: usize) -> bool {
+        if self.config.round.is_none() || size.wire > self.config.eager_bytes {
+            return false;
+        }
+        let most = self.config.requests / 2 / fanout.max(1);
+        let young = &mut self.traffic_mut().young;
+        (young.len() < most).then(|| young.push((id.clone(), ROUNDS))).is_some()
+    }
+
+    /// Pushes all young rumors to the same peers, if a round is due.
+    pub(super) fn spread_young(&mut self, turn: &mut Turn<'_, P, M>) {
+        let Some(traffic) = self.traffic.as_deref_mut().filter(|traffic| !traffic.young.is_empty()) else { return };
+        let (now, fanout) = (micros(turn.now), turn.fanout.max(1));
+        if now >= traffic.next_round {
+            traffic.next_round = now + micros(self.config.round.unwrap_or(self.config.tick));
+            // comparisons make up for a round that finds no room
+            let has_room = traffic.sent.len() + traffic.young.len() * fanout <= self.config.requests;
+            let (mut young, first) = (std::mem::take(&mut traffic.young), self.number + 1);
+            for peer in choose(turn.view, self.me, fanout, None, turn.chance) {
+                if has_room && !turn.view.is_silent(peer) {
+                    young.iter().for_each(|(id, _)| self.push(turn, peer, id, false));
+                }
+            }
+            self.mark_notices(turn, first);
+            young.retain_mut(|(_, rounds)| {
+                *rounds -= 1;
+                *rounds > 0
+            });
+            self.traffic_mut().young = young;
+        }
+        let traffic = self.traffic_mut();
+        if !traffic.young.is_empty() {
+            traffic.wake_at(now, traffic.next_round, turn.out);
+        }
+    }
+
+    pub(super) fn has_rounds(&self) -> bool {
+        self.traffic.as_deref().is_some_and(|traffic| !traffic.young.is_empty())
+    }
+}
