@@ -29,6 +29,6 @@ pub(super) async fn acknowledge(doors: Arc<Doors>, request: Bytes) -> Reply {
     let told =
         facts.wait_for(|known| known.members.get(&member).is_none_or(|facts| facts.entries.contains_key(DRAINING)));
     let node = told.await.ok().and_then(|known| Some(known.members.get(&member)?.node.clone()));
-    join_all(node.iter().flat_map(|node| doors.outboxes.marks_of(node))).await;
+    join_all(node.iter().flat_map(|node| doors.outboxes.arrivals_at(node))).await;
     value(Value::Null)
 }

@@ -152,11 +152,11 @@ pub fn start(environment: Environment) -> NodeHandle {
         pipeline: OnceLock::new(),
         comm: Arc::new(comm.clone()),
 
-        comm_here: environment.transports.map(|transports| -> Box<dyn Threads> {
-            Box::new(CommHere { node: thread::current().id(), transports, lanes: (&state.settings).into() })
-        }),
-        egress: OnceLock::new(),
-        outboxes: Outboxes::default(),
+        comm_here: environment
+            .transports
+            .map(|transports| -> Box<dyn Threads> { Box::new(CommHere { node: thread::current().id(), transports }) }),
+        transport: ThreadBound::new(state.transport.clone()),
+        outboxes: Outboxes::new((&state.settings).into()),
         started: state.started,
         groups: Arc::new(groups.clone()),
         gossip: Arc::new(gossip.clone()),
@@ -192,8 +192,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         Box::new(move |name| scripts.take_lost(name)),
     ));
     let inbox = Rc::new(Inbox::new(pipeline.clone()));
-    let lanes = Rc::new(Lanes::new(state.transport.clone(), (&state.settings).into(), caller.clone()));
-    doors.egress.get_or_init(|| ThreadBound::new(lanes.clone()));
+    let lanes = Rc::new(Lanes::new(state.transport.clone(), caller.clone()));
     let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
     state.scripts.attach(Rc::new(functions.clone()));
     let sources = LoadSources {

@@ -9,8 +9,10 @@ use chinwag_protocol::{
     packed::{Packed, read_result},
     value::Value,
 };
-use futures_util::{StreamExt as _, future::join_all, stream};
-use tokio::{sync::oneshot, time::timeout};
+use futures_util::{
+    FutureExt as _, StreamExt as _,
+    stream::{self, FuturesUnordered},
+};
 
 use super::{
     address::{RemoteRecipient, reading},
@@ -23,7 +25,6 @@ use crate::{
         arguments::MAX_CONCURRENT_CALLS,
         choice::{Offerer, Offering, without_membership},
         fan_out::{call_all_members, or_else_directly},
-        typed::under_way,
     },
 };
 
@@ -101,14 +102,16 @@ impl<M: RemoteMessage> AllMembers<M> {
         let (gid, doors, end) = (actor.gid()?, actor.caller.doors(), actor.caller.time_limit().instant());
         let addresses: BTreeMap<&Sid, _> =
             offering.members.iter().map(|member| (&member.provider.sid, &member.address)).collect();
-        // The relays must not overtake what is under way to a member, unless that is silent. This thread may have no timers.
-        let marks = join_all(addresses.values().flat_map(|address| under_way(doors, &address.to.target)));
-        let (patience, (tell, told)) = (doors.clock.to_real(doors.clock.until(end) / 4), oneshot::channel::<()>());
-        doors.post(Box::pin(async move { drop((timeout(patience, marks).await, tell)) }))?;
-        let _ = told.await;
-
+        // a relay could overtake what is under way to a member, so such a member is called directly
+        let (busy, idle): (Vec<_>, Vec<_>) =
+            addresses.iter().partition(|(_, to)| doors.outboxes.is_busy(&to.to.target.key));
+        let send = |(sid, to): (&&Sid, &&RemoteRecipient<M>)| {
+            let sid = Sid::clone(sid);
+            to.send_packed(message.clone()).map(move |result| (sid, result))
+        };
+        let behind: FuturesUnordered<_> = busy.into_iter().map(send).collect();
         let caller = actor.caller.with_deadline(doors.clock.until(end));
-        let members = Arc::new(caller.members(gid).await?.among(addresses.keys().copied()));
+        let members = Arc::new(caller.members(gid).await?.among(idle.into_iter().map(|(sid, _)| *sid)));
         let arguments =
             [gid.as_str(), &actor.name, &actor.method].map(Value::from).into_iter().chain([message.to_text()]);
         let replies =
@@ -120,7 +123,7 @@ impl<M: RemoteMessage> AllMembers<M> {
             |member: Member| self.0.on(&member.node).with_deadline(doors.clock.until(end)).send_packed(message.clone());
         let lacks = |why: &CallError| why.is_refused_as(&ErrorKind::UnknownMethod);
         let (mut replies, mut results) =
-            (or_else_directly(replies, &members, lacks, read, directly), GroupReply::default());
+            (stream::select(behind, or_else_directly(replies, &members, lacks, read, directly)), GroupReply::default());
         while let Some((sid, result)) = replies.next().await {
             let to = addresses.get(&sid).map(|address| &address.to);
             results.insert(sid, result.map_err(|why| to.into_iter().fold(why, |why, to| to.explain(why))));

@@ -16,6 +16,8 @@ use chinwag_protocol::{
 use serde::Serialize;
 use tokio::{sync::watch, task::unconstrained, time::timeout_at};
 
+use futures_util::future::Shared as SharedFuture;
+
 use super::{
     address::RemoteRecipient,
     receiver::{Named, RemoteMessage},
@@ -31,7 +33,7 @@ use crate::{
         choice::Offering,
     },
     request::options,
-    wiring::{caller::Caller, messages::Broadcast, outboxes::Mark},
+    wiring::{caller::Caller, messages::Broadcast},
 };
 
 /// An actor that members of a group offer, as one address for messages of the type `M`. Returned by [`Group::actor`].
@@ -83,7 +85,7 @@ pub(super) struct Shared<M: RemoteMessage> {
     /// Held until a rumor is in its outbox, so that none overtakes one that waits for the members to be read.
     turn: tokio::sync::Mutex<()>,
     /// Passes once the last one-way message has its member, if it had to wait for the members to be read.
-    pub(super) undecided: Mutex<Option<Mark>>,
+    pub(super) undecided: Mutex<Option<Undecided>>,
 }
 
 /// The members that offer the actor, and how to notice that there may be others.
@@ -350,3 +352,6 @@ impl Group {
         }))
     }
 }
+
+/// Ends once a one-way message has been given to a member.
+pub(super) type Undecided = SharedFuture<tokio::sync::oneshot::Receiver<()>>;

@@ -10,7 +10,12 @@ use chinwag_protocol::{
 use futures_util::FutureExt as _;
 use serde::Serialize;
 
-use super::{address::RemoteRecipient, bridge::bridge, group::GroupActor, receiver::RemoteMessage};
+use super::{
+    address::RemoteRecipient,
+    bridge::bridge,
+    group::{GroupActor, Undecided},
+    receiver::RemoteMessage,
+};
 use crate::{
     cluster::providers::Provider,
     outbound::{
@@ -19,7 +24,6 @@ use crate::{
     },
     settings::defaults::TASK_BYTES,
     telemetry::reports::MessageKind,
-    wiring::outboxes::{Mark, mark},
 };
 
 /// One member for each message. Returned by [`GroupActor::any`] and [`GroupActor::by_key`].
@@ -144,7 +148,7 @@ impl<M: RemoteMessage> OneMember<M> {
         mut send: impl FnMut(&Offerer<RemoteRecipient<M>>, Option<Duration>) -> Option<F>,
     ) -> Result<M::Result, CallError> {
         if let Some(earlier) = self.earlier() {
-            earlier.await;
+            let _ = earlier.await;
         }
         let OneMember { actor: GroupActor(actor), choice, deadline } = self;
         let hurried = deadline.map(|deadline| actor.caller.with_deadline(deadline));
@@ -167,10 +171,10 @@ impl<M: RemoteMessage> OneMember<M> {
         let permit = reserve(doors, Client::NODE, TASK_BYTES + size_of::<M>())?;
         let (pass, passing) = tokio::sync::oneshot::channel::<()>();
         let (earlier, actor) =
-            (actor.undecided.lock().unwrap_or_else(PoisonError::into_inner).replace(mark(passing)), actor.clone());
+            (actor.undecided.lock().unwrap_or_else(PoisonError::into_inner).replace(passing.shared()), actor.clone());
         doors.post(Box::pin(async move {
             if let Some(earlier) = earlier {
-                earlier.await;
+                let _ = earlier.await;
             }
             let (offering, doors) = (actor.offering().await, actor.caller.doors());
             if let Err(why) = offering.and_then(|offering| offering.one(doors, choice)?.address.do_send(message)) {
@@ -192,7 +196,7 @@ impl<M: RemoteMessage> OneMember<M> {
         let (earlier, OneMember { actor: GroupActor(actor), choice, .. }) = (self.earlier(), self.clone());
         async move {
             if let Some(earlier) = earlier {
-                earlier.await;
+                let _ = earlier.await;
             }
             let telling = actor.offering().await?.one(actor.caller.doors(), choice?)?.address.tell(message);
             telling.await
@@ -210,7 +214,7 @@ impl<M: RemoteMessage> OneMember<M> {
     }
 
     /// Returns what passes once the earlier one-way messages have their members, if some wait for that.
-    fn earlier(&self) -> Option<Mark> {
+    fn earlier(&self) -> Option<Undecided> {
         let mut undecided = self.actor.0.undecided.lock().unwrap_or_else(PoisonError::into_inner);
         undecided.take_if(|last| last.clone().now_or_never().is_some());
         undecided.clone()

@@ -10,6 +10,8 @@ use chinwag_protocol::{
     link::posts::Letter,
 };
 
+use tokio::sync::oneshot;
+
 use super::{
     address::{RemoteRecipient, Stopwatch},
     receiver::{LocalAddress, RemoteMessage, Scoped, Sent, has_stopped},
@@ -17,17 +19,17 @@ use super::{
 use crate::{
     handle::NodeHandle,
     limits::limiter::{Permit, client_of},
-    outbound::posting::{post, reserve, wait_for_room},
+    outbound::{
+        posting::{reserve, wait_for_room},
+        typed::post,
+    },
     request::Origin,
     runtime::time_limit::wait,
     service::Scope,
     settings::defaults::TASK_BYTES,
     telemetry::reports::MessageKind,
-    wiring::{caller::Caller, doors::Doors},
+    wiring::{caller::Caller, doors::Doors, outboxes::Outgoing},
 };
-
-/// How many bytes can wait for an actor of another node before [`RemoteRecipient::tell`] waits. A guess: a few batches.
-const WINDOW: usize = 1 << 20;
 
 /// A message that needs room.
 struct Prepared<M> {
@@ -57,7 +59,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     pub fn do_send(&self, message: M) -> Result<(), CallError> {
         let prepared = self.prepare(message)?;
         let permit = reserve(self.caller()?.doors(), prepared.destination, prepared.bytes)?;
-        self.accept(prepared, permit).map(drop)
+        self.accept(prepared, permit, false).map(drop)
     }
 
     /// Does what [`do_send`](Self::do_send) does, and waits while the actor is too far behind. A sender that awaits each message
@@ -77,24 +79,24 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # Ok(()) });
     /// ```
     pub fn tell(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
-        let address = self.clone();
         let begun = self.prepare(message).and_then(|prepared| {
             Ok(match reserve(self.caller()?.doors(), prepared.destination, prepared.bytes) {
-                Ok(permit) => Ok(self.accept(prepared, permit)?),
-                Err(_) => Err(Box::new(prepared)),
+                Ok(permit) => Ok(self.accept(prepared, permit, true)?),
+                Err(_) => Err(Box::new((self.clone(), prepared))),
             })
         });
         async move {
-            let doors = address.caller()?.doors();
-            let waiting = match begun? {
-                Ok(waiting) => waiting,
-                Err(prepared) => {
-                    let permit = wait_for_room(doors, prepared.destination, prepared.bytes).await?;
-                    address.accept(*prepared, permit)?
+            let room = match begun? {
+                Ok(room) => room,
+                Err(refused) => {
+                    let (address, prepared) = *refused;
+                    let permit = wait_for_room(address.caller()?.doors(), prepared.destination, prepared.bytes).await?;
+                    address.accept(prepared, permit, true)?
                 }
             };
-            if let Some(sent) = (waiting > WINDOW).then(|| doors.outboxes.mark(&address.to.target.key)).flatten() {
-                sent.await;
+            if let Some(room) = room {
+                // nothing is sent, and the channel closes
+                let _ = room.await;
             }
             Ok(())
         }
@@ -118,16 +120,24 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         }
     }
 
-    /// Sends a message that has room. Returns how many bytes wait for an actor of another node.
-    fn accept(&self, prepared: Prepared<M>, permit: Permit) -> Result<usize, CallError> {
+    /// Puts a message on its way. If its sender `waits` and many wait for the actor, this returns what ends once there is room.
+    fn accept(
+        &self,
+        prepared: Prepared<M>,
+        permit: Permit,
+        waits: bool,
+    ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
         let caller = self.caller()?;
         let (doors, local) = (caller.doors(), self.local(caller));
         if prepared.message.is_ok() && local.is_some_and(|local| local.offered.is_withdrawn()) {
-            return self.anew().accept(prepared, permit);
+            return self.anew().accept(prepared, permit, waits);
         }
         let Prepared { message, context, .. } = prepared;
         match (message, local.map(|local| &*local.address)) {
-            (Err(letter), _) => return post(doors, &self.to.target, letter, context, permit),
+            (Err(letter), _) => {
+                let outgoing = Outgoing { letter, context, options: None, outcome: None, _permit: permit };
+                return post(doors, &self.to.target, (outgoing, waits));
+            }
             (Ok(_), None) => return Err(has_stopped(&self.to)),
             (Ok(message), Some(LocalAddress::Plain(receiver))) => self.watch(doors, receiver.send(message), permit)?,
             (Ok(message), Some(LocalAddress::Scoped(receiver, gid))) => {
@@ -135,7 +145,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
                 self.watch(doors, receiver.send(Scoped { scope: Scope::new(node, gid.clone()), message }), permit)?;
             }
         }
-        Ok(0)
+        Ok(None)
     }
 
     /// Keeps a one-way message in the mailbox of an actor of this node, and its permit, until the actor has handled it.

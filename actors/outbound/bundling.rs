@@ -16,7 +16,7 @@ use chinwag_protocol::{
 };
 use tokio::{sync::oneshot, time::timeout};
 
-use super::posting::{RETRY_PAUSE, enqueue, wait_for_room};
+use super::posting::{RETRY_PAUSE, wait_for_room};
 use crate::{
     limits::limiter::client_of,
     request::Origin,
@@ -25,7 +25,7 @@ use crate::{
         caller::Caller,
         doors::Doors,
         messages::Broadcast,
-        outboxes::{Key, Outgoing},
+        outboxes::{Item, Key, OF_NODE, Outbox, Outgoing, Queue},
     },
 };
 
@@ -44,13 +44,39 @@ pub(crate) async fn spread(
     // a rumor has nothing of its sender's context but the rights
     let mut context = CallContext::default();
     context.rights = caller.rights();
-    let outgoing = Outgoing { letter, context, options, after: None, outcome: Some(outcome), _permit: permit };
-    let (key, gid, actor) = (Key::of_group(gid, actor.clone()), gid.clone(), actor.clone());
-    enqueue(doors, &key, outgoing, move |doors, batch| send_batch(doors, gid.clone(), actor.clone(), batch))?;
+    let letter = Item::Letter(Outgoing { letter, context, options, outcome: Some(outcome), _permit: permit });
+    if doors.offers.is_closed() {
+        return Err(stopping(&"this message"));
+    }
+    let outbox = doors.outboxes.of(&Key::of_group(gid, actor.clone()));
+    if outbox.with(OF_NODE, |queue| queue.push(letter)) {
+        doors.post(Box::pin(empty(doors.clone(), (gid.clone(), actor.clone()), Emptying(Some(outbox)))))?;
+    }
     Ok(async { told.await.map_err(|_| stopping(&"this message"))? })
 }
 
-async fn send_batch(doors: Arc<Doors>, gid: Gid, actor: Text, mut batch: Vec<Outgoing>) {
+/// Drops what waits in an outbox if its task is dropped, because the node ends.
+struct Emptying(Option<Arc<Outbox>>);
+
+impl Drop for Emptying {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|outbox| drop(outbox.with(OF_NODE, |queue| queue.rest())));
+    }
+}
+
+async fn empty(doors: Arc<Doors>, (gid, actor): (Gid, Text), mut emptying: Emptying) {
+    while let Some(outbox) = &emptying.0 {
+        let next = |queue: &mut Queue| {
+            Some(queue.take_letters()).filter(|batch| !batch.is_empty() || !queue.rest().is_empty())
+        };
+        match outbox.with(OF_NODE, next) {
+            Some(batch) => send_batch(&doors, (&gid, &actor, outbox), batch).await,
+            None => emptying.0 = None,
+        }
+    }
+}
+
+async fn send_batch(doors: &Doors, (gid, actor, outbox): (&Gid, &Text, &Outbox), mut batch: Vec<Outgoing>) {
     let outcome = loop {
         let Some(first) = batch.first() else { return };
         let letters = batch.iter().map(|outgoing| outgoing.letter.clone()).collect();
@@ -65,7 +91,7 @@ async fn send_batch(doors: Arc<Doors>, gid: Gid, actor: Text, mut batch: Vec<Out
         }
         batch.retain(|outgoing| !outgoing.outcome.as_ref().is_some_and(oneshot::Sender::is_closed));
     };
-    let returning = (batch.len() > 1).then(|| doors.outboxes.expect(&Key::of_group(&gid, actor), batch.len()));
+    let returning = (batch.len() > 1).then(|| outbox.with(OF_NODE, |queue| queue.expect(batch.len())));
     for sender in batch.into_iter().filter_map(|outgoing| outgoing.outcome) {
         // an error means that the sender no longer waits
         let _ = sender.send(outcome.clone());

@@ -8,9 +8,8 @@
 
 use std::{
     cell::{Cell, RefCell},
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     rc::Rc,
-    sync::atomic::Ordering,
     time::Duration,
 };
 
@@ -25,15 +24,14 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{
     limits::limiter::{Limiter, Permit},
-    platform::transport::{Replier, Transport, Typed},
+    platform::transport::Transport,
     request::{ReplyFuture, Response, Source, ready},
     runtime::clock::Clock,
-    settings::Settings,
     wiring::{
         caller::Caller,
         doors::Doors,
         messages::{Inputs, SendCall},
-        outboxes::{Key, Mark},
+        outboxes::{CallBounds, Key},
     },
 };
 
@@ -46,47 +44,17 @@ pub(crate) struct Comm(Rc<Lanes>);
 /// Makes calls on other nodes.
 pub(crate) struct Lanes {
     pub(super) transport: Rc<dyn Transport>,
-    pub(super) bounds: LaneBounds,
-    pub(super) caller: Caller,
-    /// A lane for the calls with values on each peer, and one for the typed messages to each of its actors.
-    pub(super) lanes: RefCell<BTreeMap<Key, Rc<Lane>>>,
+    caller: Caller,
+    lanes: RefCell<BTreeMap<Key, Rc<Lane>>>,
     last_sweep: Cell<Instant>,
 }
 
-/// How many calls on one peer there can be.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LaneBounds {
-    pub under_way: usize,
-    pub waiting: usize,
-}
-
-impl From<&Settings> for LaneBounds {
-    fn from(settings: &Settings) -> LaneBounds {
-        LaneBounds { under_way: settings.calls_to_a_peer, waiting: settings.calls_waiting_for_a_peer }
-    }
-}
-
-/// The calls on one peer, or on one actor of it.
-pub(super) struct Lane {
+/// The calls on one peer.
+struct Lane {
     /// The places of the calls under way.
-    pub under_way: Limiter,
+    under_way: Limiter,
     /// The calls that wait for such a place.
-    pub waiting: Limiter,
-    /// The typed messages among those, in order.
-    pub queue: RefCell<VecDeque<Queued>>,
-    /// Whether a task empties the queue.
-    pub is_pumped: Cell<bool>,
-    /// Whether a typed message was sent since the last flush.
-    pub needs_flush: Cell<bool>,
-}
-
-/// A typed message that waits in a lane.
-pub(super) struct Queued {
-    /// It leaves after this.
-    pub after: Option<Mark>,
-    /// The message, its deadline and its place in the queue, or `None` for a flush.
-    pub message: Option<(Typed, Instant, Permit)>,
-    pub replier: Replier,
+    waiting: Limiter,
 }
 
 impl Comm {
@@ -96,13 +64,13 @@ impl Comm {
 }
 
 impl Lanes {
-    pub(crate) fn new(transport: Rc<dyn Transport>, bounds: LaneBounds, caller: Caller) -> Lanes {
-        Lanes { transport, bounds, caller, lanes: RefCell::default(), last_sweep: Cell::new(Instant::now()) }
+    pub(crate) fn new(transport: Rc<dyn Transport>, caller: Caller) -> Lanes {
+        Lanes { transport, caller, lanes: RefCell::default(), last_sweep: Cell::new(Instant::now()) }
     }
 
-    /// Returns the most calls that are under way to one peer, and the most that wait for one.
+    /// Returns the most calls that are under way to one peer or one of its actors, and the most that wait for one.
     pub(crate) fn fullest(&self) -> (usize, usize) {
-        self.lanes.borrow().values().fold((0, 0), |(under_way, waiting), lane| {
+        self.lanes.borrow().values().fold(self.caller.doors().outboxes.fullest(), |(under_way, waiting), lane| {
             (under_way.max(lane.under_way.held()), waiting.max(lane.waiting.held()))
         })
     }
@@ -129,16 +97,15 @@ impl Lanes {
     }
 
     /// Returns a lane to a peer.
-    pub(super) fn lane(&self, to: &NodeAddr, key: &Key) -> Result<Rc<Lane>, CallError> {
+    fn lane(&self, to: &NodeAddr, key: &Key) -> Result<Rc<Lane>, CallError> {
         if let Some(lane) = self.lanes.borrow().get(key) {
             return Ok(lane.clone());
         }
         // An address from the wire has been checked already, but one from this program has not.
         to.check().map_err(|why| CallError::argument("comm.send", 2, "remote", why))?;
         self.drop_unused_lanes();
-        let (under_way, waiting) = (Limiter::new(self.bounds.under_way.max(1)), Limiter::new(self.bounds.waiting));
-        let (queue, is_pumped, needs_flush) = Default::default();
-        let lane = Rc::new(Lane { under_way, waiting, queue, is_pumped, needs_flush });
+        let CallBounds { under_way, waiting } = self.caller.doors().outboxes.bounds;
+        let lane = Rc::new(Lane { under_way: Limiter::new(under_way), waiting: Limiter::new(waiting) });
         self.lanes.borrow_mut().insert(key.clone(), lane.clone());
         Ok(lane)
     }
@@ -147,16 +114,14 @@ impl Lanes {
     fn drop_unused_lanes(&self) {
         if self.last_sweep.get().elapsed() > LANE_IDLE {
             self.last_sweep.set(Instant::now());
-            self.lanes
-                .borrow_mut()
-                .retain(|_, lane| Rc::strong_count(lane) > 1 || lane.is_pumped.get() || lane.under_way.held() > 0);
+            self.lanes.borrow_mut().retain(|_, lane| Rc::strong_count(lane) > 1);
         }
     }
 }
 
 /// Tells the membership of an answer, which is a sign of life of a node that no member has heard from yet.
 pub(super) async fn note_answer<T>(doors: &Doors, from: &NodeAddr, reply: &Result<T, CallError>) {
-    if doors.unheard.load(Ordering::Relaxed) && reply.as_ref().err().is_none_or(CallError::is_answer) {
+    if doors.has_unheard() && reply.as_ref().err().is_none_or(CallError::is_answer) {
         // A node with membership off returns an error, which is ignored.
         let _ = Box::pin(doors.ask_membership(Inputs::of([Input::Answered(from.key())]))).await;
     }

@@ -9,21 +9,19 @@
 use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed},
+    call::{Call, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed},
     identity::Gid,
     link::posts::{Letter, Post},
     packed::{Packed, read_result},
 };
 use tokio::time::Instant;
 
-use super::typed::{flush, send_after};
 use crate::{
     limits::limiter::Permit,
-    runtime::errors::stopping,
     telemetry::reports::MessageKind,
     wiring::{
         doors::Doors,
-        outboxes::{Key, Next, Outgoing, Target},
+        outboxes::{Item, Outbox, Outgoing, Stream, Target},
     },
 };
 
@@ -40,7 +38,7 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// [`ErrorKind::Busy`] if too many wait, or too many for this destination.
 pub(crate) fn reserve(doors: &Doors, destination: Client, bytes: usize) -> Result<Permit, CallError> {
     let full = |why| CallError::new(ErrorKind::Busy, format!("too many bytes of messages wait already: {why}"));
-    doors.budgets.posted.take(destination, size_of::<Outgoing>() + bytes).map_err(full)
+    doors.budgets.posted.take(destination, size_of::<Item>() + bytes).map_err(full)
 }
 
 /// Does the same, and waits for the room.
@@ -60,144 +58,108 @@ pub(crate) async fn wait_for_room(doors: &Arc<Doors>, destination: Client, bytes
     }
 }
 
-/// Accepts a message for an actor of another node. Returns how many bytes wait for that actor.
-///
-/// # Errors
-/// [`ErrorKind::Stopping`] if the node has ended.
-pub(crate) fn post(
-    doors: &Arc<Doors>,
-    target: &Arc<Target>,
-    letter: Letter,
-    context: CallContext,
-    permit: Permit,
-) -> Result<usize, CallError> {
-    let outgoing =
-        Outgoing { letter, context, options: None, after: flush(doors, target), outcome: None, _permit: permit };
-    let target = target.clone();
-    enqueue(doors, &target.key.clone(), outgoing, move |doors, batch| {
-        let target = target.clone();
-        async move { send_batch(&doors, &target, batch).await }
-    })
+/// Sends the one-way messages of a queue. `exchange` makes a call in the actor's lane, past the queue.
+pub(super) struct Posting<'a, E> {
+    pub doors: &'a Doors,
+    pub target: &'a Target,
+    pub queue: (&'a Outbox, usize),
+    pub exchange: E,
 }
 
-/// Puts a message into an outbox, and starts the task that gives its batches to `send` unless that runs.
-pub(super) fn enqueue<F: Future<Output = ()> + Send>(
-    doors: &Arc<Doors>,
-    key: &Key,
-    outgoing: Outgoing,
-    send: impl Fn(Arc<Doors>, Vec<Outgoing>) -> F + Send + 'static,
-) -> Result<usize, CallError> {
-    /// Removes the outbox if its task is dropped, because the node ends.
-    struct Emptying(Arc<Doors>, Option<Key>);
-    impl Drop for Emptying {
-        fn drop(&mut self) {
-            self.1.iter().for_each(|key| self.0.outboxes.remove(key));
-        }
-    }
-    if doors.offers.is_closed() {
-        return Err(stopping(&"this message"));
-    }
-    let (is_new, bytes) = doors.outboxes.push(key, outgoing);
-    if is_new {
-        let mut emptying = Emptying(doors.clone(), Some(key.clone()));
-        doors.post(Box::pin(async move {
-            while let Some(next) = emptying.1.as_ref().and_then(|key| emptying.0.outboxes.next(key)) {
-                match next {
-                    Next::Send(batch) => send(emptying.0.clone(), batch).await,
-                    Next::Wait(mark) => mark.await,
-                }
-            }
-            emptying.1.take();
-        }))?;
-    }
-    Ok(bytes)
-}
-
-async fn send_batch(doors: &Arc<Doors>, target: &Arc<Target>, mut batch: Vec<Outgoing>) {
-    let (sent, why) = match send_post(doors, target, &batch).await {
-        Ok(()) => return,
-        Err(why) if why.lacks_method() => match send_calls(doors, target, &batch).await {
+impl<E: Fn(Call, Packed) -> F, F: Future<Output = Result<Packed, CallError>>> Posting<'_, E> {
+    /// Sends a batch, and reports the messages that are lost.
+    pub(super) async fn send(&self, batch: &[Outgoing]) {
+        let (sent, why) = match self.send_post(batch).await {
             Ok(()) => return,
-            Err(failed) => failed,
-        },
-        Err(why) => (0, why),
-    };
-    if why.kind == ErrorKind::Unreachable || why.kind == ErrorKind::DeadlineExceeded {
-        // each further batch would wait as long for a node that is gone
-        batch.extend(doors.outboxes.take_all(&target.key));
-    }
-    batch[sent..].iter().for_each(|lost| report(doors, target, &lost.letter, &why));
-}
-
-fn report(doors: &Doors, target: &Target, letter: &Letter, why: &CallError) {
-    let name = format_args!("{}.{} of {}", target.key.actor, letter.method, target.node);
-    doors.reports.message_failed(MessageKind::OneWay, &name, why);
-}
-
-/// Sends a batch until the actor has it, or its node refuses it or is gone.
-async fn send_post(doors: &Arc<Doors>, target: &Arc<Target>, batch: &[Outgoing]) -> Result<(), CallError> {
-    let mut context = batch.first().map(|first| first.context.clone()).unwrap_or_default();
-    context.time_left = DEFAULT_DEADLINE;
-    let (mut stream, mut may_have_arrived) = (doors.outboxes.take_stream(&target.key), false);
-    let (mut heard, mut pause, posts) = (Instant::now(), RETRY_PAUSE, Arc::new(target.of_posts()));
-    loop {
-        let letters = batch.iter().filter(|_| stream.is_some()).map(|outgoing| outgoing.letter.clone()).collect();
-        let (id, first) = stream.unzip();
-        let post = Post { stream: id, first: first.unwrap_or(0), actor: target.key.actor.clone(), letters };
-        let call = Call::new(Gid::local(), "comm", "post", Vec::new()).within(context.clone());
-        let why = match (send_after(doors, &posts, None, call, post.pack()).await, stream) {
-            (Ok(opened), None) => {
-                stream = Some((read_result(Ok(opened))?, 0));
-                continue;
-            }
-            (Ok(_), Some((id, first))) => {
-                doors.outboxes.keep_stream(&target.key, (id, first + batch.len() as u64));
-                return Ok(());
-            }
-            (Err(why), _) => why,
+            Err(why) if why.lacks_method() => match self.send_calls(batch).await {
+                Ok(()) => return,
+                Err(failed) => failed,
+            },
+            Err(why) => (0, why),
         };
-        match why.kind {
-            ErrorKind::Stale if may_have_arrived => {
-                return Err(CallError::new(
-                    ErrorKind::Interrupted,
-                    "the node was restarted while the message was under way",
-                ));
+        self.set_stream(None);
+        batch[sent..].iter().for_each(|lost| self.report(&lost.letter, &why));
+        if why.kind == ErrorKind::Unreachable || why.kind == ErrorKind::DeadlineExceeded {
+            // each further batch would wait as long for a node that is gone
+            let (outbox, index) = self.queue;
+            for item in outbox.with(index, |queue| queue.extract(|item| matches!(item, Item::Letter(_)))) {
+                let Item::Letter(lost) = item else { continue };
+                self.report(&lost.letter, &why);
             }
-
-            ErrorKind::Stale if stream.is_some() => {
-                stream = None;
-                continue;
-            }
-            ErrorKind::Busy => (heard, pause) = (Instant::now(), RETRY_PAUSE),
-            ErrorKind::Unauthorized => return Err(why),
-            _ if why.is_answer() || why.is_refusal() || doors.clock.since(heard) >= PATIENCE => return Err(why),
-            _ => {}
-        }
-        // a node that is busy may have taken the letters, and wait for their actor
-        may_have_arrived |= stream.is_some() && (why.kind == ErrorKind::Busy || why.performed() != Performed::No);
-        doors.clock.sleep(pause).await;
-        pause = (2 * pause).min(Duration::from_secs(1));
-    }
-}
-
-/// Sends messages as calls. Returns how many were sent before the node failed to answer, and why.
-async fn send_calls(doors: &Arc<Doors>, target: &Arc<Target>, batch: &[Outgoing]) -> Result<(), (usize, CallError)> {
-    let posts = Arc::new(target.of_posts());
-    for (index, Outgoing { letter, context, .. }) in batch.iter().enumerate() {
-        let mut call = Call::new(Gid::local(), target.key.actor.clone(), letter.method.clone(), Vec::new())
-            .within(context.clone());
-        call.context.time_left = PATIENCE;
-        let reply: Result<Packed, CallError> = loop {
-            match send_after(doors, &posts, None, call.clone(), letter.message.clone()).await {
-                Err(why) if why.is_refused_as(&ErrorKind::Busy) => doors.clock.sleep(RETRY_PAUSE).await,
-                reply => break reply,
-            }
-        };
-        match reply {
-            Err(why) if why.is_refusal() => return Err((index, why)),
-            Err(why) => report(doors, target, letter, &why),
-            Ok(_) => {}
         }
     }
-    Ok(())
+
+    fn report(&self, letter: &Letter, why: &CallError) {
+        let name = format_args!("{}.{} of {}", self.target.key.actor, letter.method, self.target.node);
+        self.doors.reports.message_failed(MessageKind::OneWay, &name, why);
+    }
+
+    fn set_stream(&self, stream: Option<Stream>) {
+        self.queue.0.with(self.queue.1, |queue| queue.stream = stream);
+    }
+
+    /// Sends a batch until the actor has it, or its node refuses it or is gone.
+    async fn send_post(&self, batch: &[Outgoing]) -> Result<(), CallError> {
+        let mut context = batch.first().map(|first| first.context.clone()).unwrap_or_default();
+        context.time_left = DEFAULT_DEADLINE;
+        let (mut stream, clock) = (self.queue.0.with(self.queue.1, |queue| queue.stream), self.doors.clock);
+        let (mut heard, mut pause) = (Instant::now(), RETRY_PAUSE);
+        loop {
+            // another thread goes on from here if this one ends
+            self.set_stream(stream.map(|stream| Stream { may_have_arrived: true, ..stream }));
+            let letters = batch.iter().filter(|_| stream.is_some()).map(|outgoing| outgoing.letter.clone()).collect();
+            let (id, first) = stream.map(|stream| (stream.id, stream.next)).unzip();
+            let post = Post { stream: id, first: first.unwrap_or(0), actor: self.target.key.actor.clone(), letters };
+            let call = Call::new(Gid::local(), "comm", "post", Vec::new()).within(context.clone());
+            let why = match ((self.exchange)(call, post.pack()).await, stream) {
+                (Ok(opened), None) => {
+                    stream = Some(Stream { id: read_result(Ok(opened))?, next: 0, may_have_arrived: false });
+                    continue;
+                }
+                (Ok(_), Some(Stream { id, next, .. })) => {
+                    self.set_stream(Some(Stream { id, next: next + batch.len() as u64, may_have_arrived: false }));
+                    return Ok(());
+                }
+                (Err(why), _) => why,
+            };
+            match why.kind {
+                ErrorKind::Stale if stream.is_some_and(|stream| stream.may_have_arrived) => {
+                    let why = "the node was restarted while the message was under way";
+                    return Err(CallError::new(ErrorKind::Interrupted, why));
+                }
+                ErrorKind::Stale if stream.take().is_some() => continue,
+                ErrorKind::Busy => (heard, pause) = (Instant::now(), RETRY_PAUSE),
+                ErrorKind::Unauthorized => return Err(why),
+                _ if why.is_answer() || why.is_refusal() || clock.since(heard) >= PATIENCE => return Err(why),
+                _ => {}
+            }
+            if let Some(stream) = &mut stream {
+                // a node that is busy may have taken the letters, and wait for their actor
+                stream.may_have_arrived |= why.kind == ErrorKind::Busy || why.performed() != Performed::No;
+            }
+            clock.sleep(pause).await;
+            pause = (2 * pause).min(Duration::from_secs(1));
+        }
+    }
+
+    /// Sends messages as calls. Returns how many were sent before the node failed to answer, and why.
+    async fn send_calls(&self, batch: &[Outgoing]) -> Result<(), (usize, CallError)> {
+        for (index, Outgoing { letter, context, .. }) in batch.iter().enumerate() {
+            let mut call = Call::new(Gid::local(), self.target.key.actor.clone(), letter.method.clone(), Vec::new())
+                .within(context.clone());
+            call.context.time_left = PATIENCE;
+            let reply = loop {
+                match (self.exchange)(call.clone(), letter.message.clone()).await {
+                    Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.doors.clock.sleep(RETRY_PAUSE).await,
+                    reply => break reply,
+                }
+            };
+            match reply {
+                Err(why) if why.is_refusal() => return Err((index, why)),
+                Err(why) => self.report(letter, &why),
+                Ok(_) => {}
+            }
+        }
+        Ok(())
+    }
 }

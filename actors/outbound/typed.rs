@@ -1,263 +1,288 @@
-//! Sends typed messages to the actors of other nodes, in the order in which they were sent.
+//! Sends typed messages to the actors of other nodes, through the [outbox](crate::wiring::outboxes) of each actor.
 //!
 //! ```text
-//! send      -> the lane of the actor on the sender's thread -> a link of that thread
-//! do_send   -> the outbox of the actor (`posting.rs`) -> the lane on the node's thread -> a link of that thread
+//! send            -> the queue -> a link            at once, if nothing waits and the thread has a link
+//! do_send, tell   -> the queue -> a post (`posting.rs`) -> a link
 //! ```
-//!
-//! A message that changes from one way to the other waits for a [`Mark`], which passes once the earlier ones have reached the actor. A
-//! message goes to its link at once if nothing waits in its lane, and a task empties the lane otherwise.
 
-use std::{
-    pin::pin,
-    rc::Rc,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{pin::pin, rc::Rc, sync::Arc, time::Duration};
 
 use actix::Arbiter;
 use chinwag_protocol::{
-    call::{Call, CallError, Client, ErrorKind},
+    call::{Call, CallError, ErrorKind},
     packed::Packed,
 };
-use futures_util::future::Either;
-use tokio::time::{Instant, timeout};
+use futures_util::{FutureExt as _, future::Either};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout},
+};
 
-use super::lanes::{Lane, Lanes, Queued, note_answer};
+use super::{lanes::note_answer, posting::Posting};
 use crate::{
-    platform::transport::{Replier, Typed},
+    platform::transport::{Replier, Transport, Typed},
     request::{Request, Source},
-    runtime::{errors::stopping, task::spawn, thread_bound::ThreadBound},
+    runtime::{errors::stopping, supervise::Delivery, task::spawn, thread_bound::ThreadBound},
     wiring::{
-        doors::{Doors, Egress},
+        doors::Doors,
         messages::DispatchPacked,
-        outboxes::{Mark, Target, mark},
+        outboxes::{Item, OF_NODE, Outbox, Outgoing, Queued, Target},
     },
 };
 
-/// How often the messages that wait in a lane are checked for their deadlines.
+/// How often the calls that wait in a queue are checked for their deadlines, and how often whether there are any.
 const CHECK: Duration = Duration::from_millis(10);
+const RARE_CHECK: Duration = Duration::from_millis(50);
 
-/// Sends a message after those in the actor's outbox, and returns the future of its answer. `call` has its context.
+/// How many bytes may wait in a queue until `tell` waits, too. A guess: several batches.
+const WINDOW: usize = 1 << 20;
+
+/// The transport of the thread that sends a message.
+enum Here {
+    Node(Rc<dyn Transport>),
+    Own(Rc<dyn Transport>),
+    None,
+}
+
+impl Here {
+    fn of(doors: &Arc<Doors>, target: &Target) -> Here {
+        if let Some(transport) = doors.transport.get() {
+            return Here::Node(transport);
+        }
+        let threads = doors.comm_here.as_ref().filter(|_| !target.node.is_same_node(&doors.me));
+        threads.and_then(|threads| threads.transport(doors)).map_or(Here::None, Here::Own)
+    }
+
+    fn carrier(&self) -> Option<usize> {
+        if let Here::Own(transport) = self { Some(Rc::as_ptr(transport).addr()) } else { None }
+    }
+
+    /// Returns the transport, if this thread empties the queue with this index.
+    fn carrying(&self, index: usize) -> Option<&Rc<dyn Transport>> {
+        match self {
+            Here::Node(transport) => Some(transport),
+            Here::Own(transport) => (index != OF_NODE).then_some(transport),
+            Here::None => None,
+        }
+    }
+}
+
+/// Sends a message from any thread, and returns the future of its answer. `call` has its context.
 pub(crate) fn send(
     doors: &Arc<Doors>,
     target: &Arc<Target>,
     call: Call,
     message: Packed,
 ) -> impl Future<Output = Result<Packed, CallError>> + Send + use<> {
-    send_after(doors, target, doors.outboxes.mark(&target.key), call, message)
-}
-
-/// Sends a message from any thread, once `after` has passed.
-pub(super) fn send_after(
-    doors: &Arc<Doors>,
-    target: &Arc<Target>,
-    after: Option<Mark>,
-    call: Call,
-    message: Packed,
-) -> impl Future<Output = Result<Packed, CallError>> + Send + use<> {
-    let (doors, target) = (doors.clone(), target.clone());
-    if target.node.is_same_node(&doors.me) {
-        let dispatch = DispatchPacked(Source::Nested, Request::new(call, doors.clock), message);
-        let sent = if after.is_none() { Ok(doors.routes.deliver(dispatch)) } else { Err(Box::new(dispatch)) };
-        return Either::Left(Box::pin(async move {
-            if let Some(after) = after {
-                after.await;
-            }
-            sent.unwrap_or_else(|dispatch| doors.routes.deliver(*dispatch)).await?
-        }));
+    let is_waiting = |outbox: &Arc<Outbox>| outbox.with(OF_NODE, |queue| queue.is_pumped);
+    if target.node.is_same_node(&doors.me) && !target.outbox(&doors.outboxes).is_ok_and(is_waiting) {
+        return Either::Left(to_itself(doors, call, message).map(|reply| reply?));
     }
-    let ((replier, answer), typed) = (Replier::new(), Typed { call, message, lane: target.lane });
-    let crossing = match egress(&doors, &target) {
-        Some(egress) => {
-            egress.send(&target, after, typed, replier);
-            None
-        }
-        None => {
-            let target = target.clone();
-            on_node(&doors, move |egress| egress.send(&target, after, typed, replier));
-            Some(Crossing::new(&doors))
-        }
-    };
+    let (replier, answer) = Replier::new();
+    match call.check_names().and_then(|()| target.outbox(&doors.outboxes)) {
+        Ok(outbox) => enqueue_call((doors, target, outbox), Typed { call, message, lane: target.lane }, replier),
+        Err(why) => replier.reply(Err(why)),
+    }
+    let unheard = doors.has_unheard().then(|| (doors.clone(), target.clone()));
     Either::Right(async move {
-        let (reply, _crossing) = (answer.await, crossing);
-        note_answer(&doors, &target.node, &reply).await;
+        let reply = answer.await;
+        if let Some((doors, target)) = unheard {
+            note_answer(&doors, &target.node, &reply).await;
+        }
         reply.map(Packed::from)
     })
 }
 
-/// Returns what passes once an actor has the messages that are under way to it from this thread, of either kind.
-pub(crate) fn under_way(doors: &Arc<Doors>, target: &Arc<Target>) -> impl Iterator<Item = Mark> + use<> {
-    doors.outboxes.mark(&target.key).into_iter().chain(flush(doors, target))
+fn to_itself(doors: &Doors, call: Call, message: Packed) -> Delivery<Result<Packed, CallError>> {
+    doors.routes.deliver(DispatchPacked(Source::Nested, Request::new(call, doors.clock), message))
 }
 
-/// Returns what passes once the calls that this thread has under way to an actor have reached it, or `None` if there are none.
-pub(super) fn flush(doors: &Arc<Doors>, target: &Arc<Target>) -> Option<Mark> {
-    match egress(doors, target) {
-        Some(egress) => egress.flush(target),
-        None => (doors.outboxes.crossing.load(Ordering::Acquire) > 0).then(|| flush_on_node(doors, target.clone())),
-    }
-}
+type Destination<'a> = (&'a Arc<Doors>, &'a Arc<Target>, &'a Arc<Outbox>);
 
-/// Does the same for the calls that go through the node's thread.
-pub(super) fn flush_on_node(doors: &Arc<Doors>, target: Arc<Target>) -> Mark {
-    let (tell, told) = tokio::sync::oneshot::channel();
-    on_node(doors, move |egress| drop(tell.send(egress.flush(&target))));
-    mark(async move {
-        if let Ok(Some(flushed)) = told.await {
-            flushed.await;
-        }
-    })
-}
-
-fn egress(doors: &Arc<Doors>, target: &Arc<Target>) -> Option<Rc<dyn Egress>> {
-    doors.egress.get().and_then(ThreadBound::get).or_else(|| doors.comm_here.as_ref()?.egress(doors, target))
-}
-
-/// Runs a closure on the node's thread, after those that were given before it. A node that has ended drops it.
-fn on_node(doors: &Arc<Doors>, run: impl FnOnce(Rc<dyn Egress>) + Send + 'static) {
-    let node = doors.clone();
-    let _ = doors.post(Box::pin(async move {
-        if let Some(egress) = node.egress.get().and_then(ThreadBound::get) {
-            run(egress);
-        }
-    }));
-}
-
-/// Counts a call that goes through the node's thread.
-struct Crossing(Arc<Doors>);
-
-impl Crossing {
-    fn new(doors: &Arc<Doors>) -> Crossing {
-        doors.outboxes.crossing.fetch_add(1, Ordering::AcqRel);
-        Crossing(doors.clone())
-    }
-}
-
-impl Drop for Crossing {
-    fn drop(&mut self) {
-        self.0.outboxes.crossing.fetch_sub(1, Ordering::AcqRel);
-    }
-}
-
-impl Egress for Lanes {
-    fn send(self: Rc<Lanes>, target: &Arc<Target>, after: Option<Mark>, typed: Typed, mut replier: Replier) {
-        let lane = match typed.call.check_names().and_then(|()| self.lane(&target.node, &target.key)) {
-            Ok(lane) => lane,
-            Err(why) => return replier.reply(Err(why)),
-        };
-        lane.needs_flush.set(true);
-        let client = typed.call.context.client();
-        if after.is_none() && !lane.is_pumped.get() && self.transport.is_linked(&target.node) {
-            replier.permit = lane.under_way.try_turn(client);
-            if replier.permit.is_some() {
-                return self.transport.send(&target.node, typed, replier);
-            }
-        }
-        // a lane has room for what it could send at once, if it did not have to start a task first
-        let is_next = lane.under_way.held() + lane.waiting.held() < self.bounds.under_way;
-        let waits = if is_next { Ok(lane.waiting.charge(client, 1)) } else { lane.waiting.take(client, 1) };
-        match waits {
-            Ok(waits) => {
-                let deadline = self.caller.doors().clock.after(typed.call.context.time_left);
-                self.enqueue(target, &lane, Queued { after, message: Some((typed, deadline, waits)), replier });
-            }
-            Err(why) => replier
-                .reply(Err(CallError::new(ErrorKind::Busy, format!("too many calls to {target} are waiting: {why}")))),
-        }
-    }
-
-    fn flush(self: Rc<Lanes>, target: &Arc<Target>) -> Option<Mark> {
-        let lane = self.lanes.borrow().get(&target.key).cloned()?;
-        (lane.needs_flush.take() && (lane.is_pumped.get() || lane.under_way.held() > 0)).then(|| {
-            let (replier, flushed) = Replier::new();
-            self.enqueue(target, &lane, Queued { after: None, message: None, replier });
-            mark(flushed)
-        })
-    }
-}
-
-impl Lanes {
-    /// Makes the next messages to an actor wait for a mark.
-    pub(super) fn wait_for(self: &Rc<Lanes>, target: &Arc<Target>, after: Mark) {
-        if let Ok(lane) = self.lane(&target.node, &target.key) {
-            lane.needs_flush.set(true);
-            self.enqueue(target, &lane, Queued { after: Some(after), message: None, replier: Replier::new().0 });
-        }
-    }
-
-    fn enqueue(self: &Rc<Lanes>, target: &Arc<Target>, lane: &Lane, queued: Queued) {
-        lane.queue.borrow_mut().push_back(queued);
-        if lane.is_pumped.replace(true) {
-            return;
-        }
-        // the sender may be a task that cannot start local ones
-        let (lanes, target, doors) = (ThreadBound::new(self.clone()), target.clone(), self.caller.doors());
-        let start = async move {
-            let Some(lanes) = lanes.get() else { return };
-            let lane = lanes.lanes.borrow().get(&target.key).cloned();
-            lane.into_iter().for_each(|lane| drop(spawn(lanes.clone().pump(target.clone(), lane))));
-        };
-        let has_started = match doors.is_own_thread() {
-            true => doors.post(Box::pin(start)).is_ok(),
-            false => Arbiter::try_current().is_some_and(|arbiter| arbiter.spawn(start)),
-        };
-        if !has_started {
-            lane.is_pumped.set(false);
-            lane.queue.take().into_iter().for_each(|queued| queued.replier.reply(Err(stopping(&"this message"))));
-        }
-    }
-
-    /// Sends what waits in a lane.
-    async fn pump(self: Rc<Lanes>, target: Arc<Target>, lane: Rc<Lane>) {
-        let clock = self.caller.doors().clock;
-        loop {
-            let front = |queued: &mut Queued| {
-                (queued.after.take(), queued.message.as_ref().map(|(typed, ..)| typed.call.context.client()))
-            };
-            let Some((after, client)) = lane.queue.borrow_mut().front_mut().map(front) else { break };
-            // the messages that wait can end meanwhile, so the front is read again after each wait
-            if let Some(after) = after {
-                expiring(&target, &lane, after).await;
-                continue;
-            }
-            let client = client.unwrap_or(Client::NODE);
-            let permit = match lane.under_way.try_turn(client) {
-                Some(permit) => permit,
-                None => expiring(&target, &lane, lane.under_way.turn(client)).await,
-            };
-            let is_ready = lane.queue.borrow().front().is_some_and(|queued| queued.after.is_none());
-            let next = is_ready.then(|| lane.queue.borrow_mut().pop_front()).flatten();
-            let Some(Queued { message, mut replier, .. }) = next else { continue };
+fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
+    let ((doors, target, outbox), client) = (to, typed.call.context.client());
+    let here = Here::of(doors, target);
+    let step = outbox.with_next(here.carrier(), true, |queue, index| {
+        // the sender may be a task that cannot start the task of a link
+        let linked = here.carrying(index).filter(|transport| !queue.is_pumped && transport.is_linked(&target.node));
+        if let Some((transport, permit)) =
+            linked.and_then(|transport| Some((transport, queue.under_way.try_turn(client)?)))
+        {
             replier.permit = Some(permit);
-            match message {
-                None => self.transport.flush(&target.node, target.lane, replier),
-                Some(_) if replier.is_gone() => {}
-                Some((mut typed, deadline, _)) => {
-                    typed.call.context.time_left = clock.until(deadline);
-                    self.transport.send(&target.node, typed, replier);
+            return Either::Left((transport, typed, replier));
+        }
+        // a queue has room for what it could send at once, if it did not have to start a task first
+        let is_next = queue.under_way.held() + queue.waiting.held() < doors.outboxes.bounds.under_way;
+        match if is_next { Ok(queue.waiting.charge(client, 1)) } else { queue.waiting.take(client, 1) } {
+            Ok(_permit) => {
+                let deadline = doors.clock.after(typed.call.context.time_left);
+                Either::Right(
+                    queue.push(Item::Call(Box::new(Queued { typed, deadline, replier, _permit }))).then_some(index),
+                )
+            }
+            Err(why) => {
+                replier.reply(Err(CallError::new(
+                    ErrorKind::Busy,
+                    format!("too many calls to {target} are waiting: {why}"),
+                )));
+                Either::Right(None)
+            }
+        }
+    });
+    match step {
+        Either::Left((transport, typed, replier)) => transport.send(&target.node, typed, replier),
+        Either::Right(new) => new.into_iter().for_each(|index| Pump::start(to, index, here.carrying(index))),
+    }
+}
+
+/// Accepts a one-way message. If many wait for its actor, this returns what ends once some have arrived.
+///
+/// # Errors
+/// [`ErrorKind::Stopping`] if the node has ended, and [`ErrorKind::BadArgument`] if the address is not valid.
+pub(crate) fn post(
+    doors: &Arc<Doors>,
+    target: &Arc<Target>,
+    (outgoing, waits): (Outgoing, bool),
+) -> Result<Option<oneshot::Receiver<()>>, CallError> {
+    if doors.offers.is_closed() {
+        return Err(stopping(&"this message"));
+    }
+    let (outbox, here) = (target.outbox(&doors.outboxes)?, Here::of(doors, target));
+    let (new, room) = outbox.with_next(here.carrier(), false, |queue, index| {
+        let is_full = waits && queue.bytes > WINDOW;
+        let (watcher, room) = is_full.then(oneshot::channel).unzip();
+        watcher.into_iter().for_each(|watcher| queue.items.push_front(Item::Watcher(watcher)));
+        (queue.push(Item::Letter(outgoing)).then_some(index), room)
+    });
+    new.into_iter().for_each(|index| Pump::start((doors, target, outbox), index, here.carrying(index)));
+    Ok(room)
+}
+
+/// The task that empties a queue.
+struct Pump {
+    doors: Arc<Doors>,
+    target: Arc<Target>,
+    outbox: Arc<Outbox>,
+    index: usize,
+    /// The transport of the queue's own thread, or `None` on the node's thread.
+    own: Option<ThreadBound<dyn Transport>>,
+    /// The letters under way.
+    batch: Vec<Outgoing>,
+    is_done: bool,
+}
+
+impl Drop for Pump {
+    /// The thread has ended. The node's thread goes on in its place, unless that is the one.
+    fn drop(&mut self) {
+        match (self.is_done, &self.own) {
+            (true, _) => {}
+            (false, None) => drop(self.outbox.with(self.index, |queue| queue.rest())),
+            (false, Some(_)) => {
+                self.outbox.with(self.index, |queue| queue.abandon(std::mem::take(&mut self.batch)));
+                Pump::start((&self.doors, &self.target, &self.outbox), self.index, None);
+            }
+        }
+    }
+}
+
+impl Pump {
+    fn start((doors, target, outbox): Destination<'_>, index: usize, here: Option<&Rc<dyn Transport>>) {
+        let own = here.filter(|_| index != OF_NODE).cloned().map(ThreadBound::new);
+        let arbiter = own.as_ref().and_then(|_| Arbiter::try_current());
+        let (node, target, outbox) = (doors.clone(), target.clone(), outbox.clone());
+        let pump = Pump { doors: node, target, outbox, index, own, batch: Vec::new(), is_done: false }.run();
+        // a thread that has ended drops the task
+        match arbiter {
+            Some(arbiter) => drop(arbiter.spawn(pump)),
+            None => drop(doors.post(Box::pin(pump))),
+        }
+    }
+
+    async fn run(mut self) {
+        loop {
+            let next_call;
+            (self.batch, next_call, self.is_done) = self.outbox.with(self.index, |queue| {
+                let batch = queue.take_letters();
+                let next_call = match queue.items.front().filter(|_| batch.is_empty()) {
+                    Some(Item::Call(queued)) => Some((queued.typed.call.context.client(), queue.under_way.clone())),
+                    _ => None,
+                };
+                let is_done = batch.is_empty() && next_call.is_none() && queue.rest().is_empty();
+                (batch, next_call, is_done)
+            });
+            match next_call {
+                _ if self.is_done => return,
+                None => self.send_letters().await,
+                Some((client, under_way)) => {
+                    let permit = match under_way.try_turn(client) {
+                        Some(permit) => permit,
+                        None => self.expiring(under_way.turn(client)).await,
+                    };
+                    // the call can have ended meanwhile
+                    let is_call = |item: &Item| matches!(item, Item::Call(_));
+                    let first = self.outbox.with(self.index, |queue| {
+                        queue.items.front().is_some_and(is_call).then(|| queue.items.pop_front())
+                    });
+                    if let Some(Some(Item::Call(queued))) = first {
+                        let Queued { mut typed, deadline, mut replier, .. } = *queued;
+                        (typed.call.context.time_left, replier.permit) =
+                            (self.doors.clock.until(deadline), Some(permit));
+                        self.send_now(typed, replier);
+                    }
                 }
             }
         }
-        lane.is_pumped.set(false);
     }
-}
 
-/// Waits for something, and meanwhile ends the messages of a lane whose time is over.
-async fn expiring<T>(target: &Target, lane: &Lane, awaited: impl Future<Output = T>) -> T {
-    let mut awaited = pin!(awaited);
-    loop {
-        if let Ok(result) = timeout(CHECK, &mut awaited).await {
-            return result;
-        }
-        let is_over = |queued: &Queued| {
-            queued.message.as_ref().is_some_and(|(_, end, _)| *end <= Instant::now() || queued.replier.is_gone())
+    async fn send_letters(&mut self) {
+        let exchange = |call, message| {
+            let (replier, answer) = Replier::new();
+            self.send_now(Typed { call, message, lane: self.target.lane }, replier);
+            async {
+                let reply = answer.await;
+                note_answer(&self.doors, &self.target.node, &reply).await;
+                reply.map(Packed::from)
+            }
         };
-        let (over, waiting): (Vec<_>, Vec<_>) = lane.queue.take().into_iter().partition(is_over);
-        lane.queue.replace(waiting.into());
-        for queued in over {
-            let why = format!("earlier messages to {target} left no room for this one within its deadline");
-            queued.replier.reply(Err(CallError::new(ErrorKind::Busy, why)));
+        let posting = Posting { doors: &self.doors, target: &self.target, queue: (&self.outbox, self.index), exchange };
+        self.expiring(posting.send(&self.batch)).await;
+        self.batch.clear();
+    }
+
+    fn send_now(&self, typed: Typed, replier: Replier) {
+        if replier.is_gone() {
+            return;
+        }
+        if self.target.node.is_same_node(&self.doors.me) {
+            let reply = to_itself(&self.doors, typed.call, typed.message);
+            return drop(spawn(reply.map(|reply| replier.reply(reply.and_then(|reply| reply).map(Into::into)))));
+        }
+        // without a transport the node has ended, which the end of the replier says
+        if let Some(transport) = self.own.as_ref().unwrap_or(&self.doors.transport).get() {
+            transport.send(&self.target.node, typed, replier);
+        }
+    }
+
+    /// Waits for something, and meanwhile ends the calls of the queue whose time is over.
+    async fn expiring<T>(&self, awaited: impl Future<Output = T>) -> T {
+        let mut awaited = pin!(awaited);
+        loop {
+            let is_over = |item: &Item| matches!(item, Item::Call(queued) if queued.deadline <= Instant::now() || queued.replier.is_gone());
+            let (over, has_calls) = self.outbox.with(self.index, |queue| {
+                let has_calls = queue.waiting.held() > 0;
+                (
+                    if has_calls && queue.items.iter().any(is_over) { queue.extract(is_over) } else { Vec::new() },
+                    has_calls,
+                )
+            });
+            for item in over {
+                let Item::Call(queued) = item else { continue };
+                let why = format!("earlier messages to {} left no room for this one within its deadline", self.target);
+                queued.replier.reply(Err(CallError::new(ErrorKind::Busy, why)));
+            }
+            if let Ok(result) = timeout(if has_calls { CHECK } else { RARE_CHECK }, &mut awaited).await {
+                return result;
+            }
         }
     }
 }

@@ -28,7 +28,7 @@ use super::messages::Dispatch;
 use crate::{
     cluster::{facts::Facts, hub::Hubs, offered::Offers},
     limits::budgets::Budgets,
-    platform::transport::{Replier, Typed},
+    platform::transport::Transport,
     request::{FromPeer, Request, Response, Source},
     runtime::{
         clock::{Clock, WallClock},
@@ -44,7 +44,7 @@ use crate::{
             Keep, Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, Save, ScriptsIdle,
             SendCall, SetFanout, StartService, Stop, Subscribe, Unreachable,
         },
-        outboxes::{Mark, Outboxes, Target},
+        outboxes::Outboxes,
     },
 };
 
@@ -91,22 +91,13 @@ pub(crate) trait Ingress {
     fn run_packed(self: Rc<Self>, source: Source, request: Request, message: Packed) -> Response<Packed>;
 }
 
-/// The queues of one thread for typed messages to other nodes. Each actor gets its messages in the order of these calls.
-pub(crate) trait Egress {
-    /// Sends a message once `after` has passed.
-    fn send(self: Rc<Self>, target: &Arc<Target>, after: Option<Mark>, typed: Typed, replier: Replier);
-
-    /// Returns what passes once the actor has the messages that are under way to it from here, if there are any.
-    fn flush(self: Rc<Self>, target: &Arc<Target>) -> Option<Mark>;
-}
-
 /// Finds what calls other nodes on the thread that asks, if that is not the node's.
 pub(crate) trait Threads: Send + Sync {
     /// Returns the thread's actor of `comm`.
     fn comm(&self, doors: &Arc<Doors>) -> Option<Recipient<SendCall>>;
 
-    /// Returns the thread's queues. Without them, a message to the target goes through the node's thread.
-    fn egress(&self, doors: &Arc<Doors>, target: &Arc<Target>) -> Option<Rc<dyn Egress>>;
+    /// Returns the transport of this thread, under the same conditions.
+    fn transport(&self, doors: &Arc<Doors>) -> Option<Rc<dyn Transport>>;
 }
 
 /// Reports that the map of groups may have changed. It takes no memory until somebody subscribes.
@@ -141,8 +132,8 @@ pub(crate) struct Doors {
     pub comm: Arc<dyn CommDoor>,
     /// Finds the actor of `comm` on the thread that asks, if calls on other nodes do not go through the node's thread.
     pub comm_here: Option<Box<dyn Threads>>,
-    /// The queues of the node's own thread.
-    pub egress: OnceLock<ThreadBound<dyn Egress>>,
+    /// The transport, for the node's own thread.
+    pub transport: ThreadBound<dyn Transport>,
     /// The one-way messages and typed rumors that have yet to leave.
     pub outboxes: Outboxes,
     pub started: Instant,
@@ -225,6 +216,11 @@ impl Doors {
     /// Whether the node has been told to stop.
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Acquire)
+    }
+
+    /// Whether the node has a member that nobody has heard from.
+    pub(crate) fn has_unheard(&self) -> bool {
+        self.unheard.load(Ordering::Relaxed)
     }
 
     /// The time of day as it is now, in microseconds since 1970.

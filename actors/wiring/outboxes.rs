@@ -1,15 +1,16 @@
-//! [`Outboxes`]: the one-way messages and typed rumors that any thread has handed to the node, in a queue for each actor.
+//! [`Outbox`]: the typed messages that wait to leave for one actor, whether or not their senders want an answer.
 //!
-//! A task on the node's thread empties each queue (`outbound/posting.rs`, `outbound/bundling.rs`), so messages leave even if their sender
-//! blocks or ends. What has gathered while one batch was under way makes the next, and a lone message waits for nothing.
+//! A task takes a [`Queue`] from its front, so its messages stay in order: a call goes onto the link, and one-way messages leave together
+//! and are acknowledged before anything follows them. What has gathered meanwhile makes the next batch, and a lone message waits for nothing.
+//!
+//! The node's thread empties the first queue, so its messages leave even if their sender blocks or ends. A thread of actix calls over links of
+//! its own, which saves waking two threads for each call. It then has a queue of its own, and a sender changes queues only while its last one
+//! is idle.
 
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
 use chinwag_protocol::{
@@ -22,16 +23,19 @@ use chinwag_protocol::{
     },
     value::{Text, Value},
 };
-use futures_util::{
-    FutureExt as _,
-    future::{BoxFuture, Shared},
+use tokio::{sync::oneshot, time::Instant};
+
+use crate::{
+    limits::limiter::{Limiter, Permit},
+    platform::transport::{Replier, Typed},
+    settings::Settings,
 };
-use tokio::sync::oneshot;
 
-use crate::limits::limiter::Permit;
+/// How many outboxes a node keeps although nothing uses them. A guess; a new one costs one-way messages a round trip.
+const UNUSED: usize = 1_024;
 
-/// The most streams that a sender remembers. A guess; opening another costs a round trip.
-const MOST_STREAMS: usize = 4_096;
+/// The index of the queue that the node's thread empties.
+pub(crate) const OF_NODE: usize = 0;
 
 /// An actor of one node, or of the members of a group. Unlike the key of a node, this needs no hashing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,23 +57,26 @@ impl Key {
     }
 }
 
-/// An actor of a node.
-#[derive(Debug)]
+/// An actor of a node, as one node calls it.
 pub(crate) struct Target {
     pub node: NodeAddr,
     pub key: Key,
     pub lane: Lane,
+    /// Found with the first message. It is an error if the address is not valid.
+    outbox: OnceLock<Result<Arc<Outbox>, CallError>>,
 }
 
 impl Target {
     pub(crate) fn new(node: NodeAddr, actor: Text) -> Target {
-        Target { lane: Lane::of(&actor), key: Key::of_node(&node, actor), node }
+        Target { lane: Lane::of(&actor), key: Key::of_node(&node, actor), node, outbox: OnceLock::new() }
     }
 
-    /// Returns the target of the posts to this actor. They have a queue of their own, because calls wait for them.
-    pub(crate) fn of_posts(&self) -> Target {
-        let key = Key { actor: self.key.actor.clone() + "/posts", ..self.key.clone() };
-        Target { node: self.node.clone(), key, lane: self.lane }
+    pub(crate) fn outbox(&self, outboxes: &Outboxes) -> Result<&Arc<Outbox>, CallError> {
+        let find = || match self.node.check() {
+            Ok(()) => Ok(outboxes.of(&self.key)),
+            Err(why) => Err(CallError::argument("comm.send", 2, "remote", why)),
+        };
+        self.outbox.get_or_init(find).as_ref().map_err(Clone::clone)
     }
 }
 
@@ -79,170 +86,261 @@ impl fmt::Display for Target {
     }
 }
 
-/// Passes once certain messages have reached their actor, or never will.
-pub(crate) type Mark = Shared<BoxFuture<'static, ()>>;
-
-/// Returns the mark that passes when a future ends.
-pub(crate) fn mark(passing: impl Future + Send + 'static) -> Mark {
-    passing.map(drop).boxed().shared()
+impl fmt::Debug for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
 }
 
-/// A message in an outbox.
+/// How many calls on one peer, or on one actor of it, there can be.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CallBounds {
+    pub under_way: usize,
+    pub waiting: usize,
+}
+
+impl From<&Settings> for CallBounds {
+    fn from(settings: &Settings) -> CallBounds {
+        CallBounds { under_way: settings.calls_to_a_peer.max(1), waiting: settings.calls_waiting_for_a_peer }
+    }
+}
+
+/// A one-way message or a typed rumor.
 pub(crate) struct Outgoing {
     pub letter: Letter,
     /// Messages leave together if these two are equal.
     pub context: CallContext,
     pub options: Option<Value>,
-    /// It leaves after this.
-    pub after: Option<Mark>,
     /// Gets the outcome, if the sender waits for it. A sender that gives up takes the message back.
     pub outcome: Option<oneshot::Sender<Result<(), CallError>>>,
     pub _permit: Permit,
 }
 
-/// What an outbox does next.
-pub(crate) enum Next {
-    /// Send these messages together. There is at least one.
-    Send(Vec<Outgoing>),
-    /// Wait for this.
-    Wait(Mark),
+impl Outgoing {
+    fn bytes(&self) -> usize {
+        self.letter.message.bytes().len() + size_of::<Item>()
+    }
 }
 
-#[derive(Default)]
-struct Outbox {
-    waiting: VecDeque<Outgoing>,
-    bytes: usize,
-    /// How many messages have been taken.
-    taken: u64,
-    /// Each passes once so many messages have been taken and sent. Dropping its sender does that.
-    marks: VecDeque<(u64, oneshot::Sender<()>, Mark)>,
-    /// Dropped once so many messages wait.
+/// A call that waits.
+pub(crate) struct Queued {
+    pub typed: Typed,
+    pub deadline: Instant,
+    pub replier: Replier,
+    pub _permit: Permit,
+}
+
+pub(crate) enum Item {
+    Letter(Outgoing),
+    Call(Box<Queued>),
+    /// Dropped once the one-way messages before it have arrived, or never will.
+    Watcher(#[allow(dead_code, reason = "its end is the signal")] oneshot::Sender<()>),
+}
+
+/// The numbers of the one-way messages of a queue.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stream {
+    pub id: u32,
+    pub next: u64,
+    /// Whether the messages from `next` on have been sent without an acknowledgement.
+    pub may_have_arrived: bool,
+}
+
+/// The messages of an outbox that one thread sends. Their permits bound them.
+pub(crate) struct Queue {
+    /// The transport of that thread, as a number, or `None` for the node's thread.
+    carrier: Option<usize>,
+    pub items: VecDeque<Item>,
+    /// The memory of its letters.
+    pub bytes: usize,
+    /// Whether a task empties it.
+    pub is_pumped: bool,
+    /// The places of its calls under way, and of those that wait.
+    pub under_way: Limiter,
+    pub waiting: Limiter,
+    pub stream: Option<Stream>,
+    /// Dropped once so many items wait.
     awaited: Option<(usize, oneshot::Sender<()>)>,
 }
 
-/// The outboxes of a node. The permits of the messages bound them.
-#[derive(Default)]
-pub(crate) struct Outboxes {
-    /// An outbox is here until its last batch has been sent.
-    boxes: Mutex<BTreeMap<Key, Outbox>>,
-    count: AtomicUsize,
-    /// The id of the stream to each actor, and the number of its next letter.
-    streams: Mutex<BTreeMap<Key, (u32, u64)>>,
-    /// The number of calls under way that threads without queues of their own have made through the node's thread.
-    pub crossing: AtomicUsize,
-}
-
-impl Outboxes {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, Outbox>> {
-        self.boxes.lock().unwrap_or_else(PoisonError::into_inner)
+impl Queue {
+    fn new(bounds: CallBounds) -> Queue {
+        let (under_way, waiting) = (Limiter::new(bounds.under_way), Limiter::new(bounds.waiting));
+        let (carrier, items, bytes, is_pumped, stream, awaited) = Default::default();
+        Queue { carrier, items, bytes, is_pumped, under_way, waiting, stream, awaited }
     }
 
-    /// Adds a message. Returns whether the outbox is new and needs a task, and how many bytes wait in it.
-    pub(crate) fn push(&self, key: &Key, outgoing: Outgoing) -> (bool, usize) {
-        let mut boxes = self.lock();
-        let is_new = !boxes.contains_key(key);
-        self.count.fetch_add(is_new.into(), Ordering::Release);
-        let outbox = boxes.entry(key.clone()).or_default();
-        outbox.bytes += outgoing.letter.message.bytes().len() + size_of::<Outgoing>();
-        outbox.waiting.push_back(outgoing);
-        outbox.awaited.take_if(|(count, _)| *count <= outbox.waiting.len());
-        (is_new, outbox.bytes)
+    fn is_idle(&self) -> bool {
+        !self.is_pumped && self.under_way.held() == 0
     }
 
-    /// Returns what passes once the messages have been sent that are in an outbox now, or `None` if there are none.
-    pub(crate) fn mark(&self, key: &Key) -> Option<Mark> {
-        if self.count.load(Ordering::Acquire) == 0 {
-            return None;
+    /// Adds an item, and returns whether the queue needs a task.
+    pub(crate) fn push(&mut self, item: Item) -> bool {
+        if let Item::Letter(outgoing) = &item {
+            self.bytes += outgoing.bytes();
         }
-        let mut boxes = self.lock();
-        let outbox = boxes.get_mut(key)?;
-        let end = outbox.taken + outbox.waiting.len() as u64;
-        if outbox.marks.back().is_none_or(|(at, ..)| *at < end) {
-            let (pass, passing) = oneshot::channel();
-            outbox.marks.push_back((end, pass, mark(passing)));
-        }
-        outbox.marks.back().map(|(.., mark)| mark.clone())
+        self.items.push_back(item);
+        self.awaited.take_if(|(count, _)| *count <= self.items.len());
+        !std::mem::replace(&mut self.is_pumped, true)
     }
 
-    /// Returns the same for every outbox of the actors of a node.
-    pub(crate) fn marks_of(&self, node: &NodeAddr) -> Vec<Mark> {
-        let first = Key::of_node(node, Text::default());
-        let is_of_node = |key: &&Key| key.port == first.port && key.place == first.place;
-        let keys: Vec<Key> = self.lock().range(&first..).map(|(key, _)| key).take_while(is_of_node).cloned().collect();
-        keys.iter().filter_map(|key| self.mark(key)).collect()
-    }
-
-    /// Returns the next step, after the last batch has been sent. Removes the outbox and returns `None` if it is empty.
-    pub(crate) fn next(&self, key: &Key) -> Option<Next> {
-        let mut boxes = self.lock();
-        let outbox = boxes.get_mut(key)?;
-        outbox.marks.retain(|(at, ..)| *at > outbox.taken);
+    /// Takes the letters at the front that leave together. The last batch has arrived, so the watchers before them end.
+    pub(crate) fn take_letters(&mut self) -> Vec<Outgoing> {
         let (mut batch, mut bytes) = (Vec::<Outgoing>::new(), 0);
-        while let Some(front) = outbox.waiting.front_mut() {
-            if front.after.as_ref().is_some_and(|after| after.clone().now_or_never().is_none()) {
-                return Some(front.after.take_if(|_| batch.is_empty()).map_or(Next::Send(batch), Next::Wait));
-            }
-            let length = front.letter.message.bytes().len();
-            let fits = |first: &Outgoing| {
-                first.context == front.context && first.options == front.options && bytes + length <= MOST_BYTES
+        while let Some(item) = self.items.pop_front() {
+            let fits = |next: &Outgoing| {
+                let has_room = batch.len() < MOST_LETTERS && bytes + next.letter.message.bytes().len() <= MOST_BYTES;
+                batch
+                    .first()
+                    .is_none_or(|first| has_room && first.context == next.context && first.options == next.options)
             };
-            if batch.len() >= MOST_LETTERS || !batch.first().is_none_or(fits) {
-                break;
+            match item {
+                Item::Watcher(_) if batch.is_empty() => {}
+                Item::Letter(next) if fits(&next) => {
+                    (bytes, self.bytes) = (bytes + next.letter.message.bytes().len(), self.bytes - next.bytes());
+                    batch.reserve(if batch.is_empty() { MOST_LETTERS.min(self.items.len() + 1) } else { 0 });
+                    batch.extend(
+                        Some(next).filter(|next| !next.outcome.as_ref().is_some_and(oneshot::Sender::is_closed)),
+                    );
+                }
+                other => {
+                    self.items.push_front(other);
+                    break;
+                }
             }
-            (bytes, outbox.bytes, outbox.taken) =
-                (bytes + length, outbox.bytes - length - size_of::<Outgoing>(), outbox.taken + 1);
-            batch.extend(
-                outbox
-                    .waiting
-                    .pop_front()
-                    .filter(|taken| !taken.outcome.as_ref().is_some_and(oneshot::Sender::is_closed)),
-            );
         }
-        if batch.is_empty() {
-            self.count.fetch_sub(1, Ordering::Release);
-            boxes.remove(key);
-            return None;
-        }
-        Some(Next::Send(batch))
+        batch
     }
 
-    /// Returns what ends once so many more messages wait in an outbox, or a whole batch does.
-    pub(crate) fn expect(&self, key: &Key, more: usize) -> oneshot::Receiver<()> {
+    /// Puts a batch back, and leaves the queue to the node's thread, because its own thread has ended.
+    pub(crate) fn abandon(&mut self, batch: Vec<Outgoing>) {
+        self.carrier = None;
+        for outgoing in batch.into_iter().rev() {
+            self.bytes += outgoing.bytes();
+            self.items.push_front(Item::Letter(outgoing));
+        }
+    }
+
+    /// Takes out the items for which something holds.
+    pub(crate) fn extract(&mut self, holds: impl Fn(&Item) -> bool) -> Vec<Item> {
+        let (taken, left): (Vec<Item>, Vec<Item>) = self.items.drain(..).partition(holds);
+        self.bytes = left.iter().map(|item| if let Item::Letter(left) = item { left.bytes() } else { 0 }).sum();
+        self.items = left.into();
+        taken
+    }
+
+    /// Notes that its task ends. Whatever is left is dropped.
+    pub(crate) fn rest(&mut self) -> VecDeque<Item> {
+        (self.is_pumped, self.bytes, self.awaited) = (false, 0, None);
+        std::mem::take(&mut self.items)
+    }
+
+    /// Returns what ends once so many more letters wait, or a whole batch does.
+    pub(crate) fn expect(&mut self, more: usize) -> oneshot::Receiver<()> {
         let (arrived, arriving) = oneshot::channel();
-        if let Some(outbox) =
-            self.lock().get_mut(key).filter(|outbox| outbox.waiting.len() < MOST_LETTERS && outbox.bytes < MOST_BYTES)
-        {
-            outbox.awaited = Some((MOST_LETTERS.min(outbox.waiting.len() + more), arrived));
+        if self.items.len() < MOST_LETTERS && self.bytes < MOST_BYTES {
+            self.awaited = Some((MOST_LETTERS.min(self.items.len() + more), arrived));
         }
         arriving
     }
+}
 
-    /// Takes all messages out of an outbox, because they cannot be sent.
-    pub(crate) fn take_all(&self, key: &Key) -> Vec<Outgoing> {
-        let mut boxes = self.lock();
-        let Some(outbox) = boxes.get_mut(key) else { return Vec::new() };
-        (outbox.bytes, outbox.taken) = (0, outbox.taken + outbox.waiting.len() as u64);
-        outbox.waiting.drain(..).collect()
+/// The queues of the messages to one actor.
+pub(crate) struct Outbox(Mutex<Vec<Queue>>, CallBounds);
+
+impl Outbox {
+    fn lock(&self) -> MutexGuard<'_, Vec<Queue>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Removes an outbox with its messages, because its task has ended.
-    pub(crate) fn remove(&self, key: &Key) {
-        if self.lock().remove(key).is_some() {
-            self.count.fetch_sub(1, Ordering::Release);
+    /// Works on a queue.
+    pub(crate) fn with<T>(&self, index: usize, work: impl FnOnce(&mut Queue) -> T) -> T {
+        work(&mut self.lock()[index])
+    }
+
+    /// Works on the queue that takes the next message of a thread, and on its index. `carrier` is the thread's own transport.
+    pub(crate) fn with_next<T>(
+        &self,
+        carrier: Option<usize>,
+        is_call: bool,
+        work: impl FnOnce(&mut Queue, usize) -> T,
+    ) -> T {
+        let mut queues = self.lock();
+        let own = carrier.and_then(|_| queues.iter().position(|queue| queue.carrier == carrier));
+        let may_call = || is_call && carrier.is_some() && queues[OF_NODE].is_idle();
+        let index = match own {
+            Some(own) if may_call() || !queues[own].is_idle() => own,
+            None if may_call() => {
+                // threads come and go
+                let free = queues.iter().skip(1).position(Queue::is_idle).map_or(queues.len(), |free| free + 1);
+                if free == queues.len() {
+                    queues.push(Queue::new(self.1));
+                }
+                queues[free].carrier = carrier;
+                free
+            }
+            _ => OF_NODE,
+        };
+        work(&mut queues[index], index)
+    }
+
+    fn is_idle(&self) -> bool {
+        self.lock().iter().all(Queue::is_idle)
+    }
+}
+
+/// The outboxes of a node.
+pub(crate) struct Outboxes {
+    pub bounds: CallBounds,
+    /// The outboxes, and the number from which on unused ones are dropped.
+    boxes: Mutex<(BTreeMap<Key, Arc<Outbox>>, usize)>,
+}
+
+impl Outboxes {
+    pub(crate) fn new(bounds: CallBounds) -> Outboxes {
+        Outboxes { bounds, boxes: Mutex::new((BTreeMap::new(), UNUSED)) }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, (BTreeMap<Key, Arc<Outbox>>, usize)> {
+        self.boxes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn of(&self, key: &Key) -> Arc<Outbox> {
+        let (boxes, most) = &mut *self.lock();
+        if let Some(outbox) = boxes.get(key) {
+            return outbox.clone();
         }
-    }
-
-    /// Takes the stream to an actor.
-    pub(crate) fn take_stream(&self, key: &Key) -> Option<(u32, u64)> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner).remove(key)
-    }
-
-    /// Keeps the stream to an actor for the next batch.
-    pub(crate) fn keep_stream(&self, key: &Key, stream: (u32, u64)) {
-        let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
-        if streams.len() >= MOST_STREAMS {
-            streams.pop_first();
+        if boxes.len() >= *most {
+            boxes.retain(|_, outbox| Arc::strong_count(outbox) > 1 || !outbox.is_idle());
+            *most = 2 * boxes.len() + UNUSED;
         }
-        streams.insert(key.clone(), stream);
+        let outbox = Arc::new(Outbox(Mutex::new(vec![Queue::new(self.bounds)]), self.bounds));
+        boxes.entry(key.clone()).or_insert(outbox).clone()
+    }
+
+    /// Returns whether a message to an actor waits or has no answer yet.
+    pub(crate) fn is_busy(&self, key: &Key) -> bool {
+        self.lock().0.get(key).is_some_and(|outbox| !outbox.is_idle())
+    }
+
+    /// Returns what ends as the one-way messages arrive that wait for the actors of a node.
+    pub(crate) fn arrivals_at(&self, node: &NodeAddr) -> Vec<oneshot::Receiver<()>> {
+        let (first, mut arrivals, boxes) = (Key::of_node(node, Text::default()), Vec::new(), self.lock());
+        for (_, outbox) in
+            boxes.0.range(&first..).take_while(|(key, _)| key.port == first.port && key.place == first.place)
+        {
+            for queue in outbox.lock().iter_mut().filter(|queue| queue.is_pumped) {
+                let (watcher, arrival) = oneshot::channel();
+                queue.items.push_back(Item::Watcher(watcher));
+                arrivals.push(arrival);
+            }
+        }
+        arrivals
+    }
+
+    /// Returns the most calls of the node's thread that are under way to one actor, and the most that wait for one.
+    pub(crate) fn fullest(&self) -> (usize, usize) {
+        let held = |outbox: &Arc<Outbox>| outbox.with(OF_NODE, |queue| (queue.under_way.held(), queue.waiting.held()));
+        self.lock().0.values().map(held).fold((0, 0), |most, held| (most.0.max(held.0), most.1.max(held.1)))
     }
 }

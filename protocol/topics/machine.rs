@@ -127,6 +127,10 @@ pub struct Topics {
     directory: Directory,
     queues: Queues,
     peers: BTreeMap<Nid, Peer>,
+    /// The members whose statements may still be awaited, so that a publisher need not look at all.
+    unknown: BTreeSet<Nid>,
+    /// The members for which a request may be due, if the statements of this node still have this version.
+    busy: (BTreeSet<Nid>, Option<u64>),
     is_member: bool,
     /// Whether this node uses topics itself, and does not only hold the statements of others.
     is_active: bool,
@@ -150,6 +154,8 @@ impl Topics {
             directory: Directory::new(me),
             queues: Queues::new(config.most_bytes, config.stall_time),
             peers: BTreeMap::new(),
+            unknown: BTreeSet::new(),
+            busy: Default::default(),
             is_member: false,
             is_active: false,
             is_ending: false,
@@ -173,9 +179,12 @@ impl Topics {
         for gone in self.peers.keys().filter(|peer| !members.contains(peer)).copied().collect::<Vec<_>>() {
             self.forget(now, gone, true);
             self.peers.remove(&gone);
+            self.unknown.remove(&gone);
         }
         for member in members {
             self.peers.entry(member).or_insert_with(|| {
+                self.unknown.insert(member);
+                self.busy.0.insert(member);
                 let mut peer = Peer { unknown_since: Some(now), ..Peer::default() };
                 // a member that returns may not know that its statements were dropped
                 if was_member {
@@ -194,6 +203,7 @@ impl Topics {
     /// Finds out whether a member still is the process that it was.
     pub fn contact(&mut self, member: &Nid) {
         self.peers.get_mut(member).into_iter().for_each(|peer| peer.feed.contact());
+        self.busy.0.extend(self.peers.contains_key(member).then_some(*member));
     }
 
     /// Returns the subscribers and watchers that have something to take. The id 0 means that publishers may go on.
@@ -344,11 +354,10 @@ impl Topics {
     /// Returns whether this node has the statements of every member that answers.
     pub fn knows_members(&mut self, now: Duration) -> bool {
         self.activate(now);
-        let is_awaited = |peer: &Peer| {
-            peer.unknown_since
-                .is_some_and(|since| now.saturating_sub(since) < PATIENCE && !peer.feed.is_left_behind(now, PATIENCE))
-        };
-        !self.peers.values().any(is_awaited)
+        let peer = |member: &Nid| self.peers.get(member);
+        let is_recent = |peer: &Peer| peer.unknown_since.is_some_and(|since| now.saturating_sub(since) < PATIENCE);
+        self.unknown.retain(|member| peer(member).is_some_and(is_recent));
+        self.unknown.iter().filter_map(peer).all(|peer| peer.feed.is_left_behind(now, PATIENCE))
     }
 
     /// Publishes a message, unless it has to wait. Returns whether the publisher then has to wait for its
@@ -378,6 +387,7 @@ impl Topics {
                     .get_mut(member)
                     .into_iter()
                     .for_each(|peer| peer.feed.push(Item::Message(name.clone(), message.clone())));
+                self.busy.0.insert(*member);
                 if *introduction != Introduction::Taken {
                     (*introduction, is_first) = (Introduction::Sent, true);
                 }
@@ -407,6 +417,7 @@ impl Topics {
     pub fn end(&mut self) {
         if !std::mem::replace(&mut self.is_ending, true) && self.is_active {
             self.peers.values_mut().for_each(|peer| peer.feed.push(Item::End));
+            self.busy.0.extend(self.peers.keys());
         }
     }
 
@@ -457,11 +468,17 @@ impl Topics {
         }
         let (mut requests, mut wake, mut oldest) =
             (Vec::new(), has_statements.then_some(self.round.1 + round), version);
-        for (member, peer) in &mut self.peers {
+        let stated = self.is_active.then_some(version);
+        if std::mem::replace(&mut self.busy.1, stated) != stated {
+            self.busy.0.extend(self.peers.keys());
+        }
+        self.busy.0.retain(|member| {
+            let Some(peer) = self.peers.get_mut(member) else { return false };
             if peer.feed.sent().is_some_and(|sent| version - sent > MOST_CHANGES) {
                 peer.feed.reopen();
             }
-            match peer.feed.due(self.is_active.then_some(version)) {
+            let due = peer.feed.due(stated);
+            match due {
                 Some(due) if due <= now => {
                     self.last_id += 1;
                     let batch = peer.feed.ask(now, self.last_id, &self.directory);
@@ -471,8 +488,10 @@ impl Topics {
                 }
                 due => wake = wake.into_iter().chain(due).min(),
             }
-            oldest = oldest.min(peer.feed.sent().unwrap_or(version));
-        }
+            let sent = peer.feed.sent().unwrap_or(version);
+            oldest = oldest.min(sent);
+            due.is_some() || peer.feed.asking.is_some() || sent < version
+        });
         self.directory.forget_changes_before(oldest);
         (requests, wake)
     }
@@ -522,6 +541,7 @@ impl Topics {
     /// Takes what a member says of itself in a request or an answer.
     fn meet(&mut self, now: Duration, member: Nid, sender: Sender, is_request: bool) {
         let Some(peer) = self.peers.get_mut(&member) else { return };
+        self.busy.0.insert(member);
         if peer.process.replace(sender.process).is_some_and(|former| former != sender.process) {
             peer.feed.reopen();
             self.forget(now, member, true);
@@ -543,6 +563,7 @@ impl Topics {
         self.figures.member_bytes -= std::mem::take(&mut peer.stated_bytes) as u64;
         peer.incoming = None;
         peer.unknown_since.get_or_insert(now);
+        self.unknown.insert(member);
         if !std::mem::take(&mut peer.has_traces) {
             return;
         }

@@ -49,9 +49,10 @@ pub(super) const MUST_EMPTY: [&str; 7] = [
 
 pub(super) fn unfinished_work<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        let uses_topics = history.ledger.borrow().uses_topics;
-        // a feed tries a silent member through other members for as long as the group lists it, and each attempt is a call there
-        let has_detours = uses_topics && lists_silent_member(net).await;
+        // Feeds, and nodes that wait for values, try a silent member through other members for as long as the group lists it. Each attempt
+        // is a call there.
+        let waits_for_values = reporting(net).any(|node| net.node(node).waits_for().contains_key("values"));
+        let has_detours = (history.ledger.borrow().uses_topics || waits_for_values) && lists_silent_member(net).await;
         let names = MUST_EMPTY.into_iter().filter(|name| !has_detours || !matches!(*name, "calls" | "relayedCalls"));
         remaining(net, &names.collect::<Vec<_>>()).await
     })
