@@ -22,6 +22,7 @@ use chinwag_protocol::{
     call::{CallError, MAX_DEADLINE},
     identity::NodeAddr,
     link::{Parcel, VERSION},
+    packed::Packed,
     wire::Limits,
 };
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
@@ -127,7 +128,7 @@ impl Host for Called {
         self.0.poll_receive(task)
     }
 
-    fn perform(&mut self, parcel: Parcel) -> Response<Bytes> {
+    fn perform(&mut self, parcel: Parcel) -> Response<Packed> {
         self.1.perform(&self.2, parcel)
     }
 }

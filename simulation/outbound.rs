@@ -83,7 +83,7 @@ impl Outbound {
 
     /// Makes a node answer the message as it would over HTTP: both the message and the reply are bytes on their way.
     pub(super) async fn served(self, server: Rc<Server>, node: NodeHandle) -> Reply {
-        let serve = async |call: &Call| read_reply(&server.perform(&node, write_call(call)?).reply().await?);
+        let serve = async |call: &Call| read_reply(server.perform(&node, write_call(call)?).reply().await?.bytes());
         match self {
             Outbound::Call(call) => serve(&call).await.map(Answer::Performed),
             Outbound::Request(request, time_left) => {

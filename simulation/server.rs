@@ -3,13 +3,9 @@
 use std::{cell::Cell, rc::Rc, time::Duration};
 
 use chinwag_actors::{
-    crossing::Crossing,
-    handle::NodeHandle,
-    link::{Bytes, Callers},
-    local::membership::FAREWELL,
-    request::Response,
+    crossing::Crossing, handle::NodeHandle, link::Callers, local::membership::FAREWELL, request::Response,
 };
-use chinwag_protocol::{call::CallError, lifecycle::STOP_TIME, link::Parcel, peer};
+use chinwag_protocol::{call::CallError, lifecycle::STOP_TIME, link::Parcel, packed::Packed, peer};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout, timeout_at},
@@ -40,7 +36,7 @@ pub(super) struct Server {
 
 impl Server {
     /// Begins a call that has arrived as bytes.
-    pub(super) fn perform(&self, node: &NodeHandle, parcel: Parcel) -> Response<Bytes> {
+    pub(super) fn perform(&self, node: &NodeHandle, parcel: Parcel) -> Response<Packed> {
         let under_way = self.under_way.clone();
         let begun = self.begin(node, parcel).unwrap_or_else(|why| Response::Now(Err(why)));
         begun.map(move |answer| {
@@ -49,7 +45,7 @@ impl Server {
         })
     }
 
-    fn begin(&self, node: &NodeHandle, parcel: Parcel) -> Result<Response<Bytes>, CallError> {
+    fn begin(&self, node: &NodeHandle, parcel: Parcel) -> Result<Response<Packed>, CallError> {
         let Parcel { mut call, body, is_packed } = parcel;
         if self.is_closed.get() {
             return Err(CallError::stopping("the node is stopping"));
@@ -58,15 +54,15 @@ impl Server {
         let crossing = Crossing::new(node);
         if !is_packed {
             call.arguments = read_arguments(&body)?;
-            return Ok(crossing.dispatch(call).map(|reply| Ok(write_reply(reply))));
+            return Ok(crossing.dispatch(call).map(|reply| Ok(write_reply(reply).into())));
         }
         let answer = if call.is_protocol() {
-            let request = peer::Request::unpack(&call.method, &body.into())?;
+            let request = peer::Request::unpack_after(&call.method, &body.into(), &mut None)?;
             crossing.answer_packed(call, request)
         } else {
             crossing.dispatch_packed(call, body.into())
         };
-        Ok(answer.map(|answer| answer.map(Bytes::from)))
+        Ok(answer)
     }
 
     /// Does what a real program does between the stop of its node and its own end.

@@ -84,6 +84,8 @@ struct Pool<N: Network> {
     kept: (usize, Duration),
     began: Instant,
     links: RefCell<BTreeMap<Key, Rc<Link<N::Identity>>>>,
+    /// The link that was found last, which is among these.
+    recent: RefCell<Weak<Link<N::Identity>>>,
     /// The last link that was opened, to any peer.
     last: Cell<Succession>,
     /// Until when each peer gets plain requests, and whether typed messages are among these.
@@ -110,8 +112,8 @@ impl<N: Network> Links<N> {
     /// Begins without links. They read answers of at most `longest` bytes. No other thread that calls the same nodes has the same `id`.
     /// `kept` says how many links stay open without a call, and for how long.
     pub fn new(network: N, longest: usize, id: u64, kept: (usize, Duration)) -> Links<N> {
-        let (last, (links, refusals)) = (Cell::new(Succession { caller: id, number: 0 }), Default::default());
-        Links(Rc::new(Pool { network, longest, kept, began: Instant::now(), links, last, refusals }))
+        let (last, (links, recent, refusals)) = (Cell::new(Succession { caller: id, number: 0 }), Default::default());
+        Links(Rc::new(Pool { network, longest, kept, began: Instant::now(), links, recent, last, refusals }))
     }
 
     /// Returns the network.
@@ -121,7 +123,7 @@ impl<N: Network> Links<N> {
 
     /// Returns whether a link to a peer is open or opens.
     pub fn has(&self, to: &NodeAddr) -> bool {
-        self.0.links.borrow().contains_key(&key(to))
+        self.0.find(to).is_some()
     }
 
     /// Returns whether a link to a peer is open, and the peer answers on it.
@@ -209,7 +211,12 @@ impl<N: Network> Links<N> {
 
 impl<N: Network> Pool<N> {
     fn find(&self, to: &NodeAddr) -> Option<Rc<Link<N::Identity>>> {
-        self.links.borrow().get(&key(to)).cloned()
+        let is_same = |link: &Rc<Link<_>>| {
+            link.to.port() == to.port() && link.to.ip() == to.ip() && link.to.prefix() == to.prefix()
+        };
+        self.recent.borrow().upgrade().filter(is_same).or_else(|| {
+            self.links.borrow().get(&key(to)).cloned().inspect(|link| drop(self.recent.replace(Rc::downgrade(link))))
+        })
     }
 
     /// Returns the link to a peer, which may have yet to open. Returns `None` if the peer takes none, or all links have calls under way.
@@ -226,6 +233,7 @@ impl<N: Network> Pool<N> {
             let open = links.iter().filter(|(_, link)| link.peer.borrow().is_some());
             let (_, oldest) = open.filter_map(|(key, link)| Some((link.end.borrow().unused_since()?, key))).min()?;
             let oldest = oldest.clone();
+            self.recent.take();
             links.remove(&oldest)?.close_after(Duration::ZERO);
         }
         let (most, life) = self.kept;
@@ -284,6 +292,7 @@ impl<N: Network> Running<N> {
     fn remove(&self) {
         let Some(pool) = self.pool.upgrade() else { return };
         if pool.find(&self.link.to).is_some_and(|link| Rc::ptr_eq(&link, &self.link)) {
+            pool.recent.take();
             pool.links.borrow_mut().remove(&key(&self.link.to));
             self.link.idle.set(Duration::ZERO);
         }

@@ -190,6 +190,10 @@ impl<I> Link<I> {
         if !socket.hold(task, end.frames.unfinished()) || !socket.send(task, &mut || end.frames.next_batch()) {
             return Poll::Ready(());
         }
+        if end.is_at_rest() {
+            end.frames.release();
+            socket.release();
+        }
         let wake_at = self.began.checked_add(end.wake_at(self.idle.get()));
         if wake_at != timer.as_ref().map(|timer| timer.deadline()) {
             *timer = wake_at.map(|at| Box::pin(sleep_until(at)));

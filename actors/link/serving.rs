@@ -14,6 +14,7 @@ use bytes::Bytes;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     link::{BATCH, Frames, Malformed, NOTICE, Parcel, Request, Succession, read_request, write_answer},
+    packed::Packed,
     release_if_empty,
 };
 use futures_util::{
@@ -28,21 +29,22 @@ use crate::request::Response;
 /// The most calls of a link that are under way. The node's limiters refuse most calls earlier. A guess.
 const MOST_UNDER_WAY: usize = 8_192;
 
-/// How long a link begins calls until it is the turn of the thread's other work, and how many at the most. With few,
-/// the caller reads the first answers while this node computes the next.
+/// How long a link begins calls until it is the turn of the thread's other work, and how many calls and bytes at the most. The caller
+/// reads the answers of one turn while this node computes the next. Measured with 64 small calls and 16 of 5 kB in flight.
 const TURN: Duration = Duration::from_millis(1);
-const CALLS_IN_A_TURN: usize = 16;
+const CALLS_IN_A_TURN: usize = 22;
+const BYTES_IN_A_TURN: usize = 16 << 10;
 
 /// The node behind a link, and the socket in front of it.
 pub trait Host {
     /// Returns the next batch that has arrived, or `None` if the link has to end.
     fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>>;
 
-    /// Begins a call. A typed message is in its actor's mailbox, or on its way there, when this returns.
-    fn perform(&mut self, parcel: Parcel) -> Response<Bytes>;
+    /// Begins a call. A typed message is in its actor's mailbox, or on its way there, when this returns. The answer is bytes of either form.
+    fn perform(&mut self, parcel: Parcel) -> Response<Packed>;
 }
 
-type Answer = Result<Bytes, CallError>;
+type Answer = Result<Packed, CallError>;
 type Answering = LocalBoxFuture<'static, Answer>;
 
 /// The number of the latest link of each caller that has links to a node. Clones share the numbers.
@@ -132,10 +134,10 @@ impl Serving {
     pub fn poll(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
         if !self.has_to_yield {
             self.collect(task);
-            if self.has_ended {
+            if self.has_ended || self.frames.unsent() > 0 {
                 return Poll::Ready(self.frames.next_batch());
             }
-            if self.frames.unsent() < BATCH && self.read(host, task).is_err() {
+            if self.read(host, task).is_err() {
                 // the calls that came before get a turn to be answered
                 (self.has_ended, self.has_to_yield) = (true, true);
             }
@@ -151,6 +153,7 @@ impl Serving {
         } else if self.fresh.is_empty() {
             // a link at rest is small
             self.fresh = Vec::new();
+            self.frames.release();
         }
         Poll::Pending
     }
@@ -179,7 +182,7 @@ impl Serving {
 
     /// Begins the calls that have arrived, for one turn. An error ends the link.
     fn read(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Result<(), Malformed> {
-        let (mut began, mut calls) = (None, 0);
+        let (mut began, mut calls, mut bytes) = (None, 0, 0);
         loop {
             let Some(message) = self.frames.next_message()? else {
                 // what has been begun is answered first
@@ -201,8 +204,12 @@ impl Serving {
             }
             let began = *began.get_or_insert_with(Instant::now);
             let is_at_once = self.begin(read_request(&message, self.longest_deadline)?, host);
-            calls += 1;
-            if calls >= CALLS_IN_A_TURN || self.frames.unsent() >= BATCH || (is_at_once && began.elapsed() > TURN) {
+            (calls, bytes) = (calls + 1, bytes + message.bytes.len());
+            if calls >= CALLS_IN_A_TURN
+                || bytes >= BYTES_IN_A_TURN
+                || self.frames.unsent() >= BATCH
+                || (is_at_once && began.elapsed() > TURN)
+            {
                 self.has_to_yield = true;
                 return Ok(());
             }
@@ -252,6 +259,6 @@ impl Serving {
 
 fn answer_call(frames: &mut Frames, id: u32, answer: Answer) {
     if id != NOTICE {
-        write_answer(frames, id, answer);
+        write_answer(frames, id, answer.map(Bytes::from));
     }
 }

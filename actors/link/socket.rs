@@ -21,6 +21,9 @@ pub trait Socket {
         true
     }
 
+    /// Frees buffers, because the link rests.
+    fn release(&mut self) {}
+
     /// Tells the peer that the link ends on purpose.
     fn close(&mut self, task: &mut Context<'_>);
 }

@@ -294,21 +294,21 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
                 Begun::Here(request, limit, stopwatch) => {
                     to.wait(limit, stopwatch, request).await?.map_err(|_| crashed(&to))
                 }
+                Begun::Sent(reply, caller) => {
+                    let reply = reply.await;
+                    reading_as(caller, || read_result(reply)).map_err(|error| to.explain(error))
+                }
                 Begun::Waiting(result) => result.await,
             }
         }
     }
 
     fn begin_packed(&self, message: Packed) -> Result<Begun<M>, CallError> {
-        let (caller, to) = (self.caller()?.clone(), self.to.clone());
+        let (caller, to) = (self.caller()?, &self.to);
         caller.refuse_new_work()?;
         let (service, method, context) = (to.service().clone(), to.method.clone(), caller.context()?);
         let call = Call { gid: Gid::local(), service, method, arguments: Vec::new(), context };
-        let reply = typed::send(caller.doors(), &to.target, call, message);
-        Ok(Begun::Waiting(Box::pin(async move {
-            let reply = reply.await;
-            reading(&caller, || read_result(reply)).map_err(|error| to.explain(error))
-        })))
+        Ok(Begun::Sent(typed::send(caller.doors(), &to.target, call, message), caller.on_its_own()))
     }
 
     /// Sends a message, and shows it to `packed` if it leaves this node.
@@ -474,12 +474,14 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     }
 }
 
-/// A message on its way. All but the most frequent kind are in boxes, because the future of a message would otherwise have the size of
+/// A message on its way. All but the most frequent kinds are in boxes, because the future of a message would otherwise have the size of
 /// the largest, and be copied with it.
 enum Begun<M: RemoteMessage> {
     /// It is in the mailbox of an actor of this node.
     Here(RecipientRequest<M>, TimeLimit, Option<Stopwatch>),
-    /// It is for another node, or for an actor that may be replaced or gets more than the message.
+    /// It has been packed, and the caller reads its result.
+    Sent(typed::Answering, Caller),
+    /// It is for an actor that may be replaced or gets more than the message.
     Waiting(Delivery<M::Result>),
 }
 
@@ -558,6 +560,11 @@ thread_local! {
 
 /// Reads a message that arrived at the node of the caller. The addresses in it make their calls from this node.
 pub(crate) fn reading<T>(caller: &Caller, read: impl FnOnce() -> T) -> T {
+    reading_as(caller.on_its_own(), read)
+}
+
+/// Does the same for a caller that acts on its own.
+pub(super) fn reading_as<T>(caller: Caller, read: impl FnOnce() -> T) -> T {
     /// Puts back what was there before, even if a type panics while it is read.
     struct Before(Option<Caller>);
     impl Drop for Before {
@@ -565,7 +572,7 @@ pub(crate) fn reading<T>(caller: &Caller, read: impl FnOnce() -> T) -> T {
             READING.set(self.0.take());
         }
     }
-    let _before = Before(READING.replace(Some(caller.on_its_own())));
+    let _before = Before(READING.replace(Some(caller)));
     read()
 }
 

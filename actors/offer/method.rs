@@ -14,7 +14,7 @@ use chinwag_protocol::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    address::reading,
+    address::reading_as,
     receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent},
 };
 use crate::{
@@ -143,7 +143,7 @@ fn read<M: DeserializeOwned>(
     form: impl Form,
 ) -> Result<M, CallError> {
     check_tags(doors, name, request.call.arguments.get(1))?;
-    let message = reading(&Caller::new(doors.clone()), || form.read(&request.call));
+    let message = reading_as(Caller::new(doors.clone()), || form.read(&request.call));
     message.map_err(|why| CallError::argument(&name.to_string(), 1, "message", why))
 }
 

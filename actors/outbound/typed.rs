@@ -5,7 +5,13 @@
 //! do_send, tell   -> the queue -> a post (`posting.rs`) -> a link
 //! ```
 
-use std::{pin::pin, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    pin::{Pin, pin},
+    rc::Rc,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
 
 use actix::Arbiter;
 use chinwag_protocol::{
@@ -20,7 +26,7 @@ use tokio::{
 
 use super::{lanes::note_answer, posting::Posting};
 use crate::{
-    platform::transport::{Replier, Transport, Typed},
+    platform::transport::{Awaited, Replier, Transport, Typed},
     request::{Request, Source},
     runtime::{errors::stopping, supervise::Delivery, task::spawn, thread_bound::ThreadBound},
     wiring::{
@@ -68,29 +74,42 @@ impl Here {
 }
 
 /// Sends a message from any thread, and returns the future of its answer. `call` has its context.
-pub(crate) fn send(
-    doors: &Arc<Doors>,
-    target: &Arc<Target>,
-    call: Call,
-    message: Packed,
-) -> impl Future<Output = Result<Packed, CallError>> + Send + use<> {
+pub(crate) fn send(doors: &Arc<Doors>, target: &Arc<Target>, call: Call, message: Packed) -> Answering {
     let is_waiting = |outbox: &Arc<Outbox>| outbox.with(OF_NODE, |queue| queue.is_pumped);
     if target.node.is_same_node(&doors.me) && !target.outbox(&doors.outboxes).is_ok_and(is_waiting) {
-        return Either::Left(to_itself(doors, call, message).map(|reply| reply?));
+        return Answering::Boxed(Box::pin(to_itself(doors, call, message).map(|reply| reply?)));
     }
-    let (replier, answer) = Replier::new();
+    let (replier, answer) = Replier::with_answer();
     match call.check_names().and_then(|()| target.outbox(&doors.outboxes)) {
         Ok(outbox) => enqueue_call((doors, target, outbox), Typed { call, message, lane: target.lane }, replier),
         Err(why) => replier.reply(Err(why)),
     }
-    let unheard = doors.has_unheard().then(|| (doors.clone(), target.clone()));
-    Either::Right(async move {
+    if !doors.has_unheard() {
+        return Answering::Awaited(answer);
+    }
+    let (doors, target) = (doors.clone(), target.clone());
+    Answering::Boxed(Box::pin(async move {
         let reply = answer.await;
-        if let Some((doors, target)) = unheard {
-            note_answer(&doors, &target.node, &reply).await;
-        }
+        note_answer(&doors, &target.node, &reply).await;
         reply.map(Packed::from)
-    })
+    }))
+}
+
+/// The future of the answer to a typed message.
+pub(crate) enum Answering {
+    Awaited(Awaited),
+    Boxed(Delivery<Packed>),
+}
+
+impl Future for Answering {
+    type Output = Result<Packed, CallError>;
+
+    fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
+        match self.get_mut() {
+            Answering::Awaited(answer) => answer.poll_unpin(task).map_ok(Packed::from),
+            Answering::Boxed(answer) => answer.poll_unpin(task),
+        }
+    }
 }
 
 fn to_itself(doors: &Doors, call: Call, message: Packed) -> Delivery<Result<Packed, CallError>> {

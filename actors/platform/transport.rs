@@ -3,7 +3,13 @@
 //! There are two transports: HTTP between processes, and the simulated network between nodes of one process. Both pass the
 //! same [`contract`], so that a result of the simulator also holds over HTTP.
 
-use std::{pin::Pin, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    pin::Pin,
+    rc::Rc,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use chinwag_protocol::{
@@ -149,9 +155,12 @@ pub struct Replier {
 impl Replier {
     /// Returns a replier, and the future of its answer.
     pub fn new() -> (Replier, impl Future<Output = Result<Bytes, CallError>> + Send + Unpin + use<>) {
+        Replier::with_answer()
+    }
+
+    pub(crate) fn with_answer() -> (Replier, Awaited) {
         let (sender, answer) = oneshot::channel();
-        let ended = |_| CallError::new(ErrorKind::Stopping, "this node has stopped before the answer arrived");
-        (Replier { sender, permit: None }, answer.map(move |answer| answer.map_err(ended)?))
+        (Replier { sender, permit: None }, Awaited(answer))
     }
 
     /// Passes the answer on.
@@ -164,6 +173,18 @@ impl Replier {
     /// Returns whether the caller no longer waits.
     pub fn is_gone(&self) -> bool {
         self.sender.is_closed()
+    }
+}
+
+/// The answer that a [`Replier`] passes on.
+pub(crate) struct Awaited(oneshot::Receiver<Result<Bytes, CallError>>);
+
+impl Future for Awaited {
+    type Output = Result<Bytes, CallError>;
+
+    fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
+        let ended = |_| CallError::new(ErrorKind::Stopping, "this node has stopped before the answer arrived");
+        self.0.poll_unpin(task).map(|answer| answer.map_err(ended)?)
     }
 }
 

@@ -34,7 +34,7 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct Caller {
     doors: Arc<Doors>,
-    origin: Option<Origin>,
+    origin: Option<Arc<Origin>>,
     /// The client on whose behalf calls are made when `origin` is `None`.
     sender: Sender,
     /// The trace to which calls belong when `origin` is `None`.
@@ -55,19 +55,19 @@ impl Caller {
 
     /// Returns a caller on the same node whose calls are made on behalf of another call.
     pub(crate) fn on_behalf_of(&self, origin: Origin) -> Caller {
-        Caller { origin: Some(origin), ..self.clone() }
+        Caller { origin: Some(Arc::new(origin)), ..self.clone() }
     }
 
     /// Returns a caller on the same node whose calls are made on behalf of no other call. They still count as those of
     /// the peer that asked for them, and have no more rights.
     pub(crate) fn on_its_own(&self) -> Caller {
-        let sender = self.origin.as_ref().map_or(self.sender, Origin::sender);
-        Caller { origin: None, sender, ..self.clone() }
+        let sender = self.origin.as_deref().map_or(self.sender, Origin::sender);
+        Caller { doors: self.doors.clone(), origin: None, sender, ..*self }
     }
 
     /// Returns a caller on the same node whose calls have these rights at the most.
     pub(crate) fn limited_to(&self, rights: Rights) -> Caller {
-        let origin = self.origin.clone().map(|origin| origin.limited_to(rights));
+        let origin = self.origin.as_deref().map(|origin| Arc::new(origin.clone().limited_to(rights)));
         Caller { origin, sender: Sender { rights: self.sender.rights.and(rights), ..self.sender }, ..self.clone() }
     }
 
@@ -88,7 +88,7 @@ impl Caller {
 
     /// The context of the call on whose behalf calls are made, if there is one.
     pub(crate) fn served(&self) -> Option<&CallContext> {
-        self.origin.as_ref().map(Origin::context)
+        self.origin.as_deref().map(Origin::context)
     }
 
     /// What the calls may do.
@@ -194,7 +194,7 @@ impl Caller {
 
     /// The call on whose behalf calls are made, or one that begins now.
     pub(crate) fn origin(&self) -> Origin {
-        self.origin.clone().unwrap_or_else(|| Origin::within(self.new_context(), self.doors.clock))
+        self.origin.as_deref().cloned().unwrap_or_else(|| Origin::within(self.new_context(), self.doors.clock))
     }
 
     /// How long a message that is sent now can wait for its answer.

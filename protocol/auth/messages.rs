@@ -70,8 +70,13 @@ impl Messages {
 
     /// Returns a message as it is sent, signed if there is a key. `now` is the time since the connection was opened.
     pub fn sign(&mut self, key: Option<&Key>, now: Duration, message: &[u8]) -> Vec<u8> {
+        [&self.signature(key, now, message), message].concat()
+    }
+
+    /// Does the same, and returns only what is sent in front of the message.
+    pub fn signature(&mut self, key: Option<&Key>, now: Duration, message: &[u8]) -> Vec<u8> {
         self.count += 1;
-        let mut sent = Vec::with_capacity(1 + 4 + TAG_BYTES + TIME_BYTES + message.len());
+        let mut sent = Vec::with_capacity(1 + 4 + TAG_BYTES + TIME_BYTES);
         match key {
             None => sent.push(UNSIGNED),
             Some(key) => {
@@ -82,7 +87,6 @@ impl Messages {
                 sent.extend_from_slice(&time);
             }
         }
-        sent.extend_from_slice(message);
         sent
     }
 

@@ -244,6 +244,11 @@ impl<T> CallerEnd<T> {
         self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
 
+    /// Returns whether no call is under way or has been a moment ago, so that buffers can be freed.
+    pub fn is_at_rest(&self) -> bool {
+        self.next_sweep.is_none()
+    }
+
     /// Returns whether a call is under way that later ones must not overtake on another link.
     pub fn has_ordered_calls(&self) -> bool {
         self.pending.iter().any(|pending| pending.is_ordered)

@@ -141,8 +141,14 @@ impl Frames {
     /// Returns what is ready to be sent, if anything is.
     pub fn next_batch(&mut self) -> Option<Bytes> {
         while self.ready.len() < FRAME && self.write_next() {}
-        // a link at rest keeps no buffer
-        (!self.ready.is_empty()).then(|| std::mem::take(&mut self.ready).freeze())
+        (!self.ready.is_empty()).then(|| self.ready.split().freeze())
+    }
+
+    /// Frees the buffer of the batches, because the link rests.
+    pub fn release(&mut self) {
+        if self.ready.is_empty() {
+            self.ready = BytesMut::new();
+        }
     }
 
     /// Writes a frame of the next lane that can send one.
@@ -211,7 +217,7 @@ impl Frames {
 
 fn write_frame(batch: &mut BytesMut, kind: u8, length: usize, content: impl bytes::Buf) {
     // a guess: the answers of a turn fit without growing
-    batch.reserve((4 + length).max(if batch.is_empty() { 500 } else { 0 }));
+    batch.reserve((4 + length).max(if batch.capacity() == 0 { 500 } else { 0 }));
     batch.put_u32(u32::from(kind) << 24 | length as u32);
     batch.put(content);
 }

@@ -62,6 +62,19 @@ fn head(message: &Message) -> Option<(&str, &str, u64)> {
 }
 
 impl Message {
+    /// Returns the bundle without options that has these parts. The letters are Base64.
+    pub(super) fn of_bundle(actor: &str, method: &str, count: u32, letters: &str) -> Message {
+        let arguments = vec![actor.into(), method.into(), count.into(), letters.into()];
+        Message::new(Value::from(arguments), Remote::new("gossip", "bundle"))
+    }
+
+    /// Returns these parts, if the message is such a bundle.
+    pub(super) fn short_bundle(&self) -> Option<(&str, &str, u32, &str)> {
+        let ((actor, method, count), arguments) = (head(self)?, self.arguments.as_array()?);
+        let is_usual = arguments.len() == 4 && self.remote.node.is_none() && arguments.get(2) == Some(&count.into());
+        is_usual.then_some((actor, method, count as u32, arguments.get(3)?.as_str()?))
+    }
+
     /// Returns the service and the method that the message calls, or the first one of a [`Bundle`], and the number of calls.
     pub fn calls(&self) -> (&str, &str, u64) {
         head(self).unwrap_or((&self.remote.service, &self.remote.method, 1))

@@ -17,6 +17,7 @@
 //! a rumor.
 
 mod bundle;
+mod compact;
 mod digest;
 mod facts;
 mod fields;

@@ -1,10 +1,11 @@
-//! The requests that spread rumors, as [packed](crate::packed) messages. They take this form on a link, where it costs a fraction of the
-//! form that reference nodes read.
+//! The requests that spread rumors, as [packed](crate::packed) messages. They take this form on a link of version 1, and their
+//! answers on every link.
 //!
 //! ```text
 //! recv    [from, statement, gid, quiet, [], [bundle]]   ->  null
 //! offer   [from, statement, gid, false, ids, []]        ->  null
 //! pull    the same                                      ->  [rumors, more]
+//! compare only in the compact form                      ->  null, or a page
 //! ```
 
 use std::{sync::Arc, time::Duration};
@@ -16,7 +17,7 @@ use super::{
     gossip::{read_whole, write_whole},
 };
 use crate::{
-    call::{self, CallError, ErrorKind, Remote, Rights},
+    call::{self, CallError, ErrorKind, Rights},
     group::Member,
     identity::{Gid, Nid, NodeAddr},
     packed::{Packed, read_result},
@@ -41,13 +42,9 @@ fn short(rumor: &Rumor<Nid, Shared>) -> Option<RumorForm<&str>> {
     let Rumor { id, hop, age, urgency: Urgency::Normal, replay: false, former: None, message, .. } = rumor else {
         return None;
     };
-    let arguments = message.arguments.as_array().filter(|arguments| arguments.len() == 4 && message.is_bundle())?;
-    let ((actor, method, count), letters) = (message.calls(), arguments.get(3)?.as_str()?);
+    let (actor, method, count, letters) = message.short_bundle().filter(|_| id.origin().is_some())?;
     let (age, place) = (u64::try_from(age.as_micros()).ok()?, message.place().map(|place| place.to_string()));
-    let is_usual = id.origin().is_some() && message.remote.node.is_none() && arguments.get(2) == Some(&count.into());
-    is_usual.then(|| {
-        RumorForm::Bundle(id.clone(), *hop, age, message.rights.bits(), place, actor, method, count as u32, letters)
-    })
+    Some(RumorForm::Bundle(id.clone(), *hop, age, message.rights.bits(), place, actor, method, count, letters))
 }
 
 impl RumorForm<String> {
@@ -59,8 +56,7 @@ impl RumorForm<String> {
                 (id, hop, age, rights, place, actor, method, count, letters)
             }
         };
-        let arguments = vec![actor.into(), method.into(), count.into(), letters.into()];
-        let message = Message::new(Value::from(arguments), Remote::new("gossip", "bundle"));
+        let message = Message::of_bundle(&actor, &method, count, &letters);
         let message = message.with_rights(Rights::from_bits(rights)).at(place.and_then(|place| place.parse().ok()));
         let (hop, age, size) = (hop.max(1), Duration::from_micros(age), message.size()?);
         Ok(Rumor {
@@ -119,7 +115,11 @@ impl Answer {
     /// # Errors
     /// If a rumor cannot be serialized.
     pub fn pack(&self, gid: &Gid, me: &NodeAddr) -> Result<Packed, CallError> {
-        let Answer::Gossip(rumor::Answer::Rumors { rumors, more }) = self else { return Ok(Packed::NOTHING) };
+        let (rumors, more) = match self {
+            Answer::Gossip(rumor::Answer::Rumors { rumors, more }) => (rumors, more),
+            Answer::Gossip(rumor::Answer::Differs(page)) => return Ok(Packed::new(&Ok::<_, ()>(page))?),
+            _ => return Ok(Packed::NOTHING),
+        };
         let form = |rumor| short(rumor).unwrap_or_else(|| RumorForm::Whole(write_whole(gid, me, rumor)));
         Ok(Packed::new(&Ok::<_, ()>((Vec::from_iter(rumors.iter().map(form)), more)))?)
     }
@@ -132,8 +132,15 @@ impl Method {
     /// As [`read_reply`](Method::read_reply).
     pub fn read_packed_reply(self, reply: Result<Packed, CallError>) -> Reply {
         let answer = reply?;
-        if self != Method::Pull {
-            return self.read_reply(Ok(call::Answer::Value(Value::Null)));
+        match self {
+            Method::Compare if answer == Packed::NOTHING => return Ok(Answer::Gossip(rumor::Answer::Same)),
+            Method::Compare => {
+                let page =
+                    read_result(Ok(answer)).map_err(|why| CallError::other(format!("no answer to compare: {why}")));
+                return page.map(|page| Answer::Gossip(rumor::Answer::Differs(page)));
+            }
+            Method::Pull => {}
+            _ => return self.read_reply(Ok(call::Answer::Value(Value::Null))),
         }
         let read = read_result(Ok(answer)).and_then(|(rumors, more): (Vec<RumorForm<String>>, bool)| {
             Ok(rumor::Answer::Rumors {

@@ -196,7 +196,7 @@ pub struct Outgoing(Arc<Sent>);
 struct Sent {
     request: Request,
     call: OnceLock<Box<Call>>,
-    packed: OnceLock<Option<Box<Packed>>>,
+    compact: OnceLock<Option<Box<Packed>>>,
 }
 
 impl Outgoing {
@@ -212,12 +212,13 @@ impl Outgoing {
 
     /// Returns the request as a packed message, if it has that form.
     pub fn packed(&self) -> Option<Packed> {
-        self.0.packed.get_or_init(|| self.0.request.pack().map(Box::new)).as_deref().cloned()
+        self.0.request.pack()
     }
 
     /// Returns the request as a packed call on a link of this [version](crate::link::VERSION), if it has that form there.
-    pub fn parcel(&self, _version: u32) -> Option<Parcel> {
-        let body = self.packed()?.into();
+    pub fn parcel(&self, version: u32) -> Option<Parcel> {
+        let compact = || self.0.compact.get_or_init(|| self.0.request.to_compact().map(Box::new)).as_deref().cloned();
+        let body = if version > 1 { compact() } else { self.0.request.pack() }?.into();
         Some(Parcel {
             call: Call::new(Gid::local(), "gossip", self.0.request.method().name(), Vec::new()),
             body,
@@ -233,7 +234,7 @@ impl Outgoing {
 
 impl From<Request> for Outgoing {
     fn from(request: Request) -> Outgoing {
-        Outgoing(Arc::new(Sent { request, call: OnceLock::new(), packed: OnceLock::new() }))
+        Outgoing(Arc::new(Sent { request, call: OnceLock::new(), compact: OnceLock::new() }))
     }
 }
 

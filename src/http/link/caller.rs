@@ -1,7 +1,7 @@
 //! Performs the calls that arrive over a link, and counts their memory.
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     net::SocketAddr,
     rc::Rc,
     sync::{Arc, atomic::Ordering},
@@ -12,6 +12,7 @@ use actix_web::web::Bytes;
 use chinwag_actors::{crossing::Crossing, handle::NodeHandle, request::Response};
 use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Rights},
+    group::Member,
     link::Parcel,
     packed::Packed,
     peer,
@@ -29,6 +30,9 @@ use crate::http::{
     state::ServerState,
 };
 
+/// The longest packed message whose memory is not counted. It takes less than its call does, and admission bounds the calls.
+const UNCOUNTED: usize = 512;
+
 /// The other end of a link, and the node that it calls.
 pub(super) struct Caller {
     node: NodeHandle,
@@ -39,6 +43,8 @@ pub(super) struct Caller {
     pub identity: Option<Identity>,
     pub keeper: Option<Rc<Keeper>>,
     pub memory: Rc<Memory>,
+    /// The node that the last request of gossip has stated as its sender.
+    sender: RefCell<Option<Member>>,
 }
 
 impl Caller {
@@ -51,21 +57,25 @@ impl Caller {
             client: request.client(),
             identity: request.identity().cloned(),
             keeper: request.connection().map(|connection| connection.keeper().clone()),
+            sender: RefCell::default(),
             memory: Rc::new(Memory { bytes: Cell::new(0), charge: state.slow.charge(request.client()) }),
         }
     }
 
     /// Begins a call that has arrived in a batch with these rights.
-    pub(super) fn perform(self: &Rc<Caller>, parcel: Parcel, rights: Rights) -> Result<Response<Bytes>, CallError> {
+    pub(super) fn perform(self: &Rc<Caller>, parcel: Parcel, rights: Rights) -> Result<Response<Packed>, CallError> {
         let Parcel { mut call, body, is_packed } = parcel;
         self.admit(&mut call, rights)?;
         if !is_packed {
             return self.perform_values(call, body);
         }
+        if body.len() <= UNCOUNTED {
+            return self.perform_packed(call, body.into());
+        }
         let held = self.hold(body.len())?;
         Ok(self.perform_packed(call, body.into())?.map(move |answer| {
             drop(held);
-            answer.map(Bytes::from)
+            answer
         }))
     }
 
@@ -90,7 +100,7 @@ impl Caller {
         if !call.is_protocol() {
             return Ok(self.crossing.dispatch_packed(call, message));
         }
-        let request = peer::Request::unpack(&call.method, &message)?;
+        let request = peer::Request::unpack_after(&call.method, &message, &mut self.sender.borrow_mut())?;
         if let Some((identity, from)) = self.identity.as_ref().zip(request.from.as_ref()) {
             check_node(identity, &from.node).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
@@ -98,7 +108,7 @@ impl Caller {
     }
 
     /// Performs a call whose arguments are values. Long ones are decoded on another thread.
-    fn perform_values(self: &Rc<Caller>, call: Call, body: Bytes) -> Result<Response<Bytes>, CallError> {
+    fn perform_values(self: &Rc<Caller>, call: Call, body: Bytes) -> Result<Response<Packed>, CallError> {
         let decode = |body: &[u8], limits: &_| wire::decode_arguments(body, limits).map(|arguments| arguments.values);
         if let Some(arguments) = decode_short(&body, &self.state.limits, decode) {
             return self.perform_decoded(call, arguments);
@@ -115,7 +125,7 @@ impl Caller {
         self: &Rc<Caller>,
         mut call: Call,
         arguments: Result<Vec<Value>, DecodeError>,
-    ) -> Result<Response<Bytes>, CallError> {
+    ) -> Result<Response<Packed>, CallError> {
         call.arguments = arguments.map_err(|why| CallError::new(ErrorKind::BadCall, why.to_string()))?;
         let held = self.hold(memory_bytes(&call.arguments))?;
         if let Some(identity) = &self.identity {
@@ -127,7 +137,7 @@ impl Caller {
             if let Some((peer, keeper)) = watcher.filter(|_| reply.is_ok()).zip(caller.keeper.as_ref()) {
                 keeper.keep_for(&caller.node, peer);
             }
-            Ok(encode(reply, Form::Typed, &caller.state.limits).into())
+            Ok(Bytes::from(encode(reply, Form::Typed, &caller.state.limits)).into())
         }))
     }
 }

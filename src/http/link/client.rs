@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use super::{
     CALLS, NONCE, PROTOCOLS,
-    messages::Reader,
+    messages::{Reader, write_masked},
     stream::{Source as _, Stream, keep_alive},
 };
 use crate::{
@@ -127,7 +127,7 @@ async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire
         request.extend([b"authorization: ", stamp.as_bytes(), b"\r\n"].concat());
     }
     request.extend(b"\r\n");
-    stream.start(request.into());
+    stream.unsent = Bytes::from(request).into();
     let (mut arrived, is_sent) = (BytesMut::new(), poll_fn(|task| stream.poll_send(task)).await.is_ok());
     let (length, version, nonce) = loop {
         if !is_sent || arrived.len() > LONGEST_HEAD || !poll_fn(|task| stream.poll_fill(task, &mut arrived)).await {
@@ -178,12 +178,8 @@ fn read_response(bytes: &[u8], key: &str) -> Result<Option<(usize, u32, u128)>, 
 impl WebSocket {
     /// Sends a frame that ends the link, if the connection takes it now.
     fn end(&mut self, task: &mut Context<'_>, reason: Option<CloseReason>) {
-        if let Poll::Ready(Ok(())) = self.stream.poll_send(task) {
-            let mut frame = BytesMut::new();
-            Parser::write_close(&mut frame, reason, true);
-            self.stream.start(frame.freeze());
-            let _ = self.stream.poll_send(task);
-        }
+        Parser::write_close(&mut self.stream.unsent, reason, true);
+        let _ = self.stream.poll_send(task);
     }
 }
 
@@ -199,19 +195,22 @@ impl Socket for WebSocket {
                 Poll::Ready(Ok(())) => {}
                 sent => return sent.is_pending(),
             }
-            let mut frame = BytesMut::new();
             if let Some(ping) = self.reader.ping.take() {
-                Parser::write_message(&mut frame, ping, OpCode::Pong, true, true);
+                Parser::write_message(&mut self.stream.unsent, ping, OpCode::Pong, true, true);
             } else if let Some(batch) = next() {
                 let ring = self.keys.as_ref().map(|keys| keys.cluster());
                 let key = ring.as_ref().and_then(|ring| ring.signing());
-                let message = self.messages.sign(key, key.map_or(Duration::ZERO, |_| self.opened.elapsed()), &batch);
-                Parser::write_message(&mut frame, message, OpCode::Binary, true, true);
+                let signature =
+                    self.messages.signature(key, key.map_or(Duration::ZERO, |_| self.opened.elapsed()), &batch);
+                write_masked(&mut self.stream.unsent, [&signature, &batch]);
             } else {
                 return true;
             }
-            self.stream.start(frame.freeze());
         }
+    }
+
+    fn release(&mut self) {
+        self.stream.release();
     }
 
     fn hold(&mut self, task: &mut Context<'_>, bytes: usize) -> bool {

@@ -3,7 +3,7 @@
 use std::task::{Context, Poll, ready};
 
 use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser};
-use actix_web::web::{Bytes, BytesMut};
+use actix_web::web::{BufMut as _, Bytes, BytesMut};
 use chinwag_protocol::link::BATCH;
 
 use super::stream::Source;
@@ -83,6 +83,44 @@ impl Reader {
                 (OpCode::Text, _) => return wrong(CloseCode::Unsupported),
                 _ => return wrong(CloseCode::Protocol),
             }
+        }
+    }
+}
+
+/// Appends a binary message of a client (RFC 6455, 5.2). The writer of actix-http would need its parts copied into one.
+pub(super) fn write_masked(frames: &mut BytesMut, parts: [&[u8]; 2]) {
+    let (length, mask) = (parts[0].len() + parts[1].len(), rand::random::<u32>().to_ne_bytes());
+    frames.reserve(HEAD + length);
+    frames.put_u8(0x82);
+    match length {
+        0..126 => frames.put_u8(0x80 | length as u8),
+        126..65_536 => frames.put_uint(0xfe << 16 | length as u64, 3),
+        _ => {
+            frames.put_u8(0xff);
+            frames.put_u64(length as u64);
+        }
+    }
+    frames.put_slice(&mask);
+    let start = frames.len();
+    parts.into_iter().for_each(|part| frames.put_slice(part));
+    let (words, rest) = frames[start..].as_chunks_mut();
+    for word in words {
+        *word = (u32::from_ne_bytes(*word) ^ u32::from_ne_bytes(mask)).to_ne_bytes();
+    }
+    rest.iter_mut().zip(mask).for_each(|(byte, mask)| *byte ^= mask);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_masked_message_of_any_length_is_read_by_the_parser_of_actix() {
+        for length in [1, 2, 124, 125, 126, 127, 65_535, 65_536, LONGEST] {
+            let (message, mut frames) = (Vec::from_iter((0..length).map(|place| place as u8)), BytesMut::new());
+            write_masked(&mut frames, message.split_at(1).into());
+            let read = Parser::parse(&mut frames, true, LONGEST).unwrap();
+            assert!(read == Some((true, OpCode::Binary, Some(message[..].into()))) && frames.is_empty(), "{length}");
         }
     }
 }

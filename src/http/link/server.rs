@@ -35,6 +35,7 @@ use chinwag_protocol::{
     auth::Messages,
     call::{CallError, ErrorKind, Rights},
     link::Parcel,
+    packed::Packed,
     wire::Form,
 };
 use futures_util::StreamExt as _;
@@ -99,7 +100,7 @@ impl Link {
 
     /// Returns the link as the body of its response.
     pub(in crate::http) fn respond(mut self, head: actix_http::Response<()>, mut body: Payload) -> HttpResponse {
-        let frames = futures_util::stream::poll_fn(move |task| self.poll(&mut body, task));
+        let frames = futures_util::stream::poll_fn(move |task| self.poll(&mut body, task)).map(BytesMut::freeze);
         HttpResponse::from(head.set_body(BodyStream::new(frames.map(Ok::<_, Infallible>)))).map_into_boxed_body()
     }
 
@@ -107,15 +108,16 @@ impl Link {
     pub(in crate::http) fn serve<T: AsyncRead + AsyncWrite + Unpin>(
         mut self,
         io: T,
-        (arrived, response): (&[u8], Bytes),
+        (arrived, response): (&[u8], BytesMut),
     ) -> impl Future<Output = ()> + use<T> {
         let mut stream = Stream::new(io);
         self.socket.reader.arrived = arrived.into();
-        stream.start(response);
+        stream.unsent = response;
         poll_fn(move |task| {
             while ready!(stream.poll_send(task)).is_ok() {
+                stream.release();
                 match ready!(self.poll(&mut stream, task)) {
-                    Some(frames) => stream.start(frames),
+                    Some(frames) => stream.unsent = frames,
                     None => return stream.poll_shutdown(task).map(drop),
                 }
             }
@@ -124,7 +126,7 @@ impl Link {
     }
 
     /// Returns the next frames to send, or `None` when the link has ended.
-    fn poll(&mut self, source: &mut impl Source, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
+    fn poll(&mut self, source: &mut impl Source, task: &mut Context<'_>) -> Poll<Option<BytesMut>> {
         if self.is_over {
             return Poll::Ready(None);
         }
@@ -155,7 +157,7 @@ impl Link {
             Parser::write_close(&mut frames, reason, false);
             self.is_over = true;
         }
-        if frames.is_empty() { Poll::Pending } else { Poll::Ready(Some(frames.freeze())) }
+        if frames.is_empty() { Poll::Pending } else { Poll::Ready(Some(frames)) }
     }
 
     /// Tells the connection and a server that stops whether the link has calls under way.
@@ -224,7 +226,7 @@ impl<S: Source> Host for Reading<'_, S> {
         })
     }
 
-    fn perform(&mut self, parcel: Parcel) -> Response<Bytes> {
+    fn perform(&mut self, parcel: Parcel) -> Response<Packed> {
         let performed = self.0.rights.clone().and_then(|rights| self.0.caller.perform(parcel, rights));
         performed.unwrap_or_else(|why| Response::Now(Err(why)))
     }

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use actix_web::web::{Buf as _, Bytes, BytesMut};
+use actix_web::web::{Buf as _, BytesMut};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 
@@ -34,7 +34,7 @@ pub(super) trait Source {
 /// A connection, with what it has not taken yet.
 pub(super) struct Stream<T> {
     io: T,
-    unsent: Bytes,
+    pub unsent: BytesMut,
     needs_flush: bool,
     /// The room for the next read, which follows the size of the last ones.
     room: usize,
@@ -42,24 +42,25 @@ pub(super) struct Stream<T> {
 
 impl<T: AsyncWrite + Unpin> Stream<T> {
     pub(super) fn new(io: T) -> Stream<T> {
-        Stream { io, unsent: Bytes::new(), needs_flush: false, room: LEAST_ROOM }
+        Stream { io, unsent: BytesMut::new(), needs_flush: false, room: LEAST_ROOM }
     }
 
-    /// Takes the next bytes, after [`poll_send`](Self::poll_send) has sent the last.
-    pub(super) fn start(&mut self, bytes: Bytes) {
-        debug_assert!(self.unsent.is_empty(), "bytes are sent before the next ones");
-        (self.unsent, self.needs_flush) = (bytes, true);
+    /// Frees the buffer, unless it has bytes to send.
+    pub(super) fn release(&mut self) {
+        if self.unsent.is_empty() {
+            self.unsent = BytesMut::new();
+        }
     }
 
     pub(super) fn poll_send(&mut self, task: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.unsent.is_empty() {
+            self.needs_flush = true;
             match ready!(Pin::new(&mut self.io).poll_write(task, &self.unsent))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 count => self.unsent.advance(count),
             }
         }
         if self.needs_flush {
-            self.unsent = Bytes::new();
             ready!(Pin::new(&mut self.io).poll_flush(task))?;
             self.needs_flush = false;
         }

@@ -1,0 +1,221 @@
+//! The requests of gossip on a link of version 2. A request takes this form at most once for all its peers, and the text of a
+//! [bundle](super::Bundle) is copied through a relay as it is. The answers are those of [`packed`](super::packed).
+
+use std::{sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Body, Gossip, Message, Request, Shared, Stated};
+use crate::{
+    call::{CallError, ErrorKind, Remote, Rights},
+    group::Member,
+    identity::{Gid, Nid, NodeAddr},
+    life::MOST,
+    packed::Packed,
+    rumor::{self, Id, MAX_OPAQUE_ID, Place, Rumor, Urgency},
+    swim::{ClusterId, FORMER_IDS, Incarnation, Statement},
+    value::Value,
+    wire::{self, Limits},
+};
+
+/// The most bytes of arguments that take this form. A receiver decodes longer ones on another thread, which it does for calls with values.
+const MOST_ARGUMENTS: usize = 4 << 10;
+
+#[derive(Serialize, Deserialize)]
+struct Form<'a> {
+    /// The host, the port and the prefix of the sender.
+    from: (&'a str, u16, &'a str),
+    /// Its life, turn, cluster, former clusters and clock, and the name of its cluster.
+    stated: (u64, u32, u64, [u64; FORMER_IDS], Option<u64>, &'a str),
+    gid: &'a str,
+    quiet: bool,
+    request: RequestForm<'a>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum RequestForm<'a> {
+    Push(#[serde(borrow)] RumorForm<'a>),
+    Offer(Vec<IdForm<'a>>),
+    Pull(Vec<IdForm<'a>>),
+    Compare(u64, Option<IdForm<'a>>),
+}
+
+#[derive(Serialize, Deserialize)]
+enum IdForm<'a> {
+    Numbered(&'a [u8], u64, u64),
+    Opaque(&'a str),
+}
+
+#[derive(Serialize, Deserialize)]
+struct RumorForm<'a> {
+    id: IdForm<'a>,
+    hop: u32,
+    /// In microseconds.
+    age: u64,
+    is_calm: bool,
+    replay: bool,
+    former: Option<(u64, u64)>,
+    rights: u8,
+    place: Option<[u64; 3]>,
+    #[serde(borrow)]
+    content: Content<'a>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Content<'a> {
+    /// The actor, the first method, the count, and the letters.
+    Bundle(&'a str, &'a str, u32, &'a str),
+    /// The group, the service and the method, and the arguments in the typed form.
+    Call([&'a str; 3], &'a str),
+}
+
+fn bad(why: impl ToString) -> CallError {
+    CallError::new(ErrorKind::BadArgument, format!("a request of gossip is malformed: {}", why.to_string()))
+}
+
+/// Checks numbers that a node may have to pass on as those of JavaScript.
+fn exact<const N: usize>(numbers: [u64; N]) -> Result<[u64; N], CallError> {
+    if numbers.iter().all(|number| *number <= MOST) {
+        Ok(numbers)
+    } else {
+        Err(bad(format_args!("a number is above {MOST}")))
+    }
+}
+
+impl<'a> IdForm<'a> {
+    fn of(id: &'a Id<Nid>) -> IdForm<'a> {
+        match id {
+            Id::Numbered { origin, incarnation, sequence } => {
+                IdForm::Numbered(origin.as_bytes(), *incarnation, *sequence)
+            }
+            Id::Opaque(text) => IdForm::Opaque(text),
+        }
+    }
+
+    fn read(self) -> Result<Id<Nid>, CallError> {
+        match self {
+            IdForm::Numbered(origin, life, sequence) => {
+                let (origin, [incarnation, sequence]) =
+                    (Nid::from_bytes(origin.try_into().map_err(bad)?), exact([life, sequence])?);
+                Ok(Id::Numbered { origin, incarnation, sequence })
+            }
+            IdForm::Opaque(text) if text.len() <= MAX_OPAQUE_ID => Ok(Id::Opaque(text.into())),
+            IdForm::Opaque(_) => Err(bad("an id is too long")),
+        }
+    }
+}
+
+impl<'a> RumorForm<'a> {
+    /// Returns `None` for a rumor that needs the form of reference nodes. `text` holds its arguments.
+    fn of(rumor: &'a Rumor<Nid, Shared>, text: &'a mut String) -> Option<RumorForm<'a>> {
+        let Rumor { id, hop, age, urgency, replay, former, size, message } = rumor;
+        let Remote { node: None, gid, service, method } = &message.remote else { return None };
+        let content = match message.short_bundle() {
+            _ if id.origin().is_none() => return None,
+            Some((actor, method, count, letters)) => Content::Bundle(actor, method, count, letters),
+            None if size.wire > MOST_ARGUMENTS => return None,
+            None => {
+                *text = wire::encode_within(&message.arguments, MOST_ARGUMENTS).ok()?;
+                // references can make many values of a short text
+                (size.memory <= 16 * MOST_ARGUMENTS).then_some(Content::Call([gid.as_str(), service, method], text))?
+            }
+        };
+        Some(RumorForm {
+            id: IdForm::of(id),
+            hop: *hop,
+            age: u64::try_from(age.as_micros()).ok()?,
+            is_calm: urgency.is_calm(),
+            replay: *replay,
+            former: *former,
+            rights: message.rights.bits(),
+            place: message.place().map(|Place { life, previous, number }| [life, previous, number]),
+            content,
+        })
+    }
+
+    fn read(self) -> Result<Rumor<Nid, Shared>, CallError> {
+        let RumorForm { id, hop, age, is_calm, replay, former, rights, place, content } = self;
+        let message = match content {
+            Content::Bundle(actor, method, count, letters) => Message::of_bundle(actor, method, count, letters),
+            Content::Call([gid, service, method], arguments) => {
+                let limits = Limits { bytes: MOST_ARGUMENTS, values: 16 * MOST_ARGUMENTS, ..Limits::default() };
+                let arguments = wire::decode(arguments.as_bytes(), &limits).map_err(bad)?;
+                let arguments = Some(arguments).filter(|all: &Value| all.as_array().is_some());
+                Message::new(
+                    arguments.ok_or_else(|| bad("its message is no array"))?,
+                    Remote::new(service, method).of(Gid::new(gid)?),
+                )
+            }
+        };
+        let place = place.map(exact).transpose()?.map(|[life, previous, number]| Place { life, previous, number });
+        let (message, id) = (message.with_rights(Rights::from_bits(rights)).at(place), id.read()?);
+        id.origin().ok_or_else(|| bad("its id has no origin"))?;
+        Ok(Rumor {
+            id,
+            hop: hop.max(1),
+            age: Duration::from_micros(age),
+            urgency: if is_calm { Urgency::Calm } else { Urgency::Normal },
+            replay,
+            former: former.map(|former| exact(former.into())).transpose()?.map(Into::into),
+            size: message.size()?,
+            message: Arc::new(message),
+        })
+    }
+}
+
+impl Request {
+    /// Returns the request in its compact form, if it has one.
+    pub(super) fn to_compact(&self) -> Option<Packed> {
+        let (Body::Gossip(Gossip { gid, quiet, request, .. }), from) = (&self.body, &self.from.as_ref()?.node) else {
+            return None;
+        };
+        let mut text = String::new();
+        let request = match request {
+            // the answer would be that of the rumor's call
+            rumor::Request::Push(rumor) if !quiet && !rumor.message.is_bundle() => return None,
+            rumor::Request::Push(rumor) => RequestForm::Push(RumorForm::of(rumor, &mut text)?),
+            rumor::Request::Offer(ids) => RequestForm::Offer(ids.iter().map(IdForm::of).collect()),
+            rumor::Request::Pull(ids) => RequestForm::Pull(ids.iter().map(IdForm::of).collect()),
+            rumor::Request::Compare { hash, after } => RequestForm::Compare(*hash, after.as_ref().map(IdForm::of)),
+            rumor::Request::Enter { .. } => return None,
+        };
+        let Statement { incarnation: Incarnation { life, turn }, cluster, formerly, clock, .. } = self.stated.statement;
+        let number = |cluster: Option<ClusterId>| cluster.map_or(0, ClusterId::number);
+        let stated = (life, turn, number(cluster), formerly.map(number), clock, self.stated.name.as_str());
+        let form =
+            Form { from: (from.ip(), from.port(), from.prefix()), stated, gid: gid.as_str(), quiet: *quiet, request };
+        // serializing into memory fails only for types without a length
+        Some(Packed::blob(|bytes| postcard::to_extend(&form, bytes).unwrap_or_default()))
+    }
+
+    /// Reads a request in either packed form. `last` is the sender of the last one on the same link, whose NID need not be computed again.
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`], naming what is malformed.
+    pub fn unpack_after(method: &str, message: &Packed, last: &mut Option<Member>) -> Result<Request, CallError> {
+        let Some(bytes) = message.as_blob() else { return Request::unpack(method, message) };
+        let Form { from, stated, gid, quiet, request } = postcard::from_bytes(&bytes).map_err(bad)?;
+        let ids = |ids: Vec<IdForm<'_>>| ids.into_iter().map(IdForm::read).collect::<Result<Arc<[_]>, _>>();
+        let request = match request {
+            RequestForm::Push(rumor) => rumor::Request::Push(rumor.read()?),
+            RequestForm::Offer(offered) => rumor::Request::Offer(ids(offered)?),
+            RequestForm::Pull(wanted) => rumor::Request::Pull(ids(wanted)?),
+            RequestForm::Compare(hash, after) => {
+                rumor::Request::Compare { hash, after: after.map(IdForm::read).transpose()? }
+            }
+        };
+        let gossip = Gossip { gid: Gid::new(gid)?, quiet, direct: false, request };
+        if gossip.method().name() != method {
+            return Err(bad("it belongs to another method"));
+        }
+        if last.as_ref().is_none_or(|Member { node, .. }| (node.ip(), node.port(), node.prefix()) != from) {
+            *last = Some(NodeAddr::new(from.0, from.1).with_prefix(from.2).to_string().parse::<NodeAddr>()?.into());
+        }
+        let (life, turn, cluster, formerly, clock, name) = stated;
+        let [life, _] = exact([life, clock.unwrap_or(0)])?;
+        let (cluster, formerly) = (ClusterId::new(cluster), formerly.map(ClusterId::new));
+        let statement = Statement { cluster, formerly, clock, ..Statement::of(Incarnation { life, turn }) };
+        let stated = (!statement.is_passive()).then(|| Stated { statement, name: name.into(), ..Stated::default() });
+        Ok(Request { from: last.clone(), stated: stated.unwrap_or_default(), body: Body::Gossip(gossip) })
+    }
+}
