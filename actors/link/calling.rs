@@ -214,7 +214,8 @@ impl<N: Network> Pool<N> {
         let is_same = |link: &Rc<Link<_>>| {
             link.to.port() == to.port() && link.to.ip() == to.ip() && link.to.prefix() == to.prefix()
         };
-        self.recent.borrow().upgrade().filter(is_same).or_else(|| {
+        let recent = self.recent.borrow().upgrade();
+        recent.filter(is_same).or_else(|| {
             self.links.borrow().get(&key(to)).cloned().inspect(|link| drop(self.recent.replace(Rc::downgrade(link))))
         })
     }

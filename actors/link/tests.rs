@@ -1,16 +1,25 @@
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
+    collections::VecDeque,
     future::poll_fn,
     rc::Rc,
-    task::{Context, Poll},
+    task::{Context, Poll, Waker},
     time::Duration,
 };
 
-use chinwag_protocol::identity::NodeAddr;
-use tokio::time::sleep;
+use chinwag_protocol::{
+    call::{Call, CallContext, CallError, ErrorKind},
+    identity::{Gid, NodeAddr},
+    link::{CallerEnd, Lane, Parcel},
+    packed::Packed,
+};
+use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::platform::transport::{Replier, TransportFuture, Typed};
+use crate::{
+    platform::transport::{Replier, TransportFuture, Typed},
+    request::Response,
+};
 
 /// Opens every link at once, to a peer that says nothing.
 struct Silent;
@@ -82,4 +91,224 @@ fn the_number_of_links_is_bounded_and_the_least_recently_used_give_way() {
         }
         assert!((0..MOST_LINKS + 10).all(|number| links.has(&peer(number)) == (number >= 10)));
     });
+}
+
+/// A connection in memory. While it is frozen, it takes batches and delivers none, as one that a NAT has forgotten.
+#[derive(Default)]
+struct Wire {
+    /// What is on its way to the node and to the caller, each with the task that reads it.
+    ways: [RefCell<(VecDeque<Bytes>, Option<Waker>)>; 2],
+    is_frozen: Cell<bool>,
+    /// How many batches each end has written.
+    written: [Cell<usize>; 2],
+}
+
+impl Wire {
+    fn write(&self, way: usize, batch: Bytes) {
+        self.written[way].update(|count| count + 1);
+        self.ways[way].borrow_mut().0.push_back(batch);
+        self.set_frozen(self.is_frozen.get());
+    }
+
+    fn read(&self, way: usize, task: &Context<'_>) -> Poll<Option<Bytes>> {
+        let (batches, reader) = &mut *self.ways[way].borrow_mut();
+        *reader = Some(task.waker().clone());
+        (!self.is_frozen.get())
+            .then(|| batches.pop_front())
+            .flatten()
+            .map_or(Poll::Pending, |batch| Poll::Ready(Some(batch)))
+    }
+
+    fn set_frozen(&self, is_frozen: bool) {
+        self.is_frozen.set(is_frozen);
+        self.ways.iter().filter_map(|way| way.borrow_mut().1.take()).for_each(Waker::wake);
+    }
+}
+
+impl Socket for Rc<Wire> {
+    fn poll_receive(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        self.read(1, task)
+    }
+
+    fn send(&mut self, _: &mut Context<'_>, next: &mut dyn FnMut() -> Option<Bytes>) -> bool {
+        std::iter::from_fn(next).for_each(|batch| self.write(0, batch));
+        true
+    }
+
+    fn close(&mut self, _: &mut Context<'_>) {}
+}
+
+/// A node that notes the method of each call, and its connections.
+#[derive(Clone, Default)]
+struct Noting {
+    wires: Rc<RefCell<Vec<Rc<Wire>>>>,
+    performed: Rc<RefCell<Vec<String>>>,
+    callers: Callers,
+}
+
+struct Called(Noting, Rc<Wire>);
+
+impl Host for Called {
+    fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        self.1.read(0, task)
+    }
+
+    fn perform(&mut self, parcel: Parcel) -> Response<Packed> {
+        self.0.performed.borrow_mut().push(parcel.call.method.into());
+        Response::Now(Ok(Packed::NOTHING))
+    }
+}
+
+impl Called {
+    async fn serve(mut self) {
+        let mut serving = Serving::new(1 << 10, Duration::MAX, self.0.callers.clone());
+        while let Some(batch) = poll_fn(|task| serving.poll(&mut self, task)).await {
+            self.1.write(1, batch);
+        }
+    }
+}
+
+impl Network for Noting {
+    type Socket = Rc<Wire>;
+    type Identity = ();
+
+    fn dial(&self, _: &NodeAddr) -> TransportFuture<Dialled<Rc<Wire>, ()>> {
+        let wire = Rc::new(Wire::default());
+        self.wires.borrow_mut().push(wire.clone());
+        actix::spawn(Called(self.clone(), wire.clone()).serve());
+        Box::pin(async { Dialled::Open(wire, Peer { identity: (), version: 2 }) })
+    }
+
+    fn send_plain(&self, _: &NodeAddr, _: Typed, _: Replier) {}
+}
+
+fn call(method: &str, seconds: u64) -> Call {
+    Call::new(Gid::local(), "actor", method, Vec::new()).within(CallContext::new(Duration::from_secs(seconds)))
+}
+
+fn parcel(method: &str) -> Parcel {
+    Parcel::of_values(&call(method, 5), Bytes::new())
+}
+
+/// The links of a caller, one of which is open.
+struct Linked(Links<Noting>, NodeAddr);
+
+impl Linked {
+    fn run(test: impl AsyncFnOnce(Linked, Rc<Wire>)) {
+        actix::System::new().block_on(async {
+            tokio::time::pause();
+            let links = Links::new(Noting::default(), 1 << 10, 1, (KEPT_LINKS, Duration::MAX));
+            let linked = Linked(links, NodeAddr::new("127.0.0.1", 1));
+            linked.send("open", 5).await.unwrap();
+            let wire = linked.0.network().wires.borrow()[0].clone();
+            test(linked, wire).await;
+        });
+    }
+
+    fn send(&self, method: &str, seconds: u64) -> impl Future<Output = Result<Bytes, CallError>> + use<> {
+        let (replier, answer) = Replier::new();
+        self.0.send(
+            &self.1,
+            Typed { call: call(method, seconds), message: Packed::NOTHING, lane: Lane::of("actor") },
+            replier,
+        );
+        answer
+    }
+
+    async fn carry(&self, method: &str, manner: Manner) -> Carried<()> {
+        self.0.carry(&self.1, (Instant::now() + Duration::from_secs(5), manner), |_| Ok(parcel(method))).await.unwrap()
+    }
+
+    /// Returns what the node has performed once nothing happens any more, and the number of connections.
+    async fn settled(&self) -> (String, usize) {
+        sleep(Duration::from_secs(1)).await;
+        (self.0.network().performed.borrow().join(" "), self.0.network().wires.borrow().len())
+    }
+}
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+#[test]
+fn an_unused_link_stays_open_without_traffic_and_a_notice_gets_no_answer() {
+    Linked::run(async |linked, wire| {
+        let before = wire.written.clone().map(Cell::into_inner);
+        sleep(DAY).await;
+        assert!(matches!(linked.carry("notice", Manner::Notice).await, Carried::Sent));
+        assert_eq!(linked.settled().await, ("open notice".into(), 1));
+        assert_eq!(wire.written.clone().map(Cell::into_inner), [before[0] + 1, before[1]]);
+    });
+}
+
+#[test]
+fn a_link_that_a_nat_has_forgotten_costs_no_call() {
+    Linked::run(async |linked, wire| {
+        sleep(DAY).await;
+        wire.set_frozen(true);
+        let began = Instant::now();
+        let (typed, once, repeatable) = tokio::join!(
+            linked.send("typed", 5),
+            linked.carry("once", Manner::Once),
+            linked.carry("again", Manner::Repeatable)
+        );
+        assert!(typed.is_ok() && matches!((once, repeatable), (Carried::Answered(..), Carried::NoLink)));
+        assert!(began.elapsed() < Duration::from_millis(300), "{:?}", began.elapsed());
+        wire.set_frozen(false);
+        assert_eq!(linked.settled().await, ("open typed once again".into(), 2));
+    });
+}
+
+#[test]
+fn a_later_message_waits_for_an_earlier_one_on_a_silent_link() {
+    Linked::run(async |linked, wire| {
+        wire.set_frozen(true);
+        let first = linked.send("first", 60);
+        sleep(Duration::from_secs(15)).await;
+        let second = linked.send("second", 60);
+        assert_eq!(linked.settled().await, ("open".into(), 1));
+        wire.set_frozen(false);
+        assert!(first.await.is_ok() && second.await.is_ok());
+        assert_eq!(linked.settled().await, ("open first second".into(), 1));
+    });
+}
+
+#[test]
+fn a_message_that_was_given_up_does_not_arrive_after_one_on_the_next_link() {
+    Linked::run(async |linked, wire| {
+        wire.set_frozen(true);
+        let first = linked.send("first", 12);
+        sleep(Duration::from_secs(11)).await;
+        let (first, second) = tokio::join!(first, linked.send("second", 5));
+        assert_eq!((first.unwrap_err().kind, second.is_ok()), (ErrorKind::DeadlineExceeded, true));
+        wire.set_frozen(false);
+        assert_eq!(linked.settled().await, ("open second".into(), 2));
+    });
+}
+
+#[test]
+fn links_beyond_those_that_are_kept_close_when_unused() {
+    actix::System::new().block_on(async {
+        tokio::time::pause();
+        let (links, peer) =
+            (Links::new(Silent, 1 << 10, 1, (3, Duration::MAX)), |port| NodeAddr::new("127.0.0.1", port));
+        (1..=5).for_each(|port| links.open(&peer(port)));
+        sleep(DAY).await;
+        assert_eq!([1, 2, 3, 4, 5].map(|port| links.has(&peer(port))), [true, true, true, false, false]);
+    });
+}
+
+#[actix::test]
+async fn a_malformed_frame_between_two_calls_ends_the_link_after_the_first() {
+    let frame = |method| {
+        let mut end = CallerEnd::new(Duration::ZERO, 0);
+        end.call(Duration::ZERO, None, parcel(method), ());
+        end.frames.next_batch().unwrap()
+    };
+    // a whole frame that is no message, and one whose slot does not exist
+    for malformed in [&[1, 0, 0, 1, 9][..], &[0xff, 0, 0, 0]] {
+        let (node, wire) = (Noting::default(), Rc::new(Wire::default()));
+        wire.write(0, [&frame("before"), malformed, &frame("after")].concat().into());
+        wire.write(0, frame("later"));
+        Called(node.clone(), wire.clone()).serve().await;
+        assert_eq!((node.performed.take(), wire.written[1].get()), (vec!["before".to_owned()], 1));
+    }
 }

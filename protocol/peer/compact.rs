@@ -219,3 +219,50 @@ impl Request {
         Ok(Request { from: last.clone(), stated: stated.unwrap_or_default(), body: Body::Gossip(gossip) })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn push(life: u64) -> Request {
+        let from = NodeAddr::new("10.0.0.7", 8080).with_prefix("/shop");
+        let message =
+            Message::new(vec![Value::from("é"), Value::Undefined].into(), Remote::new("s", "m").of(Gid::all()));
+        let message = Arc::new(message.with_rights(Rights::TOOL).at(Some(Place { life: 5, previous: 1, number: 2 })));
+        let (id, size) = (Id::Numbered { origin: from.key(), incarnation: life, sequence: 2 }, message.size().unwrap());
+        let (age, urgency, former) = (Duration::from_micros(9), Urgency::Calm, Some((4, 1)));
+        let request = rumor::Request::Push(Rumor { id, hop: 3, age, urgency, replay: true, former, size, message });
+        let statement =
+            Statement { cluster: ClusterId::new(8), clock: Some(6), ..Statement::of(Incarnation { life: 5, turn: 1 }) };
+        let stated = Stated { statement, name: "west".into(), ..Stated::default() };
+        Request {
+            from: Some(from.into()),
+            stated,
+            body: Body::Gossip(Gossip { gid: Gid::all(), quiet: true, direct: false, request }),
+        }
+    }
+
+    #[test]
+    fn a_push_keeps_all_its_fields_whoever_sent_the_last_one() {
+        let (packed, mut last) = (push(5).to_compact().unwrap(), Some(NodeAddr::new("10.0.0.7", 8080).into()));
+        for _ in 0..2 {
+            assert_eq!(Request::unpack_after("recv", &packed, &mut last), Ok(push(5)));
+        }
+        assert!(Request::unpack_after("pull", &packed, &mut last).is_err());
+        assert!(Request::unpack_after("recv", &push(MOST + 1).to_compact().unwrap(), &mut last).is_err());
+    }
+
+    proptest! {
+        #[test]
+        fn a_changed_request_is_refused_or_can_be_passed_on_as_values(place: prop::sample::Index, byte: u8) {
+            let mut bytes = push(5).to_compact().unwrap().as_blob().unwrap().to_vec();
+            *place.get_mut(&mut bytes) = byte;
+            if let Ok(request) = Request::unpack_after("recv", &Packed::blob(|head| [head, bytes].concat()), &mut None) {
+                let call = super::super::Outgoing::from(request.clone()).call();
+                prop_assert!(Request::read(request.method(), &call.arguments).is_ok());
+            }
+        }
+    }
+}

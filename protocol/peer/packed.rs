@@ -182,7 +182,15 @@ mod tests {
         {
             let body = Body::Gossip(Gossip { gid: gid.clone(), quiet: false, direct: false, request });
             let request = Request { from: Some(me.clone().into()), stated: Stated::default(), body };
-            assert_eq!(Request::unpack(request.method().name(), &request.pack().unwrap()), Ok(request));
+            for packed in [request.pack(), request.to_compact()] {
+                let read = Request::unpack_after(request.method().name(), &packed.unwrap(), &mut None);
+                assert_eq!(read.as_ref(), Ok(&request));
+            }
+        }
+        let page =
+            rumor::Page { held: vec![rumor::Stretch::Opaque("x".into())], hashes: vec![7], ..Default::default() };
+        for answer in [rumor::Answer::Same, rumor::Answer::Differs(page)].map(Answer::Gossip) {
+            assert_eq!(Method::Compare.read_packed_reply(answer.pack(&gid, &me)), Ok(answer));
         }
         let answer =
             Answer::Gossip(rumor::Answer::Rumors { rumors: vec![rumor(None), rumor(Some(Value::Null))], more: true });

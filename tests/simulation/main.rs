@@ -18,6 +18,7 @@ mod entering;
 mod facts;
 mod figures;
 mod forming;
+mod frames;
 mod gossip;
 mod joining;
 mod lifecycle;

@@ -98,8 +98,8 @@ impl JoinDriver {
     async fn create_groups(&self) {
         let state = &self.state;
         let is_in = |gid: &Gid| state.groups.borrow().get(gid).is_ok_and(|members| members.contains(&state.nid));
-        // A node that remembers a group has its members, too.
-        for gid in state.settings.membership.groups.iter().filter(|gid| !(state.returning.is_some() && is_in(gid))) {
+        // A node that remembers a group, or was started with one, has its members and its options, too.
+        for gid in state.settings.membership.groups.iter().filter(|gid| !is_in(gid)) {
             if let Err(why) = self.handle.put_group(gid, &state.me).await {
                 log::error!(target: "chinwag::membership", cause:% = why; "this node cannot create the group {gid}: {why}");
             }
