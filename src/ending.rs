@@ -44,6 +44,7 @@ pub(crate) async fn drain(state: &ServerState, end: Instant) {
         sleep(FLUSH).await;
     };
     let _ = timeout_at(end, drained).await;
+    state.drained.send_replace(true);
 }
 
 /// Stops the node when the runtime that started it ends. A task of that runtime holds it, and a runtime that ends drops its

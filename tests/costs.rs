@@ -137,8 +137,8 @@ async fn messages_and_rumors_take_few_system_calls_and_allocations() {
             sink.send(note()).await.unwrap();
         }
     };
-    check("a request", 100, [1000.0, 2.1, 2.1, 0.0], &send).await;
-    check("a request of 64 in flight", 640, [1000.0, 0.2, 0.2, 0.0], async |count| {
+    check("a request", 100, [30.0, 2.1, 2.1, 0.0], &send).await;
+    check("a request of 64 in flight", 640, [16.0, 0.2, 0.2, 0.0], async |count| {
         drop(join_all((0..64).map(|_| send(count / 64))).await)
     })
     .await;
@@ -146,7 +146,7 @@ async fn messages_and_rumors_take_few_system_calls_and_allocations() {
         (0..count).for_each(|_| sink.do_send(note()).unwrap());
         send(1).await;
     };
-    check("a one-way message", 1_000, [1000.0, 0.1, 0.1, 0.0], tell).await;
+    check("a one-way message", 1_000, [14.0, 0.1, 0.1, 0.0], tell).await;
     for size in [4, 8] {
         join(&mut nodes, size).await;
         let gossip = async |count| {
@@ -157,6 +157,6 @@ async fn messages_and_rumors_take_few_system_calls_and_allocations() {
             }
         };
         gossip(20).await;
-        check(&format!("a rumor to {size}"), 9, [1000.0, 4.5, 4.5, 0.1].map(|most| most * size as f64), gossip).await;
+        check(&format!("a rumor to {size}"), 9, [160.0, 4.5, 4.5, 0.1].map(|most| most * size as f64), gossip).await;
     }
 }

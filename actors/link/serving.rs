@@ -40,6 +40,11 @@ pub trait Host {
     /// Returns the next batch that has arrived, or `None` if the link has to end.
     fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>>;
 
+    /// Returns whether the sender of the last batch may call the node. A stranger cannot replace the link of another caller.
+    fn is_admitted(&self) -> bool {
+        true
+    }
+
     /// Begins a call. A typed message is in its actor's mailbox, or on its way there, when this returns. The answer is bytes of either form.
     fn perform(&mut self, parcel: Parcel) -> Response<Packed>;
 }
@@ -199,7 +204,7 @@ impl Serving {
             if !std::mem::replace(&mut self.has_read, true)
                 && let Some(succession) = Succession::read(&message)
             {
-                self.succession = Some((succession, self.callers.add(succession)));
+                self.succession = host.is_admitted().then(|| (succession, self.callers.add(succession)));
                 continue;
             }
             let began = *began.get_or_insert_with(Instant::now);

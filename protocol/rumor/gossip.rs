@@ -54,8 +54,10 @@ pub struct Gossip<P, M> {
     pub(super) pace: Pace,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
-    /// When this node has last passed on a rumor of another, and how much it has passed on since it last asked for answers.
-    pub(super) unanswered: (Birth, u8),
+    /// The millisecond in which this node has last passed on a rumor of another. It wraps around.
+    pub(super) last_relay: u32,
+    /// How much this node has passed on since it last asked for answers.
+    pub(super) unanswered: u8,
     /// Whether the driver has as much to perform as it takes.
     pub(super) is_full: bool,
 }
@@ -106,7 +108,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             former: None,
             pace: Pace::default(),
             calm_due: Birth::MIN,
-            unanswered: (Birth::MIN, 0),
+            last_relay: 0,
+            unanswered: 0,
             is_full: false,
         }
     }

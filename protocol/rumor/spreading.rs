@@ -239,11 +239,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Counts a rumor that this node passes on, and returns whether it needs no answers.
     fn goes_unanswered(&mut self, now: Duration, size: Size, is_busy: bool) -> bool {
-        let (now, (last, count)) = (micros(now), self.unanswered);
-        let count = if now.saturating_sub(last) < micros(self.config.tick / 4) { count } else { 0 };
+        let now = now.as_millis() as u32;
+        let pause = Duration::from_millis(now.wrapping_sub(std::mem::replace(&mut self.last_relay, now)).into());
+        let count = if pause < self.config.tick / 4 { self.unanswered } else { 0 };
         let is_notice = !is_busy && count < NOTICES;
         let weight = u8::try_from(size.wire / self.config.eager_bytes.max(1)).unwrap_or(u8::MAX).saturating_add(1);
-        self.unanswered = (now, if is_notice { count.saturating_add(weight) } else { 0 });
+        self.unanswered = if is_notice { count.saturating_add(weight) } else { 0 };
         is_notice
     }
 

@@ -15,6 +15,7 @@ use chinwag_protocol::{
     value::Text,
     wire::Limits,
 };
+use tokio::sync::watch;
 
 use super::{gate::Gate, hosts::Hosts, slow::SlowClients, streams::Resumable};
 
@@ -50,6 +51,8 @@ pub(crate) struct ServerState {
     /// Set when the node no longer answers even gossip and membership. It refuses all other calls earlier, from
     /// [`NodeHandle::is_stopping`] on.
     pub closed: AtomicBool,
+    /// Set when the calls under way have had their time, too. Links end then, because an application's server would wait for them.
+    pub drained: watch::Sender<bool>,
     /// How often a stream of events sends a comment while there are none.
     pub heartbeat: Duration,
     /// The subscriptions of clients to topics.
@@ -74,6 +77,7 @@ impl ServerState {
             longest: settings.longest_deadline.min(MAX_DEADLINE),
             connections: (Arc::default(), settings.connections),
             closed: AtomicBool::new(false),
+            drained: watch::Sender::new(false),
             heartbeat: settings.membership.heartbeat,
             resumable: Resumable::default(),
             callers: Callers::default(),

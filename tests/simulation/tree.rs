@@ -254,7 +254,8 @@ fn a_typed_message_to_all_passes_relays_unchanged_and_after_earlier_ones() {
         assert_eq!(replies.errors.keys().map(Sid::to_string).collect::<BTreeSet<_>>(), sids(&net, &[9]).await);
         assert!(replies.values.values().all(|(_, large, zero)| *large == u128::MAX && zero.is_sign_negative()));
         assert_eq!(replies.values.values().map(|(sum, ..)| *sum as usize).sum::<usize>(), 10 + NODES - 1);
-        assert!(requests_of_the_caller(&net) >= NODES - 1, "no relay was asked");
+        // the member with the earlier message is called directly, behind that message
+        assert!(requests_of_the_caller(&net) >= NODES - 2, "no relay was asked");
     });
     run.unwrap();
 }

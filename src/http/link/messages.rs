@@ -4,12 +4,8 @@ use std::task::{Context, Poll, ready};
 
 use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser};
 use actix_web::web::{BufMut as _, Bytes, BytesMut};
-use chinwag_protocol::link::BATCH;
 
-use super::stream::Source;
-
-/// The longest message: a batch and its signature.
-pub(super) const LONGEST: usize = BATCH + 64;
+use super::stream::{LONGEST, Source};
 
 /// The longest head of a frame.
 const HEAD: usize = 14;

@@ -100,7 +100,10 @@ impl Link {
 
     /// Returns the link as the body of its response.
     pub(in crate::http) fn respond(mut self, head: actix_http::Response<()>, mut body: Payload) -> HttpResponse {
-        let frames = futures_util::stream::poll_fn(move |task| self.poll(&mut body, task)).map(BytesMut::freeze);
+        let mut drained = self.socket.caller.state.drained.subscribe();
+        let frames = futures_util::stream::poll_fn(move |task| self.poll(&mut body, task))
+            .take_until(async move { drained.wait_for(|is_drained| *is_drained).await.is_ok() })
+            .map(BytesMut::freeze);
         HttpResponse::from(head.set_body(BodyStream::new(frames.map(Ok::<_, Infallible>)))).map_into_boxed_body()
     }
 
@@ -224,6 +227,10 @@ impl<S: Source> Host for Reading<'_, S> {
                 None
             }
         })
+    }
+
+    fn is_admitted(&self) -> bool {
+        self.0.rights.is_ok()
     }
 
     fn perform(&mut self, parcel: Parcel) -> Response<Packed> {

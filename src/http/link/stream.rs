@@ -8,10 +8,12 @@ use std::{
 };
 
 use actix_web::web::{Buf as _, BytesMut};
+use chinwag_protocol::link::BATCH;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 
-use super::messages::LONGEST;
+/// The longest message of a WebSocket: a batch and its signature.
+pub(super) const LONGEST: usize = BATCH + 64;
 
 /// The least room for a read. Most batches fit.
 const LEAST_ROOM: usize = 1_000;
