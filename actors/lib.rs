@@ -20,7 +20,7 @@
 //! cluster/       what a node knows of the members: events, facts, offered actors, topics and values
 //! persistence/   saves the state that outlives a process
 //! wiring/        the messages between the actors, their addresses, and the state that they share
-//! outbound/      calls on other nodes: lanes, the choice of a member, calls on all, one-way messages, bundles of rumors
+//! outbound/      calls on other nodes: lanes, the choice of a member, calls on all, typed messages, bundles of rumors
 //! dispatch/      the pipeline through which every call enters, the route table, and the inbox
 //! local/         the node's own services: routes, comm, groups, status, gossip, membership
 //! handle/        NodeHandle and Group: the typed Rust API
