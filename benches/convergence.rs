@@ -58,17 +58,7 @@ fn measure(options: Options) -> Report {
         &protocols(2 * runs),
     );
     report.line("25 nodes, 100 ms a message, 100 operations a second for 20 s, half of them local reads; answers count as messages");
-    let broadcasts = [
-        ("log", None),
-        ("all", None),
-        ("log", Some(60)),
-        ("log", Some(70)),
-        ("log", Some(80)),
-        ("log", Some(90)),
-        ("5", Some(100)),
-        ("5", Some(120)),
-    ]
-    .map(broadcasts);
+    let broadcasts = [("log", None), ("all", None), ("log", Some(60)), ("log", Some(80))].map(broadcasts);
     report.table("broadcasts", &["fan-out", "round ms", "messages per operation", "median ms", "most ms"], &broadcasts);
     report.line("one rumor and one sum, 25 ms a message; with faults, 1% of the members are dead, half of them silent, and 1% is lost");
 

@@ -67,6 +67,8 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
     let requests: f64 = up.requests_until_formed().await.values().sum();
     assert!(requests <= 30.0, "{requests} requests for each of {nodes} nodes");
     let ours = Idle::measure(&proc::children(up.id(), "chinwag"), idle).await;
+    up.link_all().await;
+    let linked = Idle::measure(&proc::children(up.id(), "chinwag"), idle).await;
     drop(up);
     let (servers, _) = Role::start_bare(nodes);
     let bare = Idle::measure(&servers.iter().map(Role::id).collect::<Vec<_>>(), idle / 10).await;
@@ -97,6 +99,7 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
         row(format!("up {} --once: the whole command, ms", 3 * nodes), thrice.whole, 0, Some((&up, launch.whole))),
         row("an idle node: processor time, ms a second".to_owned(), ours.cpu, 2, of_serf(|serf| serf.idle.cpu)),
         row("an idle node: proportional memory, MB".to_owned(), ours.memory, 2, of_bare(bare.memory)),
+        row("the same with links to all others, MB".to_owned(), linked.memory, 2, of_bare(bare.memory)),
         row("a killed node is out of all views, ms".to_owned(), median(&removals), 0, of_serf(|serf| serf.removal)),
     ];
     report.table("rows", &["what", "chinwag", "beside", "its figure", "ratio"], &rows);

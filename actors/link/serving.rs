@@ -30,7 +30,7 @@ use crate::request::Response;
 const MOST_UNDER_WAY: usize = 8_192;
 
 /// How long a link begins calls until it is the turn of the thread's other work, and how many calls and bytes at the most. The caller
-/// reads the answers of one turn while this node computes the next. Measured with 64 small calls and 16 of 5 kB in flight.
+/// reads the answers of one turn while this node computes the next. All three are guesses.
 const TURN: Duration = Duration::from_millis(1);
 const CALLS_IN_A_TURN: usize = 22;
 const BYTES_IN_A_TURN: usize = 16 << 10;

@@ -9,8 +9,7 @@ use super::{
 };
 use crate::peer_id::PeerId;
 
-/// In how many rounds a node pushes each rumor. Simulated with 25 nodes, 100 ms of latency and a fan-out of 4: with 2, some rumors wait for
-/// a comparison, and 4 are no faster than 3.
+/// In how many rounds a node pushes each rumor. A guess; comparisons bring a rumor to the members that these miss.
 const ROUNDS: u8 = 3;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {

@@ -67,6 +67,15 @@ impl Up {
         self.child.id()
     }
 
+    /// Makes each node call all others, which opens the links between them.
+    pub async fn link_all(&self) {
+        let asking = Node::builder().port(0).membership(membership::Settings::off()).start().await.unwrap();
+        for node in &self.nodes {
+            asking.call_on(node, Call::new(Gid::all(), "status", "get", vec!["sid".into()])).await.unwrap();
+        }
+        asking.stop().await;
+    }
+
     /// Waits until each node knows that all are alive, and their tags. Returns the requests that a node has made by then on
     /// average, by method. No node may have taken another one for failed or unreachable.
     pub async fn requests_until_formed(&self) -> BTreeMap<String, f64> {
