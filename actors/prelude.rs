@@ -16,6 +16,6 @@ pub use crate::{
     settings::Settings,
     sharing::{
         Counter, Gap, Map, MapChange, MapChanges, Messages, PresenceChange, PresenceChanges, Present, Subscription,
-        Topic, Tracked,
+        Topic, Tracked, WhenSlow,
     },
 };

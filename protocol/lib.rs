@@ -26,6 +26,7 @@
 //! | which member gets a message, of those that offer an actor | [`routing`] |
 //! | what must outlive a process, and how a file holds it | [`durable`] |
 //! | how a full node divides its capacity among clients | [`pool`], [`turns`], [`backlog`] |
+//! | how the groups of a node share a bound | [`allowance`] |
 //! | how an overloaded node keeps its queue short | [`shedding`] |
 //!
 //! # The contract
@@ -90,6 +91,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod allowance;
 pub mod auth;
 pub mod backlog;
 mod bridge;

@@ -1,7 +1,7 @@
 //! Which member gets a message, of those that offer the actor that handles it.
 //!
 //! ```text
-//! any      two members at random, and of these the one with less to do   of_two(members, load, draw)
+//! any      the least loaded of a few, or of two that are drawn of many   least_loaded(members, load, draw)
 //! by key   always the same member, while it offers the actor             of_key(hash_key(key), members)
 //! filters  only members whose tags have certain values                   is_tagged(filters, tag)
 //! drains   no member that is about to stop, while there is another       open(members, drains)
@@ -9,7 +9,7 @@
 //!
 //! *Any* is the power of two choices (Mitzenmacher 2001): a member's load is old when it is used, and if everybody chose the
 //! least loaded member, that member would be overrun until it says so. Two random members suffice for a balance that is nearly
-//! as good.
+//! as good. Of a few members, the two that are drawn are too often the only busy ones, so all are compared.
 //!
 //! *By key* is rendezvous hashing (Thaler and Ravishankar 1998): each member has a score for the key, and the highest wins. When
 //! a member goes, only its own keys move, and they spread over all others. When a member comes, the only keys that move are those
@@ -60,6 +60,22 @@ pub fn of_two(members: usize, load: impl Fn(usize) -> u64, draw: u64) -> Option<
             Some(if load(second) < load(first) { second } else { first })
         }
     }
+}
+
+/// Returns the index of the least loaded of up to eight members, and of more what [`of_two`] returns. `draw` decides between equal loads.
+///
+/// ```
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::protocol::routing::{least_loaded, mix};
+/// assert!((0..100).all(|draw| least_loaded(3, |index| [1, 0, 1][index], mix(draw)) == Some(1)));
+/// ```
+pub fn least_loaded(members: usize, load: impl Fn(usize) -> u64, draw: u64) -> Option<usize> {
+    // a guess
+    const FEW: usize = 8;
+    if members > FEW {
+        return of_two(members, load, draw);
+    }
+    (0..members).min_by_key(|index| (load(*index), mix(draw ^ *index as u64)))
 }
 
 /// Returns the index of the member that a key belongs to, or `None` if there are no members. The order of the members does not

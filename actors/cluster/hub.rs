@@ -14,17 +14,21 @@ use std::{
 };
 
 use chinwag_protocol::{
+    allowance::Allowance,
     call::CallError,
     identity::{Gid, NodeAddr},
-    topics::{MOST_STATED_BYTES, TopicFigures, Topics, TopicsConfig},
+    topics::{MOST_STATED_BYTES, TopicAllowances, TopicFigures, Topics, TopicsConfig},
     values::{MOST_BYTES, Replica, Schedule, ValueFigures},
 };
-use tokio::{sync::Notify, time::Instant};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
 
 use crate::{
     limits::load::Fill,
     runtime::{clock::Clock, errors::stopping},
-    settings::Settings,
+    settings::{Settings, defaults},
 };
 
 /// A state machine that readers wait for.
@@ -236,6 +240,10 @@ pub(crate) struct Hubs {
     pub topics: ByGroup<Topics>,
     pub values: ByGroup<Values>,
     pub config: TopicsConfig,
+    pub topic_bytes: TopicAllowances,
+    pub value_bytes: Allowance,
+    /// The number of functions of this program that follow a topic or a map.
+    pub followers: watch::Sender<usize>,
     /// How long a removal is kept.
     pub removal_time: Duration,
     /// When the node started, in milliseconds since 1970.
@@ -254,7 +262,21 @@ impl Hubs {
         (config.stall_time, config.most_bytes) = (settings.stall_time, settings.fitted(config.most_bytes));
         let (topics, values) = (ByGroup(Mutex::default()), ByGroup(Mutex::default()));
         let (unsaved, (whole, detours)) = (saves.then(Notify::new), Default::default());
-        Hubs { topics, values, config, removal_time: settings.retained_age, epoch, unsaved, whole, detours }
+        let topic_bytes = TopicAllowances::new(&config, settings.fitted(defaults::STATED_BYTES));
+        let (value_bytes, followers) = (Allowance::new(settings.bytes_of_values), watch::Sender::new(0));
+        Hubs {
+            topics,
+            values,
+            config,
+            topic_bytes,
+            value_bytes,
+            followers,
+            removal_time: settings.retained_age,
+            epoch,
+            unsaved,
+            whole,
+            detours,
+        }
     }
 
     /// Returns `None` unless the node has had the values of a group in full, and else whether it has been a member ever since.
@@ -302,20 +324,19 @@ impl Hubs {
         self.values.all().iter().map(|hub| (hub.gid.to_string(), hub.with(|values| values.replica.figures()))).collect()
     }
 
-    /// Returns how full each hub is.
+    /// Returns how full each hub is, and all together.
     pub(crate) fn fills(&self) -> Vec<(&'static str, Fill)> {
         let fill = |name, held, most: usize| (name, Fill { held, most: most as u64 });
-        let topics = self.topic_figures().into_values().flat_map(|figures| {
-            [
-                fill("topics.ownBytes", figures.stated_bytes, MOST_STATED_BYTES),
-                fill("topics.memberBytes", figures.member_bytes, self.config.most_bytes),
-                fill("topics.queuedBytes", figures.queued_bytes, self.config.most_bytes),
-            ]
-        });
-        topics
-            .chain(
-                self.value_figures().into_values().map(|figures| fill("values.heldBytes", figures.bytes, MOST_BYTES)),
-            )
-            .collect()
+        let topics =
+            self.topic_figures().into_values().map(|of| fill("topics.ownBytes", of.stated_bytes, MOST_STATED_BYTES));
+        let values = self.value_figures().into_values().map(|of| fill("values.heldBytes", of.bytes, MOST_BYTES));
+        let TopicAllowances { own, members, queued, .. } = &self.topic_bytes;
+        let of_node = [
+            ("topics.totalOwnBytes", own),
+            ("topics.memberBytes", members),
+            ("topics.queuedBytes", queued),
+            ("values.totalBytes", &self.value_bytes),
+        ];
+        topics.chain(values).chain(of_node.map(|(name, all)| fill(name, all.held() as u64, all.most()))).collect()
     }
 }

@@ -112,22 +112,20 @@ impl Pipeline {
     }
 
     fn route(&self, call: &Call) -> Result<Routed, CallError> {
-        let found = self.table.borrow().find(&call.gid, &call.service).cloned();
-        match found {
-            Ok(route) => match route.methods.iter().position(|method| *method == call.method) {
-                Some(method) => Ok(Routed::Here(route, method)),
-                None => Err(unknown_method(&call.service, &call.method)),
-            },
-            Err(unknown) if call.gid.is_local() => Err(unknown),
-            Err(_) if self.is_unstarted(&call.gid) => Ok(Routed::Unstarted),
+        let table = self.table.borrow();
+        let route = match table.find(&call.gid, &call.service) {
+            Ok(route) => route,
+            Err(unknown) if call.gid.is_local() => return Err(unknown),
+            Err(_) if self.is_unstarted(&call.gid) => return Ok(Routed::Unstarted),
             Err(unknown) if is_offered(&self.caller.doors().facts.known(), &call.gid, &call.service) => {
-                Ok(Routed::Member(unknown))
+                return Ok(Routed::Member(unknown));
             }
-            Err(unknown) => {
-                let fallback = self.table.borrow().fallback(&call.gid, &call.service, &call.method);
-                fallback.map(|(route, method)| Routed::Here(route, method)).ok_or(unknown)
-            }
-        }
+            Err(unknown) => table.fallback(&call.gid, &call.service).ok_or(unknown)?,
+        };
+        let method = route.methods.iter().position(|method| *method == call.method);
+        method
+            .map(|method| Routed::Here(route.clone(), method))
+            .ok_or_else(|| unknown_method(&call.service, &call.method))
     }
 
     /// Returns why a call would find no service or method now, if that is so.
@@ -174,7 +172,8 @@ impl Pipeline {
         let Call { gid, service, method, .. } = &request.call;
         let name = Name(gid.clone(), service.clone(), method.clone());
         let (meter, began, deadline) = (self.meter(&routed, &request.call), request.began, request.deadline());
-        let invoked = Instant::now();
+        let (invoked, context) = (Instant::now(), &request.call.context);
+        let is_at_limit = context.outside && context.time_left >= self.state.settings.longest_deadline;
         // the code that reads a message or answers it is the application's, and may panic
         let response = catch_unwind(AssertUnwindSafe(|| match routed {
             Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),
@@ -187,8 +186,13 @@ impl Pipeline {
             }
             Err(why) => (self.explain)(&name.1).map_or_else(|| refuse(why), |why| Response::Now(Err(why))),
         }));
-        let finish = move |name: &Name, reply: Result<F::Answer, CallError>, without_pause: bool| {
+        let finish = move |name: &Name, mut reply: Result<F::Answer, CallError>, without_pause: bool| {
             let now = Instant::now();
+            if let Err(why) = &mut reply
+                && is_at_limit
+            {
+                name_longest_deadline(why, &self.state);
+            }
             meter.count(now - began, reply.as_ref().map_or(true, F::is_failure));
             if without_pause {
                 self.caller.doors().reports.ran_without_pause(name, now - invoked);
@@ -238,6 +242,14 @@ impl Pipeline {
             }
             Err(why) => Response::Now(Err(why)),
         }
+    }
+}
+
+/// Tells a caller whose time has run out that the node grants no more.
+fn name_longest_deadline(why: &mut CallError, state: &NodeState) {
+    if why.kind == ErrorKind::DeadlineExceeded {
+        why.message +=
+            &format!("; {} gives a call at most {:?} (--longest-deadline)", state.me, state.settings.longest_deadline);
     }
 }
 

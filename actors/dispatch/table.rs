@@ -269,10 +269,9 @@ impl Table {
         }
     }
 
-    /// Returns the fallback of a group that has this method, and the index of the method.
-    pub(crate) fn fallback(&self, gid: &Gid, service: &str, method: &str) -> Option<(Rc<Route>, usize)> {
-        let route = self.fallbacks.get(gid)?.get(service)?;
-        Some((route.clone(), route.methods.iter().position(|name| name == method)?))
+    /// Returns the fallback of a group with this name.
+    pub(crate) fn fallback(&self, gid: &Gid, service: &str) -> Option<&Rc<Route>> {
+        self.fallbacks.get(gid)?.get(service)
     }
 
     /// Whether a group's services are running. All of a group's names are added at once, some time after `open_group`.

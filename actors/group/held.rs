@@ -7,7 +7,7 @@ use chinwag_protocol::{
     value::{Function, Value},
 };
 use futures_util::Stream;
-use tokio::task::AbortHandle;
+use tokio::{sync::watch, task::AbortHandle};
 
 use crate::{
     dispatch::rights::is_code, limits::limiter::Permit, request::value, runtime::task::spawn, scripts::keep,
@@ -26,6 +26,22 @@ struct Task<T> {
 impl<T> Drop for Task<T> {
     fn drop(&mut self) {
         self.running.abort();
+    }
+}
+
+/// Counts a function of this program while it follows events.
+struct Follower(watch::Sender<usize>);
+
+impl Follower {
+    fn new(count: watch::Sender<usize>) -> Follower {
+        count.send_modify(|count| *count += 1);
+        Follower(count)
+    }
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
     }
 }
 
@@ -77,7 +93,12 @@ impl<T: Clone + 'static> Held<T> {
         events: impl Stream<Item = Value> + 'static,
     ) -> Reply {
         let (caller, kept) = (scope.caller().on_its_own(), keep(function));
-        self.start(scope, function.source().len(), with, async move { caller.run_with_each(kept, events).await }).await
+        let counted = scope.peer().is_none().then(|| Follower::new(caller.doors().hubs.followers.clone()));
+        let following = async move {
+            caller.run_with_each(kept, events).await;
+            drop(counted);
+        };
+        self.start(scope, function.source().len(), with, following).await
     }
 
     pub(super) fn list(&self) -> Vec<(String, T)> {

@@ -3,7 +3,7 @@
 //! | method | answers |
 //! |---|---|
 //! | `publish(topic, message)` | null |
-//! | `subscribe(topic, function[, {presence}])` | a name; the function gets each message and gap, and with `presence` the joins and leaves |
+//! | `subscribe(topic, function[, {presence, whenSlow}])` | a name; the function gets each message and gap, and with `presence` the joins and leaves; `whenSlow` is `wait` or `gap` |
 //! | `unsubscribe(name)` | the name |
 //! | `track(topic, key[, state[, {ttl}]])` | a name; the entry of a caller from outside ends after `ttl` milliseconds, by default a minute |
 //! | `renew(name[, state])` | the name; the time of the entry begins again |
@@ -23,7 +23,7 @@ use tokio::{sync::Notify, time::timeout};
 use super::held::{Held, data, function_at};
 use crate::{
     service::{AnyService, Scope, Service},
-    sharing::{Messages, Present, Tracked},
+    sharing::{Messages, Present, Tracked, WhenSlow},
 };
 
 /// How long the entry of a caller from outside lasts unless it is renewed. Nothing else shows that such a caller is gone.
@@ -37,9 +37,10 @@ struct State {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[serde(deny_unknown_fields, default, rename_all = "camelCase")]
 struct SubscribeOptions {
     presence: bool,
+    when_slow: WhenSlow,
 }
 
 #[derive(Deserialize)]
@@ -80,11 +81,11 @@ async fn subscribe(state: State, scope: Scope, arguments: Vec<Value>) -> Reply {
     let function = function_at("topics.subscribe", &arguments, 1)?.clone();
     let (topic, _, options) =
         <(String, Value, Option<SubscribeOptions>)>::from_arguments("topics.subscribe", arguments)?;
-    let topic = scope.group().topic::<Value>(topic);
+    let SubscribeOptions { presence, when_slow } = options.unwrap_or_default();
+    let name = scope.peer().map_or_else(|| "a script".to_owned(), |peer| format!("a function of {}", peer.ip()));
+    let topic = scope.group().topic::<Value>(topic).when_slow(when_slow).subscriber(&name);
     let messages = topic.messages().await?.map(Messages::to_event);
-    let changes = stream::iter(options.unwrap_or_default().presence.then(|| topic.changes()))
-        .flatten()
-        .map(|change| change.to_value());
+    let changes = stream::iter(presence.then(|| topic.changes())).flatten().map(|change| change.to_value());
     state.subscriptions.follow(&scope, (), &function, stream::select(changes, messages)).await
 }
 

@@ -7,6 +7,7 @@
 //! | `maps.entries(map)` | an object |
 //! | `maps.watch(map, function)` | a name; the function gets the entries, and then each change |
 //! | `maps.unwatch(name)` | the name |
+//! | `maps.export([{map, after}])`, `maps.import(records[, options])` | see `backup.rs` |
 //! | `counters.add(counter[, amount[, options]])`, `counters.get(counter)` | the sum on this node |
 //!
 //! A key is a text or a whole number. A read waits until the node has caught up with the members, and is refused with `Busy` if its
@@ -19,7 +20,10 @@ use chinwag_protocol::{
 use futures_util::StreamExt as _;
 use serde::Deserialize;
 
-use super::held::{Held, data, function_at};
+use super::{
+    backup,
+    held::{Held, data, function_at},
+};
 use crate::{
     service::{AnyService, Scope, Service},
     sharing::Map,
@@ -30,6 +34,7 @@ use crate::{
 enum Key {
     Text(String),
     Number(i64),
+    Large(u64),
 }
 
 impl From<Key> for String {
@@ -37,6 +42,7 @@ impl From<Key> for String {
         match key {
             Key::Text(text) => text,
             Key::Number(number) => number.to_string(),
+            Key::Large(number) => number.to_string(),
         }
     }
 }
@@ -97,6 +103,10 @@ pub(super) fn maps() -> AnyService {
                     )
                     .await
             })
+        })
+        .raw("export", |_, scope, arguments, _| Box::pin(backup::export(scope, arguments)))
+        .refusing_method("import", |_, scope, (records, options)| {
+            backup::import(scope, records, is_replicated(options))
         })
         .try_method("unwatch", |watchers, (name,)| watchers.end(name))
         .into()

@@ -483,4 +483,21 @@ impl NodeHandle {
     pub async fn scripts_idle(&self) -> Result<Option<CallError>, CallError> {
         self.doors().routes.deliver(ScriptsIdle).await
     }
+
+    /// Does what [`scripts_idle`](Self::scripts_idle) does, and also waits while a script of this program subscribes to a topic or watches
+    /// a map.
+    ///
+    /// # Errors
+    /// As `scripts_idle`.
+    pub async fn scripts_done(&self) -> Result<Option<CallError>, CallError> {
+        let mut followers = self.doors().hubs.followers.subscribe();
+        loop {
+            let uncaught = self.scripts_idle().await?;
+            if uncaught.is_some() || *followers.borrow() == 0 {
+                return Ok(uncaught);
+            }
+            // this cannot fail: the handle keeps the sender
+            drop(followers.wait_for(|count| *count == 0).await);
+        }
+    }
 }

@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn the_bounds_shrink_with_the_memory_of_the_node() {
         let mut settings = Settings::default();
-        settings.fit_memory(832 << 20);
+        settings.fit_memory(1_120 << 20);
         let budgets = Budgets::new(&settings);
         let limiters = [&budgets.timers, &budgets.arguments, &budgets.answers, &budgets.unrouted, &budgets.posted];
         assert_eq!(limiters.map(|limiter| limiter.fill().most >> 20), [16, 64, 64, 16, 16]);

@@ -19,14 +19,16 @@
 //! | `gossip.performing`, `gossip.performs`, `gossip.performBytes` | messages that are being performed, those and the ones that wait for it, and the memory of both | [`Settings`](crate::settings::Settings), constants of the gossip service |
 //! | `gossip.unroutedBytes`, `postedBytes` | the memory of rumors that wait for their service, and of the messages that `do_send` has accepted and not yet delivered | 64 MiB each |
 //! | `facts.ownBytes`, `facts.memberBytes` | what this node and the other members say of themselves: tags and offers | constants of [`facts`](chinwag_protocol::facts) |
-//! | `topics.ownBytes`, `topics.memberBytes`, `topics.queuedBytes` | the subscriptions and entries of this node and of the others, and the messages that subscribers have yet to take; the fullest group's | 32, 256 and 256 MiB |
-//! | `values.heldBytes` | the maps and counters of the fullest group | 64 MiB |
+//! | `topics.ownBytes`, `topics.totalOwnBytes` | the subscriptions and entries of this node, in the fullest group and in all | 32 and 64 MiB |
+//! | `topics.memberBytes`, `topics.queuedBytes` | those of the other members, and the messages that subscribers have yet to take | 256 MiB each |
+//! | `values.heldBytes`, `values.totalBytes` | the maps and counters of the fullest group, and of all | 64 MiB, [`Settings`](crate::settings::Settings) |
 //! | `unauthorizedRequests` | requests without a valid signature since the start, on a node with a secret | nothing |
 //! | `sessions` | sessions of those that sign their requests | a constant of the HTTP server |
 //! | `data.unsaved` | with a folder for its state: changes that are not on the disk yet | |
 //! | `data.failing` | 1 while the disk takes no changes | |
 //! | `data.skipped` | messages of gossip that the former process was performing when it ended | |
 //! | `http.connections`, `http.slowBytes` | connections of clients, and the memory of bodies that have not arrived, of calls with large bodies and of answers that are not read; not in a simulation | [`Settings`](crate::settings::Settings), 32 of the largest bodies |
+//! | `http.streams` | connections that read server-sent events | three quarters of the connections |
 //! | `http.peerBytes` | the memory of large answers that arrive, and of large requests of gossip under way | 32 of the largest bodies |
 //! | `membership.members` … `membership.subscribers` | this node's view | [`swim::SwimConfig`](chinwag_protocol::swim::SwimConfig) |
 //! | `tls.secondsLeft` | with TLS: how long the node's certificate is still valid | its whole lifetime |

@@ -1,7 +1,7 @@
 //! [`Links`]: the links that one thread of a node has opened.
 //!
 //! ```text
-//! no link -> opening -> open -> over: it is silent, or stale and does not answer, or the least recently used of too many
+//! no link -> opening -> open -> over: it is silent, stale without an answer, outdated, or the least recently used of too many
 //!               |         '---> broken: the calls under way are `Interrupted`
 //!               '-> refused: the calls that wait become plain requests, as do those of the next ten seconds
 //! ```
@@ -31,7 +31,7 @@ use super::{
     socket::{Dialled, Network, Peer},
 };
 use crate::{
-    platform::transport::{Replier, Typed},
+    platform::transport::{ListedLink, Replier, Typed},
     runtime::task::spawn,
 };
 
@@ -131,6 +131,21 @@ impl<N: Network> Links<N> {
         self.0.find(to).is_some_and(|link| link.health.get() == Health::Good && link.peer.borrow().is_some())
     }
 
+    /// Describes each link.
+    pub fn list(&self) -> Vec<ListedLink> {
+        let describe = |link: &Rc<Link<N::Identity>>| {
+            let state = match link.health.get() {
+                _ if link.peer.borrow().is_none() => "opening",
+                Health::Good => "open",
+                Health::Doubted | Health::Retired | Health::Over => "silent",
+            };
+            let end = link.end.borrow();
+            let (calls, unsent) = (end.under_way() + link.waiting.borrow().len(), end.frames.unsent());
+            ListedLink { to: link.to.to_string(), state, calls, unsent }
+        };
+        self.0.links.borrow().values().map(describe).collect()
+    }
+
     /// Begins to open a link unless there is one.
     pub fn open(&self, to: &NodeAddr) {
         self.0.link(to, false);
@@ -223,6 +238,9 @@ impl<N: Network> Pool<N> {
     /// Returns the link to a peer, which may have yet to open. Returns `None` if the peer takes none, or all links have calls under way.
     fn link(self: &Rc<Self>, to: &NodeAddr, is_ordered: bool) -> Option<Rc<Link<N::Identity>>> {
         if let Some(link) = self.find(to) {
+            if link.peer.borrow().as_ref().is_some_and(|peer| self.network.is_outdated(&peer.identity)) {
+                link.end.borrow_mut().renew();
+            }
             return Some(link);
         }
         let (key, mut links) = (key(to), self.links.borrow_mut());

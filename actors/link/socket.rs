@@ -60,6 +60,11 @@ pub trait Network: 'static {
     /// Opens a socket to a peer.
     fn dial(&self, to: &NodeAddr) -> TransportFuture<Dialled<Self::Socket, Self::Identity>>;
 
+    /// Returns whether the credentials of a connection have been replaced or are about to expire. Its link then gives way to a new one.
+    fn is_outdated(&self, _identity: &Self::Identity) -> bool {
+        false
+    }
+
     /// Sends a message without a link.
     fn send_plain(&self, to: &NodeAddr, typed: Typed, replier: Replier);
 }

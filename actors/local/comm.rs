@@ -12,7 +12,7 @@ use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use chinwag_protocol::{
-    call::{Call, CallError, DEFAULT_DEADLINE, ErrorKind, MAX_DEADLINE},
+    call::{Call, CallError, DEFAULT_DEADLINE, ErrorKind},
     identity::{Gid, NodeAddr},
     link::posts::{Post, Streams},
     packed::Packed,
@@ -83,8 +83,7 @@ impl Invoke for Comm {
             )));
         }
         if matches!(request.call.method.as_str(), "relay" | "deliver") {
-            let caller =
-                Caller::new(self.sharing.doors.clone()).with_deadline(MAX_DEADLINE).on_behalf_of(request.origin());
+            let caller = Caller::new(self.sharing.doors.clone()).on_behalf_of(request.origin());
             return Response::Later(match request.call.method.as_str() {
                 "relay" => Box::pin(self.relay.clone().answer(caller, request.call.arguments)),
                 _ => Box::pin(relay::deliver(caller, request.call.arguments)),

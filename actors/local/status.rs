@@ -4,6 +4,8 @@
 //! |---|---|---|
 //! | `get(key)` | `nid`, `sid`, `ip`, `port`, `counts`, `heapTotal`, `heapUsed`, `load`; `about` (the program), `metrics`, `calls`, `groups`, `services`, `offers` | unknown key |
 //! | `get("rumors"[, mid])` | how the last messages of gossip came to this node, or the one with this id | |
+//! | `get("topics"[, page])`, `get("values"[, page])` | up to 1,000 topics, or maps and counters, by group; `page` is `{gid, after, most}` | |
+//! | `get("links")` | the links that the node's thread has opened | |
 //! | `get("lifecycle")` | `{phase, waitsFor}`: the phase of the node, and what each part waits for | |
 //! | `ready()` | the node's configuration; the node stops waiting for what it has not caught up with | the node has left |
 //! | `drain()` | the node's configuration; then it gets no more messages that others can take, finishes its work, and stops | |
@@ -74,6 +76,8 @@ impl Status {
                 || CallError::new(ErrorKind::Unsupported, "this platform does not report the size of the heap");
             value((state.heap)().map(pick).ok_or_else(unknown)?)
         };
+        // a configuration may have used these keys before the node did
+        let is_free = |key| state.me.extra(key).is_none();
         match key.as_str() {
             Some("nid") => value(state.me.nid().to_string()),
             Some("sid") => value(state.me.sid().as_str()),
@@ -93,6 +97,9 @@ impl Status {
                 &self.load_sources.gossip.heard.borrow(),
                 argument.and_then(Value::as_str),
             )),
+            Some("topics") if is_free("topics") => overview::topics(&self.load_sources.doors.hubs, argument),
+            Some("values") if is_free("values") => overview::values(&self.load_sources.doors.hubs, argument),
+            Some("links") if is_free("links") => overview::written(&self.load_sources.lanes.transport.links()),
             Some("heapTotal") => heap(|heap| heap.total),
             Some("heapUsed") => heap(|heap| heap.used.min(heap.total)),
             Some(other) => match state.me.extra(other) {

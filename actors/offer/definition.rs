@@ -442,7 +442,8 @@ impl AnyOffer {
     }
 
     /// Offers a function instead of an actor. It runs on the node's thread, gets the messages of all `methods` as values, and is dropped
-    /// when its caller gives up. Its error reaches the caller, who learns that the call was performed.
+    /// when its caller gives up. Its error reaches the caller, who learns that the call was performed, unless the function has
+    /// [refused](Incoming::refuse) it.
     pub fn from_fn<F: Future<Output = Result<Value, CallError>> + 'static>(
         name: impl Into<Text>,
         methods: impl IntoIterator<Item: Into<Text>>,

@@ -2,12 +2,15 @@
 
 use std::{
     fmt,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use actix::{Message, ResponseFuture};
 use chinwag_protocol::{
-    call::{Answer, CallError},
+    call::{Answer, Call, CallContext, CallError, ErrorKind},
     identity::Gid,
     value::{Text, Value},
 };
@@ -71,6 +74,18 @@ pub struct Incoming {
     pub message: Value,
     /// Whether it is a rumor or a one-way message. Nobody waits for the result then, and there is no deadline.
     pub is_one_way: bool,
+    /// The id and the trace of the call, and the time that it had left when it came.
+    pub context: CallContext,
+    is_refused: Arc<AtomicBool>,
+}
+
+impl Incoming {
+    /// Returns the error for a message that the function has not begun to perform, because something that it needs is missing. If the
+    /// function fails with it, a call for any member goes to another one, and `chinwag doctor` shows the reason.
+    pub fn refuse(&self, why: impl Into<String>) -> CallError {
+        self.is_refused.store(true, Ordering::Relaxed);
+        CallError::new(ErrorKind::NoOffer, why)
+    }
 }
 
 pub(super) type Function = Arc<dyn Fn(Incoming) -> ResponseFuture<Result<Value, CallError>> + Send + Sync>;
@@ -81,16 +96,29 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
     let perform = Arc::new(move |Request { call, is_one_way, .. }: Request, place: Place| {
         // a function has no mailbox that abandoned messages could fill
         place.answered();
-        let checked = node
-            .upgrade()
-            .ok_or_else(|| stopping(&call))
-            .and_then(|doors| check_tags(&doors, &call, call.arguments.get(1)));
-        if let Err(refused) = checked {
+        let Some(doors) = node.upgrade() else { return Response::Now(Err(stopping(&call))) };
+        if let Err(refused) = check_tags(&doors, &call, call.arguments.get(1)) {
             return Response::Now(Err(refused));
         }
-        let message = call.arguments.into_iter().next().unwrap_or(Value::Null);
-        let result = function(Incoming { method: call.method.into(), message, is_one_way });
-        Response::Later(Box::pin(async move { result.await.map(Answer::Value).map_err(CallError::of_handler) }))
+        let Call { service, method, arguments, context, .. } = call;
+        let (message, is_refused) = (arguments.into_iter().next().unwrap_or(Value::Null), Arc::<AtomicBool>::default());
+        let result = function(Incoming {
+            method: method.to_string(),
+            message,
+            is_one_way,
+            context,
+            is_refused: is_refused.clone(),
+        });
+        Response::Later(Box::pin(async move {
+            let result = result.await;
+            let refusal = result
+                .as_ref()
+                .err()
+                .filter(|why| why.kind == ErrorKind::NoOffer && is_refused.load(Ordering::Relaxed));
+            doors.reports.note_refusal((service, method), refusal);
+            let has_run = refusal.is_none();
+            result.map(Answer::Value).map_err(|why| if has_run { why.of_handler() } else { why })
+        }))
     });
     let of_values = perform.clone();
     Method {

@@ -19,7 +19,7 @@ use std::{
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed, Remote, Reply},
     identity::{Gid, Nid, Sid},
-    routing::{hash_key, of_key, of_two, open},
+    routing::{hash_key, least_loaded, of_key, open},
     value::{Text, Value},
 };
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
@@ -39,13 +39,16 @@ use crate::{
 /// The most members that get one message. A guess: nodes that are restarted one after another are rarely more than two at a time.
 const MAX_TRIES: u32 = 3;
 
+/// The most members that refuse a message for any member. Those whose programs are down have the least load, and are tried first. A guess.
+const MAX_REFUSALS: u32 = 16;
+
 /// How long a node that starts may take to learn what the members offer. A guess: it takes less than half a second.
 const FACTS_TIME: Duration = Duration::from_secs(2);
 
 /// How one of several members is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
-    /// The less loaded of two random members that have the method.
+    /// A member with little load among those that have the method.
     Any,
     /// The member that a key with this hash belongs to, whatever the method.
     Owner(u64),
@@ -199,7 +202,7 @@ impl<A> Offering<A> {
         let (doors, began) = (caller.doors(), Instant::now());
         let deadline = caller.time_limit().counted_from(began);
         let (mut tried, mut failed, mut slow) = (Vec::new(), None, None::<FuturesUnordered<_>>);
-        for number in 1..=MAX_TRIES {
+        for number in 1..=if (choice, retry) == (Choice::Any, Retry::IfRefused) { MAX_REFUSALS } else { MAX_TRIES } {
             let Some(member) = self.choose(doors, choice, &tried) else { break };
             if !member.has_method {
                 let message = format!(
@@ -270,7 +273,7 @@ fn choose_among<'a, A, T: Borrow<Offerer<A>>>(doors: &Doors, choice: Choice, mem
     };
     members.get(match choice {
         Choice::Owner(hash) => of_key(hash, members.iter().map(|member| &member.borrow().provider.key)),
-        Choice::Any => of_two(members.len(), load, doors.offers.draw()),
+        Choice::Any => least_loaded(members.len(), load, doors.offers.draw()),
     }?)
 }
 

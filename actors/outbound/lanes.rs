@@ -43,7 +43,7 @@ pub(crate) struct Comm(Rc<Lanes>);
 
 /// Makes calls on other nodes.
 pub(crate) struct Lanes {
-    pub(super) transport: Rc<dyn Transport>,
+    pub(crate) transport: Rc<dyn Transport>,
     caller: Caller,
     lanes: RefCell<BTreeMap<Key, Rc<Lane>>>,
     last_sweep: Cell<Instant>,

@@ -76,6 +76,11 @@ pub trait Transport {
         false
     }
 
+    /// Describes the links that the transport has opened.
+    fn links(&self) -> Vec<ListedLink> {
+        Vec::new()
+    }
+
     /// Replies once the peer has begun with the messages that were sent in this lane.
     fn flush(&self, _to: &NodeAddr, _lane: Lane, replier: Replier) {
         replier.reply(Ok(Bytes::new()));
@@ -112,6 +117,20 @@ pub trait Transport {
         let node = NodeAddr::new(host, port);
         Box::pin(async move { Ok(vec![node]) })
     }
+}
+
+/// A link to another node, as `status.get("links")` shows it.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct ListedLink {
+    /// The address of the peer.
+    pub to: String,
+    /// `opening`, `open` or `silent`.
+    pub state: &'static str,
+    /// The calls that have no answer yet.
+    pub calls: usize,
+    /// The bytes that wait to be sent.
+    pub unsent: usize,
 }
 
 /// A call whose only argument is a typed message.

@@ -274,7 +274,6 @@ impl Origin {
     }
 
     /// Whether a caller waits for the answer, and gives up at some time.
-    #[cfg(feature = "scripts")]
     pub(crate) const fn has_deadline(&self) -> bool {
         self.deadline.is_some()
     }

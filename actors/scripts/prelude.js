@@ -240,7 +240,7 @@
   const fallbacks = {
     __proto__: null,
     topics: { publish: -1, subscribe: 1, unsubscribe: -1, track: -1, renew: -1, untrack: -1, present: -1 },
-    maps: { set: -1, remove: -1, get: -1, entries: -1, watch: 1, unwatch: -1 },
+    maps: { set: -1, remove: -1, get: -1, entries: -1, watch: 1, unwatch: -1, export: -1, import: -1 },
     counters: { add: -1, get: -1 },
   };
   const fallback = (gid, name) => {

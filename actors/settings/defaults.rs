@@ -1,9 +1,13 @@
 //! The size of every [`Limiter`](crate::limits::limiter::Limiter) of a node. The sizes are guesses, unless they state a reason.
 
 /// What the bounds add up to that are fitted to the memory: 256 MiB each for slow clients, for slow peers, for the arguments and for the
-/// answers of calls on groups, and for retained rumors; 64 MiB each for the inbox, unrouted rumors, posted messages, timers, services and
-/// scripts. The bounds on the options of groups and on the facts of members stay, because all nodes must accept the same.
-pub(crate) const FITTED_BYTES: usize = (5 * 256 + 6 * 64) << 20;
+/// answers of calls on groups, for retained rumors, for the queues of subscribers and for what members state on topics; 64 MiB each for the
+/// inbox, unrouted rumors, posted messages, timers, services, scripts and what the node states on topics. The bounds on the options of groups
+/// and on the facts of members stay, because all nodes must accept the same.
+pub(crate) const FITTED_BYTES: usize = (7 * 256 + 7 * 64) << 20;
+
+/// The subscriptions and entries of the node in all groups.
+pub(crate) const STATED_BYTES: usize = 64 << 20;
 
 // The defaults of `Settings`, whose fields explain them.
 

@@ -5,7 +5,12 @@ mod membership;
 
 use std::time::Duration;
 
-use chinwag_protocol::{call::Rights, rumor::GossipConfig, tree::MOST_DIRECT};
+use chinwag_protocol::{
+    call::{MAX_DEADLINE, Rights},
+    rumor::GossipConfig,
+    tree::MOST_DIRECT,
+    values,
+};
 
 use crate::scripts::ScriptSettings;
 
@@ -49,9 +54,9 @@ pub struct Settings {
     /// The largest group whose members this node calls itself. A call on a larger one travels down a tree, which takes more round trips
     /// and fewer requests of this node. Default 512.
     pub most_direct: usize,
-    /// The longest time that a caller from outside can set for a call; a longer one is shortened. A call that waits for something
-    /// that never happens keeps its place among the calls under way for this long. Range: up to 10 minutes. Default: 60 s, a
-    /// guess.
+    /// The longest time that a caller from outside can set for a call. A longer one is shortened, and the error says so if the call then
+    /// fails. A call that waits for something that never happens keeps its place among the calls under way for this long. Range: up to the
+    /// default of 10 minutes.
     pub longest_deadline: Duration,
     /// The number of nodes that this node has spawned with `status.spawn` and that run. These may spawn
     /// [fewer](Settings::grandchildren). Range: from 0, which spawns none. Default: 1,024, about as many as a small machine holds.
@@ -69,6 +74,11 @@ pub struct Settings {
     /// The memory that all such services may take together, in bytes. Default: 64 MiB, a guess: eight of the largest services,
     /// or the 4,096 services that a node keeps with 16 KiB each.
     pub bytes_of_services: usize,
+    /// The bytes of the maps and counters of all groups, from which on the node refuses writes that add more. It takes 64 MiB more from
+    /// other members. Default: 4 GiB, or an eighth of the [memory](Settings::fit_memory) and at least the 64 MiB of one group.
+    pub bytes_of_values: usize,
+    /// Whether clients that read a topic as server-sent events can make its publishers wait. Otherwise a slow one gets a gap. Default: yes.
+    pub streams_slow_publishers: bool,
     /// The memory to which the bounds in bytes are [fitted](Settings::fit_memory), or `None` if they have their full sizes.
     pub(crate) memory: Option<usize>,
     /// What the rumors of other nodes may do on this node, and the fan-out functions of groups. Both travel between nodes, so a node
@@ -81,14 +91,15 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Shrinks the bounds in bytes and the number of connections, all by one factor, so that these bounds take half of this memory. The
-    /// rest is for the program, its connections, its calls, and what it knows of groups and members. From 3.3 GiB on, nothing changes.
+    /// Shrinks the bounds in bytes and the number of connections, all by one factor, so that these bounds take half of this memory. From
+    /// 4.4 GiB on, they have their full sizes. Shared values get an eighth. The rest is for the program, its connections, its calls, and what
+    /// it knows of groups and members.
     /// Call this once, before you set single bounds.
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
     /// let mut settings = chinwag::Settings::default();
-    /// settings.fit_memory(832 << 20);
+    /// settings.fit_memory(1_120 << 20);
     /// assert_eq!((settings.bytes_of_services, settings.connections), (16 << 20, 2_048));
     /// ```
     pub fn fit_memory(&mut self, bytes: usize) {
@@ -96,6 +107,7 @@ impl Settings {
         self.connections = self.fitted(self.connections).max(1);
         self.bytes_of_services = self.fitted(self.bytes_of_services);
         self.bytes_of_a_service = self.bytes_of_a_service.min(self.bytes_of_services);
+        self.bytes_of_values = (bytes / 8).max(values::MOST_BYTES);
         self.scripts.memory = self.fitted(self.scripts.memory);
     }
 
@@ -143,13 +155,15 @@ impl Default for Settings {
             retained_age: gossip.retained_age,
             stall_time: defaults::STALL_TIME,
             most_direct: MOST_DIRECT,
-            longest_deadline: Duration::from_secs(60),
+            longest_deadline: MAX_DEADLINE,
             children: defaults::CHILDREN,
             connections: defaults::CONNECTIONS,
             calls_to_a_peer: defaults::CALLS_TO_A_PEER,
             calls_waiting_for_a_peer: defaults::CALLS_WAITING_FOR_A_PEER,
             bytes_of_a_service: defaults::BYTES_OF_A_SERVICE,
             bytes_of_services: defaults::BYTES_OF_SERVICES,
+            bytes_of_values: usize::try_from(4_u64 << 30).unwrap_or(usize::MAX),
+            streams_slow_publishers: true,
             memory: None,
             rumors: Rights::ALL,
             scripts: ScriptSettings::default(),

@@ -124,13 +124,29 @@ impl Place<Values> {
     }
 }
 
+impl<K, V> Map<K, V> {
+    /// Reads the values of the whole group.
+    pub(crate) fn with_replica<T>(&self, read: impl FnOnce(&Replica) -> T) -> Result<T, CallError> {
+        Ok(self.0.hub()?.with(|values| read(&values.replica)))
+    }
+
+    /// Writes any value of the group.
+    pub(crate) async fn write_replica(
+        &self,
+        write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
+    ) -> Result<(), CallError> {
+        self.0.write(write).await
+    }
+}
+
 impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V> {
     /// Sets a key. Returns once the value is on this node's disk, if it has one, and with a first other member, unless none answers.
     /// Writes that wait at the same time travel together, so make many at once for throughput.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, [`ErrorKind::BadArgument`] if the key has more than 1 KiB or
-    /// the value more than 1 MiB, `LimitExceeded` if the values of the group take 64 MiB, and [`ErrorKind::Stopping`]. Nothing has changed
+    /// the value more than 1 MiB, `LimitExceeded` if the values of the group take 64 MiB or those of the node are at
+    /// [their bound](crate::settings::Settings::bytes_of_values), and [`ErrorKind::Stopping`]. Nothing has changed
     /// then. An error that says that it was [performed](CallError::performed) means that the disk has failed.
     pub fn set<Q: Into<K>>(
         &self,

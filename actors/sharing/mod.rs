@@ -16,6 +16,8 @@ mod presence;
 mod subscription;
 mod topic;
 
+pub use chinwag_protocol::topics::WhenSlow;
+
 pub use self::{
     counter::Counter,
     map::{Map, MapChange, MapChanges},

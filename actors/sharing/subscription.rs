@@ -15,8 +15,8 @@ use actix::{Message, Recipient};
 use chinwag_protocol::{
     call::CallError,
     identity::Nid,
-    topics::{Delivery, Topics},
-    value::Value,
+    topics::{Delivery, Topics, WhenSlow},
+    value::{Text, Value},
 };
 use futures_util::{
     FutureExt as _, Stream, StreamExt as _,
@@ -29,6 +29,9 @@ use super::place::{InTopic, Place, event};
 /// How many messages an actor gets before the node waits for it. A guess: enough to make the wait cheap, and few enough that an actor on
 /// the node's thread does not block it for long.
 const AT_ONCE: usize = 32;
+
+/// The name of a subscriber, and whether publishers wait for it.
+pub(super) type Subscriber = (Text, WhenSlow);
 
 /// Messages of a topic that a subscriber does not get. It stands where they are missing, and is also logged and counted.
 #[derive(Clone, Debug, PartialEq, Eq, Message, thiserror::Error)]
@@ -65,15 +68,21 @@ impl Gap {
 /// The messages of a topic. Returned by [`Topic::messages`](super::Topic::messages). Dropping this ends the subscription.
 ///
 /// Publishers wait while it is more than 1 MiB behind, unless it has taken nothing for
-/// [`Settings::stall_time`](crate::settings::Settings::stall_time). It gets a [`Gap`] then.
+/// [`Settings::stall_time`](crate::settings::Settings::stall_time). It gets a [`Gap`] then, or at once if it has
+/// [asked for that](super::Topic::when_slow).
 #[must_use = "the subscription ends when this is dropped"]
 #[derive(Debug)]
 pub struct Messages<M>(InTopic, PhantomData<fn() -> M>);
 
 impl<M: DeserializeOwned> Messages<M> {
-    pub(super) async fn subscribe(place: Arc<Place<Topics>>) -> Result<Messages<M>, CallError> {
+    pub(super) async fn subscribe(
+        place: Arc<Place<Topics>>,
+        (name, when_slow): Subscriber,
+    ) -> Result<Messages<M>, CallError> {
         let hub = place.joined_hub().await?;
-        let (id, version) = hub.with(|topics| topics.subscribe(hub.now(), &place.name))?;
+        let (id, version) = hub.with(|topics| {
+            topics.subscribe(hub.now(), &place.name).inspect(|(id, _)| topics.describe(*id, name, when_slow))
+        })?;
         let messages = Messages(InTopic { place: place.clone(), id }, PhantomData);
         hub.work.notify_one();
         hub.until(|topics, now| Ok(topics.establish(now, &place.name, version).then_some(()))).await?;

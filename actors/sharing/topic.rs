@@ -1,18 +1,22 @@
 //! [`Topic`]: messages for whoever subscribes, on any member.
 
-use std::{fmt, marker::PhantomData, sync::Arc};
+use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
 
 use actix::{Message, Recipient};
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
-use chinwag_protocol::{call::CallError, topics::Topics, value::Text};
+use chinwag_protocol::{
+    call::CallError,
+    topics::{Topics, WhenSlow},
+    value::Text,
+};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::task::coop::consume_budget;
 
 use super::{
     place::{Place, catching_up},
     presence::{PresenceChanges, Present, Tracked},
-    subscription::{Gap, Messages, Subscription},
+    subscription::{Gap, Messages, Subscriber, Subscription},
 };
 use crate::{handle::Group, outbound::hubs};
 
@@ -36,11 +40,11 @@ use crate::{handle::Group, outbound::hubs};
 /// assert!(room.present::<String>().is_empty());
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
-pub struct Topic<M>(Arc<Place<Topics>>, PhantomData<fn(M) -> M>);
+pub struct Topic<M>(Arc<Place<Topics>>, Subscriber, PhantomData<fn(M) -> M>);
 
 impl<M> Clone for Topic<M> {
     fn clone(&self) -> Topic<M> {
-        Topic(self.0.clone(), PhantomData)
+        Topic(self.0.clone(), self.1.clone(), PhantomData)
     }
 }
 
@@ -53,7 +57,7 @@ impl<M> fmt::Debug for Topic<M> {
 impl Group {
     /// A topic of the group. Any text of up to 1 KiB is a name, and a topic needs no setup. See [`Topic`].
     pub fn topic<M>(&self, name: impl Into<Text>) -> Topic<M> {
-        Topic(Place::new(self, name.into(), hubs::topics::hub), PhantomData)
+        Topic(Place::new(self, name.into(), hubs::topics::hub), ("this program".into(), WhenSlow::Wait), PhantomData)
     }
 }
 
@@ -61,7 +65,8 @@ impl<M: Serialize> Topic<M> {
     /// Publishes a message. It is no error if nobody subscribes.
     ///
     /// Returns once the message is queued for every node with subscribers, and waits while one of these is too far behind. Await each
-    /// message before the next one to keep their order. Messages that are queued at the same time travel together.
+    /// message before the next one to keep their order. Messages that are queued at the same time travel together. On behalf of a call, it
+    /// waits for half of that call's time at the most, so that no subscriber makes the call fail.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, [`ErrorKind::BadArgument`] if the message has more than 4 MiB
@@ -72,7 +77,8 @@ impl<M: Serialize> Topic<M> {
             // a publisher that never has to wait would keep its thread from the tasks that send and receive
             consume_budget().await;
             let (message, hub) = (message?, place.joined_hub().await?);
-            let is_first = hub.until(|topics, now| topics.publish(now, &place.name, &message)).await?;
+            let latest = place.caller.time_to_answer().map_or(Duration::MAX, |left| hub.now() + left / 2);
+            let is_first = hub.until(|topics, now| topics.publish_by(now, &place.name, &message, latest)).await?;
             hub.work.notify_one();
             if is_first {
                 hub.until(|topics, now| Ok(topics.has_introduced(now, &place.name).then_some(()))).await?;
@@ -90,7 +96,7 @@ impl<M: DeserializeOwned + 'static> Topic<M> {
     /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, [`ErrorKind::Busy`] if its subscriptions and entries take
     /// 32 MiB already, [`ErrorKind::BadArgument`] if the name is too long, and [`ErrorKind::Stopping`].
     pub fn messages(&self) -> impl Future<Output = Result<Messages<M>, CallError>> + Send + use<M> {
-        Messages::subscribe(self.0.clone())
+        Messages::subscribe(self.0.clone(), self.1.clone())
     }
 }
 
@@ -122,6 +128,34 @@ impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Topic<M> {
 }
 
 impl<M> Topic<M> {
+    /// Returns the same topic, whose subscriptions make publishers wait when they are 1 MiB behind, or get a gap. Default: they wait.
+    ///
+    /// ```
+    /// # use chinwag_actors::{environment::Environment, node, prelude as chinwag};
+    /// use chinwag::WhenSlow;
+    /// # actix::System::new().block_on(async {
+    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+    /// let room = node.group("all").topic::<String>("room:42");
+    /// let mut on_a_phone = room.when_slow(WhenSlow::Gap).subscriber("ada's phone").messages().await?;
+    /// for _ in 0..3 {
+    ///     room.publish("x".repeat(1 << 20)).await?;
+    /// }
+    /// assert!(on_a_phone.next().await.is_some_and(|first| first.is_ok()));
+    /// assert!(on_a_phone.next().await.is_some_and(|then| then.is_err_and(|gap| gap.missed == Some(2))));
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    #[must_use]
+    pub fn when_slow(&self, when_slow: WhenSlow) -> Topic<M> {
+        Topic(self.0.clone(), (self.1.0.clone(), when_slow), PhantomData)
+    }
+
+    /// Returns the same topic, whose subscriptions have this name in `chinwag doctor` and in the dashboard when they are slow. It is cut
+    /// after 100 characters.
+    #[must_use]
+    pub fn subscriber(&self, name: &str) -> Topic<M> {
+        Topic(self.0.clone(), (name.chars().take(100).collect::<String>().into(), self.1.1), PhantomData)
+    }
+
     /// Says that somebody is present, until the result is dropped or this node ends. Returns once every member that answers has the entry.
     ///
     /// # Errors

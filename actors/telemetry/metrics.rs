@@ -6,7 +6,10 @@
 use std::collections::BTreeMap;
 
 use chinwag_protocol::lifecycle::Phase;
-pub use chinwag_protocol::{topics::TopicFigures, values::ValueFigures};
+pub use chinwag_protocol::{
+    topics::{SlowSubscriber, TopicFigures},
+    values::ValueFigures,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -48,6 +51,12 @@ pub struct Metrics {
     /// The same for maps and counters.
     #[serde(default)]
     pub values: BTreeMap<String, ValueFigures>,
+    /// Up to 100 subscribers on this node whose queues have been full within the last minute.
+    #[serde(default)]
+    pub slow_subscribers: Vec<SlowInTopic>,
+    /// The offered functions and programs that have [refused](crate::offer::Incoming::refuse) their last message, each with its reason.
+    #[serde(default)]
+    pub refusing: BTreeMap<String, String>,
     /// How many nodes have each status, this node included. Statuses have the names that `membership.list` returns.
     pub members: BTreeMap<String, u64>,
     /// What happened to members.
@@ -60,6 +69,18 @@ pub struct Metrics {
     pub heap_total: Option<u64>,
     /// How much of it is in use.
     pub heap_used: Option<u64>,
+}
+
+/// A slow subscriber, and what it subscribes to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SlowInTopic {
+    /// The group.
+    pub gid: String,
+    /// The topic.
+    pub topic: String,
+    /// The subscriber.
+    pub subscriber: SlowSubscriber,
 }
 
 /// How many messages of gossip there were. The news of membership do not count.

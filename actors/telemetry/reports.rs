@@ -7,7 +7,10 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::call::{CallError, ErrorKind, Performed};
+use chinwag_protocol::{
+    call::{CallError, ErrorKind, Performed},
+    value::Text,
+};
 use tokio::time::Instant;
 
 use super::metrics::MessageFailures;
@@ -46,6 +49,8 @@ pub(crate) struct Reports {
     failures: Mutex<BTreeMap<(MessageKind, &'static str), u64>>,
     /// When each subject had its last warning.
     warned: Mutex<BTreeMap<(&'static str, String), Instant>>,
+    /// The offered functions that have refused their last message, by service and method, each with its reason.
+    refusing: Mutex<BTreeMap<(Text, Text), String>>,
 }
 
 impl Reports {
@@ -75,6 +80,30 @@ impl Reports {
             target: "chinwag::messages", sid:% = origin;
             "this node has missed {count} rumors of {origin} in {gid}, which no member retains any more"
         );
+    }
+
+    /// Notes whether an offered function has refused a message, and logs when that changes.
+    pub(crate) fn note_refusal(&self, name: (Text, Text), refusal: Option<&CallError>) {
+        let mut refusing = self.refusing.lock().unwrap_or_else(PoisonError::into_inner);
+        let (service, method) = &name;
+        match refusal {
+            None if refusing.remove(&name).is_some() => {
+                log::info!(target: "chinwag::messages", "{service}.{method} takes messages again");
+            }
+            None => {}
+            Some(why) => {
+                if !refusing.contains_key(&name) {
+                    log::warn!(target: "chinwag::messages", cause:% = why; "{service}.{method} refuses messages: {why}");
+                }
+                refusing.insert(name, why.message.clone());
+            }
+        }
+    }
+
+    /// Returns the offered functions that have refused their last message, each with its reason.
+    pub(crate) fn refusing(&self) -> BTreeMap<String, String> {
+        let refusing = self.refusing.lock().unwrap_or_else(PoisonError::into_inner);
+        refusing.iter().map(|((service, method), why)| (format!("{service}.{method}"), why.clone())).collect()
     }
 
     /// Logs a gap of a subscriber. The topics count it.

@@ -39,13 +39,14 @@ pub(crate) struct Caller {
     sender: Sender,
     /// The trace to which calls belong when `origin` is `None`.
     trace: Option<TraceParent>,
-    deadline: Duration,
+    /// `None` unless the program has set one.
+    deadline: Option<Duration>,
 }
 
 impl Caller {
     /// Makes calls on behalf of no other call.
     pub(crate) fn new(doors: Arc<Doors>) -> Caller {
-        Caller { doors, origin: None, sender: Sender::default(), trace: None, deadline: DEFAULT_DEADLINE }
+        Caller { doors, origin: None, sender: Sender::default(), trace: None, deadline: None }
     }
 
     /// The node's doors.
@@ -73,7 +74,7 @@ impl Caller {
 
     /// Returns a caller on the same node whose calls have this much time.
     pub(crate) fn with_deadline(&self, deadline: Duration) -> Caller {
-        Caller { deadline: deadline.min(MAX_DEADLINE), ..self.clone() }
+        Caller { deadline: Some(deadline.min(MAX_DEADLINE)), ..self.clone() }
     }
 
     /// Returns a caller on the same node whose calls belong to a trace, unless they are made on behalf of another call.
@@ -81,9 +82,15 @@ impl Caller {
         Caller { trace: Some(trace), ..self.clone() }
     }
 
-    /// How much time calls have.
+    /// How much time calls have at the most. Those that serve another call have what it has left, also if that is more than the default.
     pub(crate) fn deadline(&self) -> Duration {
-        self.deadline
+        let inherited = || self.time_to_answer().unwrap_or_default().max(DEFAULT_DEADLINE);
+        self.deadline.unwrap_or_else(inherited)
+    }
+
+    /// How long the caller of the call that is served still waits.
+    pub(crate) fn time_to_answer(&self) -> Option<Duration> {
+        self.origin.as_deref().filter(|origin| origin.has_deadline()).map(Origin::time_left)
     }
 
     /// The context of the call on whose behalf calls are made, if there is one.
@@ -200,8 +207,8 @@ impl Caller {
     /// How long a message that is sent now can wait for its answer.
     pub(crate) fn time_limit(&self) -> TimeLimit {
         match &self.origin {
-            None => TimeLimit::After(self.doors.clock.to_real(self.deadline)),
-            Some(origin) => TimeLimit::At(self.doors.clock.after(origin.time_for_a_call().min(self.deadline))),
+            None => TimeLimit::After(self.doors.clock.to_real(self.deadline())),
+            Some(origin) => TimeLimit::At(self.doors.clock.after(origin.time_for_a_call().min(self.deadline()))),
         }
     }
 
@@ -212,12 +219,13 @@ impl Caller {
 
     /// Returns the context of a message that nobody waits for, and that outlives the call on whose behalf it is sent.
     pub(crate) fn one_way_context(&self) -> Result<CallContext, CallError> {
-        self.served().map_or_else(|| Ok(self.new_context()), |served| served.nested(self.deadline))
+        self.served()
+            .map_or_else(|| Ok(self.new_context()), |served| served.nested(self.deadline.unwrap_or(DEFAULT_DEADLINE)))
     }
 
     /// The context of a call that is made on behalf of no other call.
     fn new_context(&self) -> CallContext {
-        let mut context = CallContext::new(self.deadline);
+        let mut context = CallContext::new(self.deadline());
         let Sender { peer, identity, rights } = self.sender;
         (context.peer, context.identity, context.rights, context.trace) = (peer, identity, rights, self.trace);
         context
@@ -229,7 +237,7 @@ impl Caller {
             None => Ok(self.new_context()),
             Some(origin) => {
                 let mut context = origin.nested()?;
-                context.time_left = context.time_left.min(self.deadline);
+                context.time_left = context.time_left.min(self.deadline());
                 Ok(context)
             }
         }

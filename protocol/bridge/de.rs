@@ -10,7 +10,7 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use super::native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, VALUE, key_number};
+use super::native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, RAW, VALUE, key_number};
 use crate::{
     value::{
         ConversionError, Value,
@@ -56,15 +56,14 @@ impl Value {
 
 type Read<T> = Result<T, ConversionError>;
 
-/// Reads integers of 64 bits and more. Beyond 2^53, a number counts as one if it is printed with its exact digits.
+/// Reads integers of 128 bits.
 macro_rules! wide_integers {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
             let exact = self.visit()?.value.as_f64().filter(|number| whole(*number).is_none()).and_then(exact_integer);
-            match exact.map(|integer| (u64::try_from(integer), i64::try_from(integer))) {
-                Some((Ok(integer), _)) => visitor.visit_u64(integer),
-                Some((_, Ok(integer))) => visitor.visit_i64(integer),
-                _ => self.deserialize_any(visitor),
+            match exact {
+                Some(integer) => visitor.visit_i128(integer),
+                None => self.deserialize_any(visitor),
             }
         }
     )*};
@@ -73,20 +72,22 @@ macro_rules! wide_integers {
 impl<'de> Deserializer<'de> for Node<'_, '_> {
     type Error = ConversionError;
 
-    wide_integers!(deserialize_i64 deserialize_u64 deserialize_i128 deserialize_u128);
+    wide_integers!(deserialize_i128 deserialize_u128);
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
         let visit = self.visit()?;
         match visit.value {
             Value::Undefined | Value::Null | Value::Reference(_) => visitor.visit_unit(),
             Value::Boolean(boolean) => visitor.visit_bool(*boolean),
-            Value::Number(number) => match whole(*number) {
-                Some(integer) => match u64::try_from(integer) {
-                    Ok(integer) => visitor.visit_u64(integer),
-                    Err(_) => visitor.visit_i64(integer),
-                },
-                None => visitor.visit_f64(*number),
-            },
+            // beyond 2^53, a number counts as an integer if it is printed with its exact digits
+            Value::Number(number) => {
+                let integer = whole(*number).map(i128::from).or_else(|| exact_integer(*number));
+                match integer.map(|integer| (u64::try_from(integer), i64::try_from(integer))) {
+                    Some((Ok(integer), _)) => visitor.visit_u64(integer),
+                    Some((_, Ok(integer))) => visitor.visit_i64(integer),
+                    _ => visitor.visit_f64(*number),
+                }
+            }
             Value::BigInt(integer) => match (integer.to_u64(), integer.to_i64()) {
                 (Some(integer), _) => visitor.visit_u64(integer),
                 (None, Some(integer)) => visitor.visit_i64(integer),
@@ -131,6 +132,12 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
         if name == VALUE {
             let text = wire::encode_within(&self.extract()?, PASSAGE).map_err(ConversionError::custom)?;
             return visitor.visit_newtype_struct(Passage(text.as_bytes()));
+        }
+        if name == RAW {
+            return visit_raw(
+                &wire::encode_plain_within(&self.extract()?, PASSAGE).map_err(ConversionError::custom)?,
+                visitor,
+            );
         }
         let visit = self.visit()?;
         match (name, visit.value) {
@@ -219,7 +226,7 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 u8 u16 u32 char str string unit unit_struct tuple_struct map struct identifier
+        bool i8 i16 i32 i64 u8 u16 u32 u64 char str string unit unit_struct tuple_struct map struct identifier
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
@@ -232,6 +239,11 @@ fn encoded_bytes(value: &Value) -> Read<Option<Vec<u8>>> {
     let text = value.as_object().filter(|object| object.len() == 1).and_then(|object| object.get("$bytes")?.as_str());
     let malformed = |why| ConversionError::custom(format_args!("$bytes is not Base64: {why}"));
     text.map(|text| BASE64_STANDARD.decode(text).map_err(malformed)).transpose()
+}
+
+/// Gives a text of JSON to a `Box<RawValue>`.
+pub(crate) fn visit_raw<'de, V: Visitor<'de>>(json: &str, visitor: V) -> Read<V::Value> {
+    visitor.visit_map(de::value::MapDeserializer::new([(RAW, json)].into_iter()))
 }
 
 /// Gives bytes to a type that expects a sequence of numbers.

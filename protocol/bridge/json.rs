@@ -4,12 +4,12 @@ use serde::ser::Error as _;
 
 use crate::value::walk::Walk;
 use crate::value::{Array, ConversionError, Object, Value};
-use crate::wire::plain::Plain;
+use crate::wire::plain::{Plain, Wide};
 
 impl Value {
     /// Converts plain JSON.
     ///
-    /// An integer beyond 2^53 loses digits, as it does when JavaScript parses JSON. The keys of an object come in the
+    /// An integer becomes a BigInt if a number would change its digits. The keys of an object come in the
     /// order of `serde_json::Map`, which is alphabetical by default; [`decode_plain`](crate::wire::decode_plain) reads
     /// JSON text and keeps the order of its keys.
     ///
@@ -23,7 +23,9 @@ impl Value {
         match json {
             serde_json::Value::Null => Self::Null,
             serde_json::Value::Bool(boolean) => Self::Boolean(boolean),
-            serde_json::Value::Number(number) => Self::Number(number.as_f64().unwrap_or(f64::NAN)),
+            serde_json::Value::Number(number) => {
+                number.as_i128().map_or_else(|| Self::Number(number.as_f64().unwrap_or(f64::NAN)), Self::of_digits)
+            }
             serde_json::Value::String(text) => Self::String(text.into()),
             serde_json::Value::Array(elements) => {
                 let slots = elements.into_iter().map(|json| Some(Self::from_json(json)));
@@ -39,7 +41,7 @@ impl Value {
     /// Returns the plain form of the value, for people and for programs that are not nodes.
     ///
     /// The plain form holds less than the value. `undefined`, holes, `NaN` and infinities become `null`, functions
-    /// their source text, dates ISO text, BigInts decimal text, errors `{"name", "message", "cause"}` (without a cause
+    /// their source text, dates ISO text, BigInts numbers (beyond 64 bits, decimal text), errors `{"name", "message", "cause"}` (without a cause
     /// if there is none), and references their targets.
     ///
     /// The keys of an object come in the order of `serde_json::Map`, which is alphabetical by default.
@@ -59,6 +61,6 @@ impl Value {
     /// If the value holds itself, or exceeds the default [`Limits`](crate::value::Limits) once every reference is
     /// replaced by its target.
     pub fn to_json(&self) -> Result<serde_json::Value, ConversionError> {
-        serde_json::to_value(Plain(Walk::new(self).node())).map_err(ConversionError::custom)
+        serde_json::to_value(Plain(Walk::new(self).node(), Wide::Text)).map_err(ConversionError::custom)
     }
 }

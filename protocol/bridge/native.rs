@@ -16,7 +16,7 @@ use serde::ser::{Error as _, Serialize, Serializer};
 use crate::value::walk::Walk;
 use crate::value::{Array, BigInt, Date, ErrorValue, Function, Limits, Object, Value, number};
 use crate::wire;
-use crate::wire::plain::Plain;
+use crate::wire::plain::{Plain, Wide};
 
 /// The length of the longest text as which a value passes through a type, in bytes. A message of the largest size that
 /// has no references passes: a million values in plain form take about 70 MB in typed form.
@@ -27,6 +27,9 @@ pub(crate) const FUNCTION: &str = "$chinwag::Function";
 pub(crate) const ERROR: &str = "$chinwag::Error";
 pub(crate) const DATE: &str = "$chinwag::Date";
 pub(crate) const BIGINT: &str = "$chinwag::BigInt";
+
+/// The name of the struct, and of its only field, as which serde_json's `RawValue` passes its text.
+pub(crate) const RAW: &str = "$serde_json::private::RawValue";
 
 impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -39,7 +42,7 @@ struct Inside<'v>(&'v Value);
 impl Serialize for Inside<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
-            Plain(Walk::new(self.0).node()).serialize(serializer)
+            Plain(Walk::new(self.0).node(), Wide::Text).serialize(serializer)
         } else {
             let text = wire::encode_within(self.0, PASSAGE).map_err(S::Error::custom)?;
             serializer.serialize_bytes(text.as_bytes())

@@ -2,7 +2,7 @@
 
 use serde::ser::{self, Error as _, Serialize};
 
-use super::native::{BIGINT, DATE, ERROR, FUNCTION, VALUE};
+use super::native::{BIGINT, DATE, ERROR, FUNCTION, RAW, VALUE};
 use crate::value::{Array, ConversionError, Date, ErrorValue, Function, Limits, Object, Text, Value};
 use crate::wire;
 
@@ -173,8 +173,8 @@ impl ser::Serializer for ToValue {
         Ok(Members::default())
     }
 
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Members, ConversionError> {
-        Ok(Members::default())
+    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Members, ConversionError> {
+        Ok(Members { is_raw: name == RAW, ..Members::default() })
     }
 
     fn serialize_struct_variant(
@@ -263,6 +263,8 @@ struct Members {
     variant: Option<&'static str>,
     object: Object,
     key: Text,
+    /// Whether the object only carries a text of JSON.
+    is_raw: bool,
 }
 
 impl Members {
@@ -307,7 +309,10 @@ macro_rules! members {
             }
 
             fn end(self) -> Made {
-                Ok(tagged(self.variant, self.object.into()))
+                match self.is_raw.then(|| self.object.get(RAW)?.as_str()).flatten() {
+                    Some(json) => wire::decode_plain(json.as_bytes(), &Limits::default()).map_err(ConversionError::custom),
+                    None => Ok(tagged(self.variant, self.object.into())),
+                }
             }
         }
     )*};

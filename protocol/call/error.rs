@@ -121,6 +121,8 @@ pub enum Performed {
     Yes,
 }
 
+const LIMIT_EXCEEDED: &str = "LimitExceeded";
+
 /// The code of a refused connection.
 const REFUSED: &str = "ECONNREFUSED";
 
@@ -260,8 +262,16 @@ impl CallError {
     /// assert_eq!(CallError::new(ErrorKind::Stopping, "the node has ended").performed(), Performed::Unknown);
     /// ```
     pub fn stopping(message: impl Into<String>) -> CallError {
-        let cause = Value::Object([(PERFORMED, Value::Boolean(false))].into_iter().collect());
-        CallError::new(ErrorKind::Stopping, message).caused_by(cause)
+        CallError::new(ErrorKind::Stopping, message).without_effect()
+    }
+
+    /// Creates an error of the name `LimitExceeded` for a call that has changed nothing. The cause says so.
+    pub fn over_limit(message: impl Into<String>) -> CallError {
+        CallError::limit_exceeded(message).without_effect()
+    }
+
+    fn without_effect(self) -> CallError {
+        self.caused_by(Value::Object([(PERFORMED, Value::Boolean(false))].into_iter().collect()))
     }
 
     /// Creates the error of a call whose answer this node has dropped, because it holds too many large ones. The kind is not
@@ -275,9 +285,11 @@ impl CallError {
 
     /// Returns whether the call was performed. Some errors say more than their [kind](ErrorKind::performed).
     pub fn performed(&self) -> Performed {
-        match self.kind {
+        let is_refused = || self.cause.get(PERFORMED) == Some(&Value::Boolean(false));
+        match &self.kind {
             _ if self.has_run => Performed::Yes,
-            ErrorKind::Stopping if self.cause.get(PERFORMED) == Some(&Value::Boolean(false)) => Performed::No,
+            ErrorKind::Stopping if is_refused() => Performed::No,
+            ErrorKind::Other(name) if name == LIMIT_EXCEEDED && is_refused() => Performed::No,
             _ => self.kind.performed(),
         }
     }
@@ -295,7 +307,7 @@ impl CallError {
     /// ```
     #[must_use]
     pub fn of_handler(mut self) -> CallError {
-        self.has_run = self.kind.performed() != Performed::Yes;
+        self.has_run |= self.performed() != Performed::Yes;
         self
     }
 
@@ -348,12 +360,19 @@ impl CallError {
 
     /// Creates an error of the name `LimitExceeded`: the call was performed until it needed more than it may have.
     pub fn limit_exceeded(message: impl Into<String>) -> CallError {
-        CallError::new(ErrorKind::Other("LimitExceeded".to_owned()), message)
+        CallError::new(ErrorKind::Other(LIMIT_EXCEEDED.to_owned()), message)
     }
 
     /// Creates the error for an answer that cannot be written. The call was performed, and its service is at fault.
     pub fn unwritten_answer(why: &EncodeError) -> CallError {
         CallError::limit_exceeded(format!("the call was performed, and its answer cannot be sent: {why}"))
+    }
+
+    /// Creates the error for an answer of so many bytes, which is more than this node reads.
+    pub fn unread_answer(bytes: usize, most: usize) -> CallError {
+        CallError::limit_exceeded(format!(
+            "the call was performed, and its answer has {bytes} bytes, of which this node reads {most} (--max-message)"
+        ))
     }
 
     /// Creates the error for arguments that cannot be written. Nothing was sent, and the caller is at fault.

@@ -61,6 +61,15 @@ struct Pending<T> {
     deadline: Duration,
 }
 
+/// How far a link is with giving way to a new one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Renewal {
+    Unwanted,
+    Wanted,
+    /// The answer to the ping with this id shows that all calls have begun, so that none can be overtaken.
+    Asked(u32),
+}
+
 /// The calls under way on a link. `T` is what waits for an answer, and times count from any fixed moment.
 #[derive(Debug)]
 pub struct CallerEnd<T> {
@@ -81,6 +90,7 @@ pub struct CallerEnd<T> {
     next_sweep: Option<Duration>,
     /// Whether the last call came soon after the one before it.
     is_hot: bool,
+    renewal: Renewal,
 }
 
 impl<T> CallerEnd<T> {
@@ -98,6 +108,7 @@ impl<T> CallerEnd<T> {
             proof_time: PROOF,
             next_sweep: None,
             is_hot: false,
+            renewal: Renewal::Unwanted,
         }
     }
 
@@ -116,7 +127,7 @@ impl<T> CallerEnd<T> {
             (self.is_unproven, self.silent_since, self.next_sweep) = (true, Some(now), Some(now + SWEEP));
             self.ping();
         }
-        (is_repeatable || !self.is_unproven) && self.silence(now) < RETIRE
+        (is_repeatable || !self.is_unproven) && self.silence(now) < RETIRE && self.renewal == Renewal::Unwanted
     }
 
     fn ping(&mut self) {
@@ -150,9 +161,13 @@ impl<T> CallerEnd<T> {
         self.frames.push(lane, id, &Head::Ping { id }, Bytes::new());
     }
 
-    fn begin(&mut self, now: Duration, lane: Option<Lane>, time_left: Duration, ended: Ended<T>) -> (u32, Lane) {
+    fn next_id(&mut self) -> u32 {
         self.last_id = self.last_id.checked_add(1).unwrap_or(NOTICE + 1);
-        let (id, is_ordered, deadline) = (self.last_id, lane.is_some(), now + time_left);
+        self.last_id
+    }
+
+    fn begin(&mut self, now: Duration, lane: Option<Lane>, time_left: Duration, ended: Ended<T>) -> (u32, Lane) {
+        let (id, is_ordered, deadline) = (self.next_id(), lane.is_some(), now + time_left);
         let lane = lane.unwrap_or(Lane::own(id));
         self.pending.push_back(Pending { id, ended, lane, is_ordered, deadline });
         (self.is_hot, self.last_call) = (now.saturating_sub(self.last_call) < HOT, now);
@@ -183,7 +198,10 @@ impl<T> CallerEnd<T> {
     ) -> Result<(), Malformed> {
         self.frames.receive(batch);
         while let Some(message) = self.frames.next_message()? {
-            let (id, reply) = read_answer(&message)?;
+            let (id, reply) = read_answer(&message, self.frames.last_length())?;
+            if self.renewal == Renewal::Asked(id) {
+                self.pending.iter_mut().for_each(|pending| pending.is_ordered = false);
+            }
             if let Some(pending) = self.take(id) {
                 answer(pending.ended.caller, reply);
             }
@@ -210,10 +228,22 @@ impl<T> CallerEnd<T> {
         if self.silence(now) >= PING {
             self.ping();
         }
+        if self.renewal == Renewal::Wanted && self.frames.unsent() == 0 {
+            let id = self.next_id();
+            self.frames.push(Lane::own(id), NOTICE, &Head::Ping { id }, Bytes::new());
+            self.renewal = Renewal::Asked(id);
+        }
         let deadlines = self.pending.iter().map(|pending| pending.deadline);
         let proof = self.silent_since.filter(|_| self.is_unproven).map(|since| since + self.proof_time);
         self.next_sweep = deadlines.chain(proof).chain(self.silent_since.map(|_| now + SWEEP)).min();
         over.into_iter().map(|pending| pending.ended).collect()
+    }
+
+    /// Retires the link although its peer answers. The calls under way go on.
+    pub fn renew(&mut self) {
+        if self.renewal == Renewal::Unwanted {
+            self.renewal = Renewal::Wanted;
+        }
     }
 
     /// Returns when to call [`sweep`](Self::sweep) and to ask for the [`health`](Self::health) again.
@@ -224,6 +254,13 @@ impl<T> CallerEnd<T> {
     /// Returns what the link is good for, if it may be unused for as long as `idle`.
     pub fn health(&self, now: Duration, idle: Duration) -> Health {
         match self.silence(now) {
+            _ if self.renewal != Renewal::Unwanted => {
+                if self.pending.is_empty() {
+                    Health::Over
+                } else {
+                    Health::Retired
+                }
+            }
             silence if self.is_unproven => {
                 if silence < self.proof_time {
                     Health::Good
@@ -247,6 +284,11 @@ impl<T> CallerEnd<T> {
     /// Returns whether no call is under way or has been a moment ago, so that buffers can be freed.
     pub fn is_at_rest(&self) -> bool {
         self.next_sweep.is_none()
+    }
+
+    /// Returns the number of calls that have no answer yet.
+    pub fn under_way(&self) -> usize {
+        self.pending.len()
     }
 
     /// Returns whether a call is under way that later ones must not overtake on another link.

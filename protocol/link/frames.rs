@@ -68,6 +68,8 @@ pub struct Frames {
     arrived: Bytes,
     partial: [Partial; SLOTS],
     longest: usize,
+    /// The length of the last message that has arrived, also if it was too long.
+    last_length: usize,
     /// Keeps its memory between the heads that are written.
     head: Vec<u8>,
 }
@@ -83,10 +85,19 @@ struct Unsent {
 #[derive(Debug, Default)]
 struct Partial {
     bytes: Vec<u8>,
-    is_too_long: bool,
+    /// Includes what has been dropped.
+    length: usize,
 }
 
+/// The room for the head of a message.
+const HEAD: usize = 1 << 10;
+
 impl Frames {
+    /// Returns the length of the last message that has arrived, and the longest body that is read.
+    pub(super) fn last_length(&self) -> (usize, usize) {
+        (self.last_length, self.longest - HEAD)
+    }
+
     /// Begins a link that reads messages whose bodies have at most `longest` bytes.
     pub fn new(longest: usize) -> Frames {
         Frames {
@@ -97,7 +108,8 @@ impl Frames {
             unsent: 0,
             arrived: Bytes::new(),
             partial: Default::default(),
-            longest: longest.saturating_add(1 << 10),
+            longest: longest.saturating_add(HEAD),
+            last_length: 0,
             head: Vec::new(),
         }
     }
@@ -198,15 +210,17 @@ impl Frames {
             }
             let part = self.arrived.split_to(length);
             let Some(partial) = slot.checked_sub(1).map(|slot| &mut self.partial[slot]) else {
+                self.last_length = length;
                 return Ok(Some(Received { is_too_long: length > self.longest, bytes: part }));
             };
-            partial.is_too_long |= partial.bytes.len() + length > self.longest;
-            if !partial.is_too_long || partial.bytes.is_empty() {
+            partial.length = partial.length.saturating_add(length);
+            if partial.length <= self.longest || partial.bytes.is_empty() {
                 partial.bytes.extend_from_slice(&part);
             }
             if is_last {
-                let Partial { bytes, is_too_long } = std::mem::take(partial);
-                return Ok(Some(Received { bytes: bytes.into(), is_too_long }));
+                let Partial { bytes, length } = std::mem::take(partial);
+                self.last_length = length;
+                return Ok(Some(Received { bytes: bytes.into(), is_too_long: length > self.longest }));
             }
         }
         // an empty slice would keep the buffer of the batch alive

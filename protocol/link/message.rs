@@ -138,7 +138,7 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
             let parcel = || {
                 let bad = |why: String| CallError::new(ErrorKind::BadCall, why);
                 if *is_too_long {
-                    return Err(bad("the message is larger than this node reads".to_owned()));
+                    return Err(bad("the message is larger than this node reads (--max-message)".to_owned()));
                 }
                 let gid =
                     if gid == "local" { Gid::local() } else { Gid::new(gid).map_err(|why| bad(why.to_string()))? };
@@ -168,10 +168,15 @@ pub fn write_answer(frames: &mut Frames, id: u32, answer: Result<Bytes, CallErro
 /// Reads the answer to a request, and the request's id.
 pub(super) fn read_answer(
     Received { bytes, is_too_long }: &Received,
+    (length, most): (usize, usize),
 ) -> Result<(u32, Result<Bytes, CallError>), Malformed> {
     let Ok((Head::Answer { id, is_error }, body)) = postcard::take_from_bytes(bytes) else { return Err(Malformed) };
     let answer = match (is_too_long, is_error) {
-        (true, _) => Err(CallError::new(ErrorKind::BadAnswer, "the answer is larger than this node reads")),
+        (true, false) => Err(CallError::unread_answer(length - (bytes.len() - body.len()), most)),
+        (true, true) => Err(CallError::new(
+            ErrorKind::BadAnswer,
+            format!("the call has failed with an error of more than {most} bytes"),
+        )),
         (false, true) => Err(CallError::from_value(wire::decode(body, &Limits::default()).map_err(|_| Malformed)?)),
         (false, false) => Ok(bytes.slice_ref(body)),
     };

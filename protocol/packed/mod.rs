@@ -10,7 +10,7 @@
 //! | `None`, `()` | null |
 //! | integers up to 128 bits, floats | integers or bignums, and floats of the same width |
 //! | `Vec<u8>`, `&[u8]`, `serde_bytes` | a byte string |
-//! | [`Value`] and the types in it | tag 262 around the text of the [typed form](crate::wire) |
+//! | [`Value`] and the types in it | these items if it is plain JSON, or else tag 262 around the text of the [typed form](crate::wire) |
 //!
 //! `cbor4ii` writes and reads the items. Its binding to serde is not used, because it has another data model: it is not human-readable,
 //! which changes addresses and UUIDs and breaks them inside untagged enums, it writes `()` as an array, and it reads no integer as a float.

@@ -17,10 +17,10 @@ use serde::{
 use super::write::EMBEDDED;
 use crate::{
     bridge::{
-        de::{Key, all_read, visit_bytes_as_seq},
-        native::{BIGINT, DATE, ERROR, FUNCTION, VALUE},
+        de::{Key, all_read, visit_bytes_as_seq, visit_raw},
+        native::{BIGINT, DATE, ERROR, FUNCTION, RAW, VALUE},
     },
-    value::{Array, ConversionError, Limits, Object, Value, walk::Walk},
+    value::{Array, ConversionError, Limits, Object, Value, number::widen, walk::Walk},
     wire,
 };
 
@@ -29,6 +29,9 @@ type Read<T> = Result<T, ConversionError>;
 /// The first bytes of a positive and a negative bignum.
 const POSITIVE: u8 = 0xc2;
 const NEGATIVE: u8 = 0xc3;
+
+/// The head of a `RawValue`: a map with one entry, and a key of 30 bytes.
+const RAW_HEAD: [u8; 3] = [0xa1, 0x78, 30];
 
 /// Reads one item, after which the bytes must end.
 pub(super) fn whole<'b, T>(bytes: &'b [u8], read: impl FnOnce(&mut Reader<'b>) -> Read<T>) -> Read<T> {
@@ -112,13 +115,28 @@ impl<'b> Reader<'b> {
         self.rest.starts_with(&EMBEDDED)
     }
 
+    #[inline]
+    fn is_raw(&self) -> bool {
+        self.rest.strip_prefix(&RAW_HEAD).is_some_and(|key| key.starts_with(RAW.as_bytes()))
+    }
+
+    /// Reads the JSON of a `RawValue`.
+    fn raw(&mut self) -> Read<&'b str> {
+        self.rest = &self.rest[RAW_HEAD.len() + RAW.len()..];
+        self.item()
+    }
+
     /// Reads the next item as a value.
     pub(super) fn value(&mut self) -> Read<Value> {
-        if self.is_embedded() {
-            self.rest = &self.rest[EMBEDDED.len()..];
+        if self.is_embedded() || self.is_raw() {
             let limits = Limits { bytes: usize::MAX, depth: self.levels, values: self.values, ..Limits::default() };
-            let value =
-                wire::decode(self.item::<types::Bytes<&[u8]>>()?.0, &limits).map_err(ConversionError::custom)?;
+            let value = if self.is_raw() {
+                wire::decode_plain(self.raw()?.as_bytes(), &limits)
+            } else {
+                self.rest = &self.rest[EMBEDDED.len()..];
+                wire::decode(self.item::<types::Bytes<&[u8]>>()?.0, &limits)
+            };
+            let value = value.map_err(ConversionError::custom)?;
             // holes make many values of a short text
             self.values = self.values.saturating_sub(value.memory_bytes() / (8 * size_of::<Value>()));
             return Ok(value);
@@ -174,9 +192,10 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
             // as in JSON: serde cannot read a `Vec<u8>` from bytes that it has buffered for an untagged enum
             (major::BYTES, _) => visit_bytes_as_seq(self.item::<types::Bytes<&[u8]>>()?.0, visitor),
             (major::ARRAY, _) => self.container(|entries| visitor.visit_seq(entries)),
+            (major::MAP, _) if self.is_raw() => as_value!(self.deserialize_any(visitor)),
             (major::MAP, _) => self.container(|entries| visitor.visit_map(entries)),
             (_, marker::FALSE | marker::TRUE) => visitor.visit_bool(self.item()?),
-            (_, marker::F32) => visitor.visit_f32(self.item()?),
+            (_, marker::F32) => visitor.visit_f64(widen(self.item()?)),
             (_, marker::F64) => visitor.visit_f64(self.item()?),
             (_, marker::NULL) => {
                 self.rest = &self.rest[1..];
@@ -185,6 +204,10 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
             _ if self.is_embedded() => as_value!(self.deserialize_any(visitor)),
             _ => Err(malformed(format_args!("no item begins with {first:#04x}"))),
         }
+    }
+
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        if self.peek()? == marker::F32 { visitor.visit_f32(self.item()?) } else { self.deserialize_any(visitor) }
     }
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
@@ -210,7 +233,8 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Read<V::Value> {
-        match [VALUE, FUNCTION, BIGINT, DATE, ERROR].contains(&name) {
+        match [VALUE, FUNCTION, BIGINT, DATE, ERROR, RAW].contains(&name) {
+            true if name == RAW && self.is_raw() => visit_raw(self.raw()?, visitor),
             true => as_value!(self.deserialize_newtype_struct(name, visitor)),
             false => visitor.visit_newtype_struct(self),
         }
@@ -224,7 +248,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
     ) -> Read<V::Value> {
         match dec::if_major(self.peek()?) {
             major::STRING => visitor.visit_enum(de::value::StrDeserializer::new(self.item()?)),
-            major::MAP => self.container(|entries| visitor.visit_enum(MapAccessDeserializer::new(entries))),
+            major::MAP if !self.is_raw() => {
+                self.container(|entries| visitor.visit_enum(MapAccessDeserializer::new(entries)))
+            }
             _ => as_value!(self.deserialize_enum(name, variants, visitor)),
         }
     }
@@ -235,7 +261,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string unit unit_struct seq tuple tuple_struct map struct
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f64 char str string unit unit_struct seq tuple tuple_struct map struct
         identifier
     }
 }

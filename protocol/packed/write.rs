@@ -11,11 +11,14 @@ use serde::ser::{self, Error as _, Impossible, Serialize};
 
 use crate::{
     bridge::{
-        native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, VALUE},
+        native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, RAW, VALUE},
         ser::key_text,
     },
-    value::{ConversionError, Text, Value},
-    wire,
+    value::{
+        ConversionError, Text, Value,
+        number::{EXACT, exact_integer},
+    },
+    wire::{self, plain::whole},
 };
 
 type Written = Result<(), ConversionError>;
@@ -34,6 +37,19 @@ pub(super) fn after<T: Serialize + ?Sized>(head: &[u8], value: &T) -> Result<Byt
     writer.0.extend_from_slice(head);
     value.serialize(&mut writer)?;
     Ok(writer.0.into())
+}
+
+/// Returns whether a value is read back unchanged from the items of CBOR. These are many times shorter than its typed form.
+fn is_native(value: &Value) -> bool {
+    match value {
+        Value::Null | Value::Boolean(_) | Value::String(_) => true,
+        // as a float, an integer could not be read as one, and as an integer it would become a BigInt
+        Value::Number(number) => whole(*number).is_some() || exact_integer(*number).is_none(),
+        Value::BigInt(integer) => integer.to_i128().is_some_and(|integer| integer.unsigned_abs() > u128::from(EXACT)),
+        Value::Array(array) => array.iter().all(|slot| slot.is_some_and(is_native)),
+        Value::Object(object) => object.iter().all(|(key, member)| key != RAW && is_native(member)),
+        _ => false,
+    }
 }
 
 struct Writer(Vec<u8>);
@@ -70,6 +86,30 @@ impl Writer {
             key: Text::default(),
             writer: self,
         })
+    }
+
+    /// Writes a value for which [`is_native`] holds.
+    fn native(&mut self, value: &Value) -> Written {
+        match value {
+            Value::Boolean(boolean) => self.item(*boolean),
+            Value::Number(number) => {
+                match whole(*number).filter(|integer| *integer != 0 || number.is_sign_positive()) {
+                    Some(integer) => self.item(integer),
+                    None => self.item(*number),
+                }
+            }
+            Value::BigInt(integer) => self.item(integer.to_i128().unwrap_or_default()),
+            Value::String(text) => self.item(text.as_str()),
+            Value::Array(array) => {
+                types::Array::bounded(array.len(), self).map_err(ConversionError::custom)?;
+                array.iter().flatten().try_for_each(|element| self.native(element))
+            }
+            Value::Object(object) => {
+                types::Map::bounded(object.len(), self).map_err(ConversionError::custom)?;
+                object.iter().try_for_each(|(key, member)| self.item(key).and_then(|()| self.native(member)))
+            }
+            _ => self.item(types::Null),
+        }
     }
 
     /// Begins the content of a variant.
@@ -140,9 +180,13 @@ impl<'w> ser::Serializer for &'w mut Writer {
         if ![VALUE, FUNCTION, BIGINT, DATE, ERROR].contains(&name) {
             return value.serialize(self);
         }
-        let text = wire::encode_within(&Value::from_serialize(&Newtype(name, value))?, PASSAGE);
+        let value = Value::from_serialize(&Newtype(name, value))?;
+        if is_native(&value) {
+            return self.native(&value);
+        }
+        let text = wire::encode_within(&value, PASSAGE).map_err(ConversionError::custom)?;
         self.0.extend_from_slice(&EMBEDDED);
-        self.serialize_bytes(text.map_err(ConversionError::custom)?.as_bytes())
+        self.serialize_bytes(text.as_bytes())
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(

@@ -228,8 +228,10 @@ mod tests {
 
     fn push(life: u64) -> Request {
         let from = NodeAddr::new("10.0.0.7", 8080).with_prefix("/shop");
-        let message =
-            Message::new(vec!["é".into(), Value::Undefined, Value::Null, true.into()].into(), Remote::new("s", "m").of(Gid::all()));
+        let message = Message::new(
+            vec!["é".into(), Value::Undefined, Value::Null, true.into()].into(),
+            Remote::new("s", "m").of(Gid::all()),
+        );
         let message = Arc::new(message.with_rights(Rights::TOOL).at(Some(Place { life: 5, previous: 1, number: 2 })));
         let (id, size) = (Id::Numbered { origin: from.key(), incarnation: life, sequence: 2 }, message.size().unwrap());
         let (age, urgency, former) = (Duration::from_micros(9), Urgency::Calm, Some((4, 1)));

@@ -12,10 +12,11 @@ use serde::{Deserialize, Serialize};
 use super::{
     directory::{Directory, EntryId, Introduction, MOST_STATED_BYTES, Presence},
     feed::{Failure, Feed, PATIENCE},
-    queue::{Delivery, Gap, Queues},
+    queue::{Delivery, Gap, Queues, SlowSubscriber, WhenSlow},
     wire::{Answer, ITEM_BYTES, Item, Outcome, Request, Sender},
 };
 use crate::{
+    allowance::Allowance,
     call::{CallError, ErrorKind},
     envelope::check_length,
     identity::Nid,
@@ -60,6 +61,41 @@ impl Default for TopicsConfig {
     fn default() -> TopicsConfig {
         TopicsConfig { stall_time: Duration::from_secs(10), most_bytes: 256 << 20 }
     }
+}
+
+/// The bounds that the topics of all groups of a node share.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct TopicAllowances {
+    /// The subscriptions and entries of the node.
+    pub own: Allowance,
+    /// Those of the other members.
+    pub members: Allowance,
+    /// The messages that subscribers have yet to take.
+    pub queued: Allowance,
+}
+
+impl TopicAllowances {
+    /// Returns new bounds. `most_own` bounds the node's own subscriptions and entries, and is raised to that of one group.
+    pub fn new(config: &TopicsConfig, most_own: usize) -> TopicAllowances {
+        let [own, members, queued] =
+            [most_own.max(MOST_STATED_BYTES), config.most_bytes, config.most_bytes].map(Allowance::new);
+        TopicAllowances { own, members, queued }
+    }
+}
+
+/// A topic in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ListedTopic {
+    /// The name.
+    pub name: String,
+    /// The subscribers on this node.
+    pub subscribers: u64,
+    /// The other members that have subscribers.
+    pub members: u64,
+    /// The entries of presence on all members.
+    pub present: u64,
 }
 
 /// What a node holds and has counted of the topics in a group.
@@ -142,6 +178,9 @@ pub struct Topics {
     /// The member that was contacted last in the round, and when.
     round: (Option<Nid>, Duration),
     figures: TopicFigures,
+    /// The statements of this node, and those of the members, beside those in its other groups.
+    own_of_node: Allowance,
+    members_of_node: Allowance,
 }
 
 impl Topics {
@@ -163,7 +202,39 @@ impl Topics {
             last_id: 0,
             round: (None, Duration::ZERO),
             figures: TopicFigures::default(),
+            own_of_node: Allowance::new(usize::MAX),
+            members_of_node: Allowance::new(config.most_bytes),
         }
+    }
+
+    /// Makes a new machine share its bounds with those of the node's other groups.
+    #[must_use]
+    pub fn within(mut self, of_node: &TopicAllowances) -> Topics {
+        (self.own_of_node, self.members_of_node) = (of_node.own.share(), of_node.members.share());
+        self.queues.of_node = of_node.queued.share();
+        self
+    }
+
+    /// Iterates over the topics from a name on that have a subscriber or an entry on any member, or a watcher on this one.
+    pub fn list(&self, first: &str) -> impl Iterator<Item = ListedTopic> + use<'_> {
+        self.directory.topics.range(Text::from(first)..).map(|(name, topic)| ListedTopic {
+            name: name.to_string(),
+            subscribers: topic.subscribers.len() as u64,
+            members: topic.audience.len() as u64,
+            present: topic.present.len() as u64,
+        })
+    }
+
+    /// Iterates over the subscribers on this node whose queues have been full within the last minute, each with its topic.
+    pub fn slow(&self, now: Duration) -> impl Iterator<Item = (&Text, SlowSubscriber)> + use<'_> {
+        self.directory.topics.iter().flat_map(move |(name, topic)| {
+            topic.subscribers.iter().filter_map(move |id| Some((name, self.queues.slow(now, *id)?)))
+        })
+    }
+
+    /// Sets the name by which operators know a subscriber, and whether publishers wait for it.
+    pub fn describe(&mut self, id: u64, name: Text, when_slow: WhenSlow) {
+        self.queues.describe(id, name, when_slow);
     }
 
     /// Sets the members. A node that is not among them has no peers.
@@ -232,12 +303,21 @@ impl Topics {
     /// Takes room for a subscription or an entry.
     fn charge(&mut self, topic: &Text, bytes: usize) -> Result<(), CallError> {
         check_length("the name of a topic", topic.len(), MOST_NAME_BYTES)?;
-        if self.figures.stated_bytes as usize + bytes > MOST_STATED_BYTES {
-            let why = format!("the subscriptions and entries of a node may take {MOST_STATED_BYTES} bytes in a group");
+        let bounds = [
+            ("a group", self.figures.stated_bytes as usize, MOST_STATED_BYTES),
+            ("all groups (--memory)", self.own_of_node.held(), self.own_of_node.most()),
+        ];
+        if let Some((of, held, most)) = bounds.into_iter().find(|(_, held, most)| held + bytes > *most) {
+            let why = format!("the subscriptions and entries of this node take {held} of {most} bytes in {of}");
             return Err(CallError::new(ErrorKind::Busy, why));
         }
-        self.figures.stated_bytes += bytes as u64;
+        self.set_stated(self.figures.stated_bytes as usize + bytes);
         Ok(())
+    }
+
+    fn set_stated(&mut self, bytes: usize) {
+        self.figures.stated_bytes = bytes as u64;
+        self.own_of_node.set(bytes);
     }
 
     /// Adds a subscriber. Returns its id, and the version that has to be [established](Topics::establish).
@@ -292,7 +372,7 @@ impl Topics {
             topic.set_present((me, id), None, woken).map_or((0, None), |presence| (presence.bytes(name), Some(id)))
         });
         self.queues.remove(id);
-        self.figures.stated_bytes -= bytes as u64;
+        self.set_stated(self.figures.stated_bytes as usize - bytes);
         self.figures.tracked -= u64::from(withdrawn == Some(id));
         if let Some(id) = withdrawn {
             self.directory.note((name.clone(), id), false);
@@ -326,7 +406,7 @@ impl Topics {
         self.activate(now);
         let entry = (self.me, id.unwrap_or_else(|| self.next_id()));
         match self.directory.change(name, |topic| topic.set_present(entry, Some(presence), &mut self.queues.woken)) {
-            Some(replaced) => self.figures.stated_bytes -= replaced.bytes(name) as u64,
+            Some(replaced) => self.set_stated(self.figures.stated_bytes as usize - replaced.bytes(name)),
             None => self.figures.tracked += 1,
         }
         self.directory.note((name.clone(), entry.1), true);
@@ -366,6 +446,20 @@ impl Topics {
     /// # Errors
     /// [`ErrorKind::BadArgument`] if the name or the message is too long, and [`ErrorKind::Stopping`] after [`end`](Topics::end).
     pub fn publish(&mut self, now: Duration, name: &Text, message: &Packed) -> Result<Option<bool>, CallError> {
+        self.publish_by(now, name, message, Duration::MAX)
+    }
+
+    /// Does the same, but waits for slow subscribers and members only until `latest`. Those that have no room then get a gap.
+    ///
+    /// # Errors
+    /// As [`publish`](Topics::publish).
+    pub fn publish_by(
+        &mut self,
+        now: Duration,
+        name: &Text,
+        message: &Packed,
+        latest: Duration,
+    ) -> Result<Option<bool>, CallError> {
         check_length("the name of a topic", name.len(), MOST_NAME_BYTES)?;
         check_length("the message", message.bytes().len(), MOST_MESSAGE_BYTES)?;
         if self.is_ending {
@@ -379,7 +473,7 @@ impl Topics {
             let holds_up = |(member, _): &(Nid, _)| {
                 self.peers.get(member).is_some_and(|peer| peer.feed.holds_up(now, name, self.config.stall_time))
             };
-            if topic.audience.iter().any(holds_up) || self.queues.hold_up(now, &topic.subscribers) {
+            if now < latest && (topic.audience.iter().any(holds_up) || self.queues.hold_up(now, &topic.subscribers)) {
                 return Ok(None);
             }
             for (member, introduction) in &mut topic.audience {
@@ -561,6 +655,7 @@ impl Topics {
     fn forget(&mut self, now: Duration, member: Nid, may_have_lost: bool) {
         let Some(peer) = self.peers.get_mut(&member) else { return };
         self.figures.member_bytes -= std::mem::take(&mut peer.stated_bytes) as u64;
+        self.members_of_node.set(self.figures.member_bytes as usize);
         peer.incoming = None;
         peer.unknown_since.get_or_insert(now);
         self.unknown.insert(member);

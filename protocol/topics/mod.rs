@@ -25,7 +25,7 @@
 //! | a publisher is gone, perhaps with messages that it had not sent | the subscriber's node, if it has had a message of it on the topic |
 //! | a publisher cannot reach a member, which reaches it | the publisher, in its answers |
 //! | the subscriber's node has left the group | that node |
-//! | a subscriber has taken nothing for the stall time | the subscriber's node |
+//! | a subscriber has taken nothing for the stall time, or lets nobody [wait](WhenSlow) | the subscriber's node |
 //!
 //! For the third, the first message on a topic to a member is [awaited](Topics::has_introduced). What remains is a publisher that ends
 //! while it cannot reach a member that has never had its messages on the topic.
@@ -44,7 +44,10 @@ mod wire;
 pub use self::{
     directory::{EntryId, MOST_STATED_BYTES, Presence},
     feed::{Failure, PATIENCE},
-    machine::{MOST_MESSAGE_BYTES, MOST_NAME_BYTES, MOST_STATE_BYTES, Sending, TopicFigures, Topics, TopicsConfig},
-    queue::{Delivery, Gap},
+    machine::{
+        ListedTopic, MOST_MESSAGE_BYTES, MOST_NAME_BYTES, MOST_STATE_BYTES, Sending, TopicAllowances, TopicFigures,
+        Topics, TopicsConfig,
+    },
+    queue::{Delivery, Gap, SlowSubscriber, WhenSlow},
     wire::{Answer, Request},
 };

@@ -5,14 +5,46 @@ use std::{
     time::Duration,
 };
 
+use serde::{Deserialize, Serialize};
+
 use super::wire::ITEM_BYTES;
-use crate::{identity::Nid, packed::Packed};
+use crate::{allowance::Allowance, identity::Nid, packed::Packed, value::Text};
 
 /// How many bytes a subscriber can be behind until publishers wait. A guess: more than it takes between two questions of a publisher.
 const BEHIND: usize = 1 << 20;
 
 /// The same while half of the memory is taken, so that subscribers that have stalled leave room for the others.
 const BEHIND_IF_CROWDED: usize = 64 << 10;
+
+/// For how long a subscriber counts as slow after its queue was full. A guess: until an operator has looked.
+const SLOW: Duration = Duration::from_secs(60);
+
+/// What happens when a subscriber is 1 MiB behind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum WhenSlow {
+    /// The publishers of the topic wait, so that all its subscribers go at the pace of this one. It gets a gap only once it has taken
+    /// nothing for the stall time.
+    #[default]
+    Wait,
+    /// It gets a gap, and slows nobody. Choose this for people's devices.
+    Gap,
+}
+
+/// A subscriber whose queue has been full lately.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SlowSubscriber {
+    /// Who it is, as far as the node knows.
+    pub name: String,
+    /// Whether publishers wait for it.
+    pub when_slow: WhenSlow,
+    /// The bytes that it has yet to take.
+    pub behind: u64,
+    /// The messages that found its queue full.
+    pub missed: u64,
+}
 
 /// Messages that a subscriber does not get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,11 +73,21 @@ struct Queue {
     full_since: Option<Duration>,
     /// Whether the subscriber is known to be away, so that nobody waits for it.
     is_away: bool,
+    when_slow: WhenSlow,
+    name: Text,
+    last_full: Option<Duration>,
+    missed: u64,
 }
 
 impl Queue {
     fn holds_up(&mut self, now: Duration, limit: usize, stall_time: Duration) -> bool {
-        self.bytes >= limit && !self.is_away && now.saturating_sub(*self.full_since.get_or_insert(now)) < stall_time
+        if self.bytes < limit {
+            return false;
+        }
+        self.last_full = Some(now);
+        !self.is_away
+            && self.when_slow == WhenSlow::Wait
+            && now.saturating_sub(*self.full_since.get_or_insert(now)) < stall_time
     }
 
     fn push_gap(&mut self, gap: Gap) {
@@ -64,7 +106,8 @@ impl Queue {
 pub(super) struct Queues {
     queues: BTreeMap<u64, Queue>,
     pub bytes: usize,
-    most_bytes: usize,
+    /// Has these bytes beside those of the node's other groups.
+    pub of_node: Allowance,
     stall_time: Duration,
     /// The readers that have something to take now. The id 0 stands for publishers that wait.
     pub woken: Vec<u64>,
@@ -72,7 +115,7 @@ pub(super) struct Queues {
 
 impl Queues {
     pub(super) fn new(most_bytes: usize, stall_time: Duration) -> Queues {
-        Queues { queues: BTreeMap::new(), bytes: 0, most_bytes, stall_time, woken: Vec::new() }
+        Queues { queues: BTreeMap::new(), bytes: 0, of_node: Allowance::new(most_bytes), stall_time, woken: Vec::new() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -86,6 +129,24 @@ impl Queues {
     pub(super) fn remove(&mut self, id: u64) {
         self.bytes -=
             self.queues.remove(&id).iter().flat_map(|queue| &queue.waiting).map(|(_, share)| share).sum::<usize>();
+        self.of_node.set(self.bytes);
+    }
+
+    pub(super) fn describe(&mut self, id: u64, name: Text, when_slow: WhenSlow) {
+        if let Some(queue) = self.queues.get_mut(&id) {
+            (queue.name, queue.when_slow) = (name, when_slow);
+        }
+    }
+
+    /// Describes a subscriber if it is slow.
+    pub(super) fn slow(&self, now: Duration, id: u64) -> Option<SlowSubscriber> {
+        let Queue { name, when_slow, bytes, missed, last_full, is_away, .. } = self.queues.get(&id)?;
+        (!is_away && now.saturating_sub((*last_full)?) < SLOW).then(|| SlowSubscriber {
+            name: name.to_string(),
+            when_slow: *when_slow,
+            behind: *bytes as u64,
+            missed: *missed,
+        })
     }
 
     pub(super) fn set_away(&mut self, id: u64, is_away: bool) {
@@ -95,7 +156,7 @@ impl Queues {
     }
 
     fn limit(&self) -> usize {
-        if self.bytes < self.most_bytes / 2 { BEHIND } else { BEHIND_IF_CROWDED }
+        if self.of_node.held() < self.of_node.most() / 2 { BEHIND } else { BEHIND_IF_CROWDED }
     }
 
     /// Returns whether publishers have to wait for one of these subscribers.
@@ -109,19 +170,22 @@ impl Queues {
     /// Gives subscribers a message, or a gap if they have no room. Returns whether publishers have to wait for one of them.
     pub(super) fn push(&mut self, now: Duration, subscribers: &[u64], publisher: Nid, message: &Packed) -> bool {
         let (limit, length, mut holds_up) = (self.limit(), message.bytes().len(), false);
+        let has_room = self.of_node.held() < self.of_node.most();
         for id in subscribers {
             let Some(queue) = self.queues.get_mut(id) else { continue };
             self.woken.extend(queue.waiting.is_empty().then_some(id));
             // a full queue still takes what was under way when its publishers began to wait
-            if self.bytes < self.most_bytes && (queue.bytes < limit || queue.holds_up(now, limit, self.stall_time)) {
+            if has_room && (queue.bytes < limit || queue.holds_up(now, limit, self.stall_time)) {
                 let share = ITEM_BYTES + length / subscribers.len();
                 queue.waiting.push_back((Delivery::Message(message.clone()), share));
                 (queue.bytes, self.bytes) = (queue.bytes + ITEM_BYTES + length, self.bytes + share);
             } else {
+                queue.missed += 1;
                 queue.push_gap(Gap { publisher: Some(publisher), missed: Some(1) });
             }
             holds_up |= queue.holds_up(now, limit, self.stall_time);
         }
+        self.of_node.set(self.bytes);
         holds_up
     }
 
@@ -140,6 +204,7 @@ impl Queues {
             let left = queue.bytes - ITEM_BYTES - message.bytes().len();
             self.woken.extend((left < BEHIND / 2 && queue.bytes >= BEHIND / 2).then_some(0));
             (queue.bytes, self.bytes) = (left, self.bytes - share);
+            self.of_node.set(self.bytes);
         }
         if queue.waiting.is_empty() {
             queue.waiting.shrink_to(64);

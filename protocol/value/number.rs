@@ -153,5 +153,13 @@ pub(crate) fn array_index(key: &str) -> Option<u32> {
 /// Returns the integer that a number is, if JavaScript prints the number with exactly its digits.
 pub(crate) fn exact_integer(number: f64) -> Option<i128> {
     let integer = number as i128;
-    (ryu_js::Buffer::new().format(number) == itoa::Buffer::new().format(integer)).then_some(integer)
+    (number.fract() == 0.0 && ryu_js::Buffer::new().format(number) == itoa::Buffer::new().format(integer))
+        .then_some(integer)
+}
+
+/// Returns the double with the digits that JSON has for a float: 19.99, and not 19.989999771118164.
+pub(crate) fn widen(number: f32) -> f64 {
+    let printed = ryu_js::Buffer::new().format(number).parse::<f64>().ok();
+    // rounding twice changes a few floats, and JavaScript prints -0 without its sign
+    printed.filter(|wide| (*wide as f32).to_bits() == number.to_bits()).unwrap_or(number.into())
 }

@@ -8,7 +8,7 @@ use indexmap::IndexMap;
 
 use super::date::Date;
 use super::function::Function;
-use super::number::{BigInt, EXACT, array_index};
+use super::number::{BigInt, EXACT, array_index, exact_integer, widen};
 use super::reference::Reference;
 use super::text::Text;
 
@@ -54,6 +54,13 @@ pub enum Value {
 }
 
 impl Value {
+    /// Returns an integer of JSON as a number, or as a BigInt if a number would change its digits.
+    pub(crate) fn of_digits(integer: i128) -> Value {
+        let number = integer as f64;
+        let is_kept = integer.unsigned_abs() <= u128::from(EXACT) || exact_integer(number) == Some(integer);
+        if is_kept { Value::Number(number) } else { Value::BigInt(integer.into()) }
+    }
+
     /// Returns the name of this kind of value on the wire: `"number"`, `"string"`, `"array"`, …
     pub const fn type_name(&self) -> &'static str {
         match self {
@@ -506,7 +513,7 @@ value_from! {
     String => |text| Self::String(text.into());
     Text => |text| Self::String(text);
     f64 => |number| Self::Number(number);
-    f32 => |number| Self::Number(number.into());
+    f32 => |number| Self::Number(widen(number));
     i32 => |integer| Self::Number(integer.into());
     u32 => |integer| Self::Number(integer.into());
     u16 => |integer| Self::Number(integer.into());

@@ -33,7 +33,9 @@ mod tests;
 
 pub use self::{
     comparing::{Answer, Comparison, Purpose, Question, Step},
-    replica::{Entry, Key, MOST_BYTES, MOST_KEY_BYTES, MOST_VALUE_BYTES, Replica, Saved, Slot, Unsaved, ValueFigures},
+    replica::{
+        Entry, Key, Listed, MOST_BYTES, MOST_KEY_BYTES, MOST_VALUE_BYTES, Replica, Saved, Slot, Unsaved, ValueFigures,
+    },
     schedule::Schedule,
     search::Outcome,
     seen::{Dot, Ranges, Seen},

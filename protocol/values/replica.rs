@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Bound::{Excluded, Unbounded},
     time::Duration,
 };
 
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::seen::{Dot, Seen};
 use crate::{
+    allowance::Allowance,
     call::{CallError, ErrorKind},
     envelope::{bytes_of, check_length},
     packed::Packed,
@@ -121,6 +123,20 @@ pub struct ValueFigures {
     pub repaired: u64,
 }
 
+/// A map or a counter in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Listed {
+    /// The name.
+    pub name: String,
+    /// The sum, if it is a counter.
+    pub sum: Option<i64>,
+    /// The keys of a map, or the processes that have added to a counter.
+    pub entries: u64,
+    /// What these count towards the limits.
+    pub bytes: u64,
+}
+
 /// The maps and counters of a group, as one member holds them.
 #[derive(Debug)]
 pub struct Replica {
@@ -138,6 +154,9 @@ pub struct Replica {
     /// `None` if the replica is not saved.
     unsaved: Option<Unsaved>,
     pub(super) figures: ValueFigures,
+    /// The entries and their bytes, by name and by whether that is a counter.
+    sizes: BTreeMap<(Text, bool), (u64, u64)>,
+    of_node: Allowance,
 }
 
 impl Replica {
@@ -155,6 +174,8 @@ impl Replica {
             woken,
             unsaved: None,
             figures,
+            sizes: BTreeMap::new(),
+            of_node: Allowance::new(usize::MAX),
         };
         if let Some(Saved { entries, seen }) = saved {
             entries.into_iter().for_each(|(key, entry)| replica.apply(Duration::ZERO, key, entry));
@@ -162,6 +183,14 @@ impl Replica {
             replica.unsaved = Some(Unsaved::default());
         }
         replica
+    }
+
+    /// Counts the values towards a bound for all groups of the node. Writes of other members can exceed it by [`MOST_BYTES`].
+    #[must_use]
+    pub fn within(mut self, of_node: &Allowance) -> Replica {
+        self.of_node = of_node.share();
+        self.of_node.set(self.figures.bytes as usize);
+        self
     }
 
     /// Drops everything, because the group was deleted, and goes on as another writer.
@@ -224,6 +253,31 @@ impl Replica {
         entries
     }
 
+    /// Iterates over the maps and counters from a name on, in the order of their names.
+    pub fn list(&self, first: &str) -> impl Iterator<Item = Listed> + use<'_> {
+        self.sizes.range((Text::from(first), false)..).map(|((name, is_counter), (entries, bytes))| Listed {
+            name: name.to_string(),
+            sum: is_counter.then(|| self.count(name)),
+            entries: *entries,
+            bytes: *bytes,
+        })
+    }
+
+    /// Iterates over the values of all maps and counters after a key, in an order that depends only on their keys. A counter comes once,
+    /// without a value and with the highest slot.
+    pub fn after<'a>(&'a self, last: Option<&'a Key>) -> impl Iterator<Item = (Key, Option<&'a Packed>)> + use<'a> {
+        let (first, mut counter) = (last.map_or(0, Key::bucket), None);
+        let entries = self.buckets.range(first..).flat_map(move |(index, bucket)| {
+            bucket.entries.range((last.filter(|_| *index == first).map_or(Unbounded, Excluded), Unbounded))
+        });
+        entries.filter_map(move |(key, (entry, _))| match key.1 {
+            Slot::Key(_) => Some((key.clone(), Some(entry.live()?))),
+            Slot::Writer(_) => {
+                (counter.replace(&key.0) != Some(&key.0)).then(|| (Key(key.0.clone(), Slot::Writer(u64::MAX)), None))
+            }
+        })
+    }
+
     /// Returns the sum of a counter, or the nearest number that an `i64` holds.
     pub fn count(&self, counter: &Text) -> i64 {
         let (first, last) = (Key(counter.clone(), Slot::Writer(0)), Key(counter.clone(), Slot::Writer(u64::MAX)));
@@ -236,7 +290,7 @@ impl Replica {
     /// Sets or removes a key. `time_of_day` is in microseconds since 1970. Returns the write, for the other members.
     ///
     /// # Errors
-    /// [`ErrorKind::BadArgument`] if a part is too long, and [`CallError::limit_exceeded`] past [`MOST_BYTES`]. Nothing has changed then.
+    /// [`ErrorKind::BadArgument`] if a part is too long, and [`CallError::over_limit`] past [`MOST_BYTES`]. Nothing has changed then.
     pub fn set(
         &mut self,
         now: Duration,
@@ -278,7 +332,7 @@ impl Replica {
         check_length("the value", value.bytes().len(), MOST_VALUE_BYTES)?;
         let dot = Dot { writer: self.writer, number: self.written + 1 };
         let entry = Entry { dot, stamp: time_of_day.max(self.earliest_stamp(now, &key)), value };
-        self.check_room(&key, &entry, MOST_BYTES)?;
+        self.check_room(&key, &entry, 0)?;
         (self.written, self.figures.writes) = (dot.number, self.figures.writes + 1);
         self.apply(now, key.clone(), entry.clone());
         Ok((key, entry))
@@ -293,25 +347,32 @@ impl Replica {
         held.max(self.dropped.get(&key.bucket()).copied()).map_or(0, |stamp| stamp.saturating_add(1))
     }
 
-    fn check_room(&self, key: &Key, entry: &Entry, most: usize) -> Result<(), CallError> {
-        let (held, added) = (self.bytes(), entry.bytes(key));
-        if held + added <= most || self.entry(key).is_some_and(|replaced| replaced.bytes(key) >= added) {
-            return Ok(());
+    fn check_room(&self, key: &Key, entry: &Entry, excess: usize) -> Result<(), CallError> {
+        let added = entry.bytes(key);
+        let bounds = [
+            ("the group", self.bytes(), MOST_BYTES, "remove some"),
+            ("all groups of this node", self.of_node.held(), self.of_node.most(), "remove some, or raise --max-values"),
+        ];
+        match bounds.into_iter().find(|(_, held, most, _)| held + added > most.saturating_add(excess)) {
+            Some((of, held, most, remedy)) if self.entry(key).is_none_or(|replaced| replaced.bytes(key) < added) => {
+                let most = most + excess;
+                Err(CallError::over_limit(format!(
+                    "the values of {of} take {held} of {most} bytes, and this one needs {added}; {remedy}"
+                )))
+            }
+            _ => Ok(()),
         }
-        let why =
-            format!("the values of the group take {held} of {most} bytes, and this one needs {added}; remove some");
-        Err(CallError::limit_exceeded(why))
     }
 
     /// Takes a write of another member. Returns whether it was new.
     ///
     /// # Errors
-    /// [`CallError::limit_exceeded`] past twice [`MOST_BYTES`]. The write does not count as seen then.
+    /// [`CallError::over_limit`] past twice [`MOST_BYTES`]. The write does not count as seen then.
     pub fn merge(&mut self, now: Duration, key: Key, entry: Entry) -> Result<bool, CallError> {
         if self.seen.contains(entry.dot) {
             return Ok(false);
         }
-        self.check_room(&key, &entry, 2 * MOST_BYTES)?;
+        self.check_room(&key, &entry, MOST_BYTES)?;
         self.apply(now, key, entry);
         Ok(true)
     }
@@ -358,7 +419,17 @@ impl Replica {
             figures.bytes = figures.bytes.saturating_add_signed(sign * entry.bytes(&key) as i64);
             let count = if entry.live().is_some() { &mut figures.entries } else { &mut figures.removals };
             *count = count.saturating_add_signed(sign);
+            if entry.live().is_some() {
+                let name = (key.0.clone(), matches!(key.1, Slot::Writer(_)));
+                let (entries, bytes) = self.sizes.entry(name.clone()).or_default();
+                *entries = entries.saturating_add_signed(sign);
+                *bytes = bytes.saturating_add_signed(sign * entry.bytes(&key) as i64);
+                if *entries == 0 {
+                    self.sizes.remove(&name);
+                }
+            }
         }
+        self.of_node.set(figures.bytes as usize);
         bucket.entries.extend(entry.map(|entry| (key, entry)));
         if bucket.entries.is_empty() {
             self.buckets.remove(&index);

@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use serde::de::{DeserializeSeed, Error};
 
 use super::error::offset_in;
-use super::{DecodeError, Reason};
+use super::{DecodeError, Reason, wide};
 use crate::value::Limits;
 
 /// How much text may be read again, in lengths of the message. A value that comes before its type and a value nested as
@@ -17,6 +17,8 @@ pub(super) struct Context<'c> {
     pub(super) limits: &'c Limits,
     /// The message.
     text: &'c str,
+    /// What follows the last wide number of it.
+    unsearched: Cell<&'c str>,
     values: Cell<usize>,
     reread: Cell<usize>,
     referred: Cell<bool>,
@@ -28,6 +30,7 @@ impl<'c> Context<'c> {
         Self {
             limits,
             text,
+            unsearched: Cell::new(text),
             values: Cell::new(limits.values),
             reread: Cell::new(text.len().saturating_mul(REREADS).saturating_add(4096)),
             referred: Cell::new(false),
@@ -41,6 +44,13 @@ impl<'c> Context<'c> {
         let mut fault = self.fault.borrow_mut();
         fault.get_or_insert(DecodeError::new(reason, None));
         E::custom("refused")
+    }
+
+    /// Returns the text of the [wide](wide::is_wide) number that has just been read. Call this for each of them.
+    pub(super) fn next_wide_number(&self) -> Option<&'c str> {
+        let (number, rest) = wide::next(self.unsearched.take())?;
+        self.unsearched.set(rest);
+        Some(number)
     }
 
     /// Counts values against the limit.

@@ -18,7 +18,7 @@ use crate::value::{ConversionError, shortened};
 #[non_exhaustive]
 pub enum EncodeError {
     /// Its text would have more bytes than the limit. Writing stopped there, so the full length is not known.
-    #[error("its text on the wire would be longer than {limit} bytes")]
+    #[error("its text on the wire would be longer than {limit} bytes (--max-message)")]
     TooLong {
         /// The limit.
         limit: usize,

@@ -59,6 +59,7 @@ pub(crate) mod plain;
 mod settle;
 mod text;
 mod typed;
+mod wide;
 
 #[cfg(test)]
 mod tests;

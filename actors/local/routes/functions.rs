@@ -3,7 +3,7 @@
 use std::{cell::RefCell, rc::Rc};
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind, Reply, Rights},
+    call::{Call, CallError, DEFAULT_DEADLINE, ErrorKind, Reply, Rights},
     identity::Gid,
     value::{Function, Value},
 };
@@ -115,7 +115,10 @@ impl Functions {
 
 impl Host for Rc<Functions> {
     fn call(&self, origin: Origin, call: Call) -> LocalBoxFuture<'static, Reply> {
-        let caller = self.caller.on_behalf_of(origin);
+        // a script of the node's owner has all the time that there is, and its calls must not wait as long for a silent member
+        let caller =
+            if origin.context().outside { self.caller.clone() } else { self.caller.with_deadline(DEFAULT_DEADLINE) };
+        let caller = caller.on_behalf_of(origin);
         Box::pin(async move { caller.call(call.gid, &call.service, &call.method, call.arguments).await })
     }
 

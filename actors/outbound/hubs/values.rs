@@ -29,7 +29,8 @@ use crate::{
 /// Returns the values of a group, and starts their task unless it runs. A new replica begins with `saved`.
 pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid, saved: Saved) -> Arc<Hub<Values>> {
     let (hub, is_new) = doors.hubs.values.find_or(gid, || {
-        let replica = Replica::new(new_writer(doors), doors.hubs.unsaved.is_some().then_some(saved));
+        let replica = Replica::new(new_writer(doors), doors.hubs.unsaved.is_some().then_some(saved))
+            .within(&doors.hubs.value_bytes);
         let mut schedule = Schedule::default();
         if doors.hubs.was_whole(gid).is_some() || doors.phase.borrow().overrides() > 0 {
             schedule.resume();

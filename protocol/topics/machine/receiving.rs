@@ -42,7 +42,7 @@ impl Topics {
         };
         if number >= *next {
             let grows = || items.iter().any(|item| matches!(item, Item::Interest(..) | Item::Present(..)));
-            if self.figures.member_bytes as usize >= self.config.most_bytes && grows() {
+            if self.members_of_node.held() >= self.members_of_node.most() && grows() {
                 return None;
             }
             *next = number.saturating_add(1);
@@ -129,6 +129,7 @@ impl Topics {
         let peer = self.peers.get_mut(&member)?;
         (peer.stated_bytes, peer.has_traces) = (peer.stated_bytes + added - removed, true);
         self.figures.member_bytes = self.figures.member_bytes + added as u64 - removed as u64;
+        self.members_of_node.set(self.figures.member_bytes as usize);
         Some(())
     }
 

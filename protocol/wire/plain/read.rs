@@ -5,8 +5,8 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use crate::{
-    value::{Array, Value, number::exact_integer},
-    wire::{context::Context, object},
+    value::{Array, BigInt, Value, number::exact_integer},
+    wire::{context::Context, object, wide::is_wide},
 };
 
 /// Reads a plain value that is `depth` levels below the root.
@@ -40,15 +40,22 @@ impl<'de> Visitor<'de> for Plain<'_, '_> {
     }
 
     fn visit_i64<E: Error>(self, integer: i64) -> Result<Value, E> {
-        Ok(integer_value(integer.into()))
+        Ok(Value::of_digits(integer.into()))
     }
 
     fn visit_u64<E: Error>(self, integer: u64) -> Result<Value, E> {
-        Ok(integer_value(integer.into()))
+        Ok(Value::of_digits(integer.into()))
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<Value, E> {
-        Ok(Value::Number(number))
+        let digits = is_wide(number).then(|| self.context.next_wide_number()).flatten();
+        let integer = digits.and_then(|digits| digits.parse::<BigInt>().ok());
+        Ok(match integer {
+            Some(integer) if integer.to_i128().is_none_or(|exact| exact_integer(number) != Some(exact)) => {
+                integer.into()
+            }
+            _ => Value::Number(number),
+        })
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
@@ -69,11 +76,4 @@ impl<'de> Visitor<'de> for Plain<'_, '_> {
         let Self { context, depth } = self;
         object::read(context, map, || Self { context, depth: depth + 1 })
     }
-}
-
-/// Returns an integer as a number, or as a BigInt if a number would change its digits.
-fn integer_value(integer: i128) -> Value {
-    let number = integer as f64;
-    let is_kept = integer.unsigned_abs() <= 1 << 53 || exact_integer(number) == Some(integer);
-    if is_kept { Value::Number(number) } else { Value::BigInt(integer.into()) }
 }

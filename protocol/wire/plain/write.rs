@@ -4,9 +4,10 @@
 //! the [`Serialize`] of [`Value`] towards formats that people read.
 
 use serde::ser::{Error as _, Serialize, SerializeMap, SerializeSeq, Serializer};
+use serde_json::value::RawValue;
 
 use crate::stringify::{self, Bounded, Full, Sink as _};
-use crate::value::number::EXACT;
+use crate::value::number::{EXACT, exact_integer};
 use crate::value::reference::Step;
 use crate::value::walk::{Node, Walk};
 use crate::value::{ConversionError, Value};
@@ -23,14 +24,14 @@ pub(in crate::wire) fn write(value: &Value, out: &mut Bounded) -> Result<(), Enc
     if let Some(put) = put {
         return put.map_err(|Full| EncodeError::TooLong { limit: out.most() });
     }
-    let written = serde_json::to_writer(&mut *out, &Plain(Walk::new(value).node()));
+    let written = serde_json::to_writer(&mut *out, &Plain(Walk::new(value).node(), Wide::Digits));
     written.map_err(|error| unwritten(&error, out))
 }
 
 /// Appends the plain form of `value` as JSON text with line breaks and indentation. On an error, a part of it may have
 /// been appended.
 pub(in crate::wire) fn write_pretty(value: &Value, out: &mut Bounded) -> Result<(), EncodeError> {
-    let written = serde_json::to_writer_pretty(&mut *out, &Plain(Walk::new(value).node()));
+    let written = serde_json::to_writer_pretty(&mut *out, &Plain(Walk::new(value).node(), Wide::Digits));
     written.map_err(|error| unwritten(&error, out))
 }
 
@@ -44,7 +45,29 @@ fn unwritten(error: &serde_json::Error, out: &Bounded) -> EncodeError {
 }
 
 /// A value on a walk, which serializes in the plain form.
-pub(crate) struct Plain<'w, 'v>(pub(crate) Node<'w, 'v>);
+pub(crate) struct Plain<'w, 'v>(pub(crate) Node<'w, 'v>, pub(crate) Wide);
+
+/// How an integer beyond 64 bits is written.
+#[derive(Clone, Copy)]
+pub(crate) enum Wide {
+    /// As a number. Only the writers of serde_json's text can do that.
+    Digits,
+    /// As a string.
+    Text,
+}
+
+impl Wide {
+    fn write<S: Serializer>(self, digits: &str, serializer: S) -> Result<S::Ok, S::Error> {
+        match (digits.parse(), digits.parse(), self) {
+            (Ok(integer), ..) => serializer.serialize_i64(integer),
+            (_, Ok(integer), _) => serializer.serialize_u64(integer),
+            (.., Wide::Digits) => {
+                serde_json::from_str::<&RawValue>(digits).map_err(S::Error::custom)?.serialize(serializer)
+            }
+            (.., Wide::Text) => serializer.serialize_str(digits),
+        }
+    }
+}
 
 impl Serialize for Plain<'_, '_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -55,10 +78,16 @@ impl Serialize for Plain<'_, '_> {
             Value::Boolean(boolean) => serializer.serialize_bool(*boolean),
             Value::Number(number) => match whole(*number) {
                 Some(integer) => serializer.serialize_i64(integer),
-                None if number.is_finite() => serializer.serialize_f64(*number),
+                None if number.is_finite() => match (exact_integer(*number), self.1) {
+                    (Some(integer), Wide::Digits) => serializer.serialize_i128(integer),
+                    (Some(integer), Wide::Text) if (i64::MIN.into()..=u64::MAX.into()).contains(&integer) => {
+                        self.1.write(itoa::Buffer::new().format(integer), serializer)
+                    }
+                    _ => serializer.serialize_f64(*number),
+                },
                 None => serializer.serialize_unit(),
             },
-            Value::BigInt(integer) => serializer.serialize_str(integer.as_str()),
+            Value::BigInt(integer) => self.1.write(integer.as_str(), serializer),
             Value::String(text) | Value::Native(text) => serializer.serialize_str(text),
             Value::Date(date) if date.milliseconds().is_none() => serializer.serialize_unit(),
             Value::Date(date) => serializer.collect_str(date),
@@ -70,7 +99,7 @@ impl Serialize for Plain<'_, '_> {
                 map.serialize_entry("name", &error.name)?;
                 map.serialize_entry("message", &error.message)?;
                 if !causeless {
-                    map.serialize_entry("cause", &Plain(cause.node()))?;
+                    map.serialize_entry("cause", &Plain(cause.node(), self.1))?;
                 }
                 self.0.walk.resume(&cause);
                 map.end()
@@ -79,14 +108,14 @@ impl Serialize for Plain<'_, '_> {
                 let mut seq = serializer.serialize_seq(Some(array.len()))?;
                 for (index, slot) in (0..).zip(array.iter()) {
                     let element = slot.unwrap_or(&Value::Undefined);
-                    visit.descend(Step::Index(index), element, |node| seq.serialize_element(&Plain(node)))?;
+                    visit.descend(Step::Index(index), element, |node| seq.serialize_element(&Plain(node, self.1)))?;
                 }
                 seq.end()
             }
             Value::Object(object) => {
                 let mut map = serializer.serialize_map(Some(object.len()))?;
                 for (key, member) in object.iter() {
-                    visit.descend(Step::Key(key), member, |node| map.serialize_entry(key, &Plain(node)))?;
+                    visit.descend(Step::Key(key), member, |node| map.serialize_entry(key, &Plain(node, self.1)))?;
                 }
                 map.end()
             }
