@@ -19,6 +19,7 @@
 //! | callers on other machines | no code, no `spawn`, no `stop` | what each of them may do; only the node's owner can set it |
 //! | `chaos` | off | whether callers may disturb the node and what it sends; only the node's owner can set it |
 //! | `allowed_hosts` | none | further names that the header `Host` may have; only the node's owner can set them |
+//! | `allowed_origins` | none | the origins of other sites whose pages may call the node; only the node's owner can set them |
 //! | `health_port` | none | a port for health checks without TLS; only the node's owner can set it |
 //! | `tls` | none | the files for mutual TLS; only the node's owner can set them |
 //! | `dashboard` | off | whether the node serves a page for browsers; only the node's owner can set it |
@@ -81,6 +82,8 @@ pub struct Config {
     /// Further host names under which the node answers, such as that of a load balancer. It refuses other names, because a web page
     /// could point one at it. No text sets them.
     pub allowed_hosts: Vec<String>,
+    /// The origins of other sites whose pages may make calls and read streams, such as `https://app.example`. No text sets them.
+    pub allowed_origins: Vec<String>,
     /// A second port, on which a node with a server of its own answers `/healthz` and `/readyz` without TLS, and nothing else. No text
     /// sets it.
     pub health_port: Option<u16>,
@@ -478,6 +481,9 @@ pub enum ConfigError {
     /// The secrets cannot be used.
     #[error(transparent)]
     Secret(#[from] SecretError),
+    /// The text is not the origin of a page.
+    #[error("not an origin, such as https://app.example or http://localhost:3000, without a path or a wildcard: {0:?}")]
+    Origin(String),
 }
 
 #[cfg(test)]

@@ -235,6 +235,10 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
         self.faults.are_none() && self.transport.is_linked(to)
     }
 
+    fn links(&self) -> Vec<chinwag_actors::transport::ListedLink> {
+        self.transport.links()
+    }
+
     fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
         self.transport.flush(to, lane, replier);
     }

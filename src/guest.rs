@@ -49,7 +49,7 @@ use tokio::{
 use crate::{
     data,
     ending::{FAREWELL, RuntimeGuard, SAVING, drain, end_of_calls},
-    http::{HttpTransport, gate::Gate, hosted::Guest, hosts::Hosts, state::ServerState},
+    http::{HttpTransport, gate::Gate, hosted::Guest, hosts::Hosts, pages::Origins, state::ServerState},
     keys::Keys,
     mount::{Mount, REPLACEMENT},
     node::Node,
@@ -120,7 +120,8 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
 
     let names = [me.ip().to_owned(), address.ip().to_string()];
     let names = names.iter().chain(&config.allowed_hosts).map(|name| host::canonical(name).into_owned());
-    let hosts = Hosts::new(names.collect(), false, me.authority());
+    let mut hosts = Hosts::new(names.collect(), false, me.authority());
+    hosts.origins = Origins::read(&config.allowed_origins).map_err(crate::ConfigError::Origin)?;
     let keys = entry.keys.clone();
     let gate = Gate::new(entry, &me, me.port());
     #[cfg(feature = "dashboard")]

@@ -40,6 +40,7 @@ use crate::{
         hosts::Hosts,
         kept::Report,
         listen::{listen, open_listener},
+        pages::Origins,
         server::Served,
         state::ServerState,
     },
@@ -171,7 +172,8 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
         tls.check_own_address(&me);
     }
 
-    let hosts = hosts(&me, asked.ip(), &config);
+    let mut hosts = hosts(&me, asked.ip(), &config);
+    hosts.origins = Origins::read(&config.allowed_origins).map_err(ConfigError::Origin)?;
     let keys = entry.keys.clone();
     let gate = Gate::new(entry, &me, address.port());
     #[cfg(feature = "dashboard")]

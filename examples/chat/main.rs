@@ -11,11 +11,11 @@
 use std::{convert::Infallible, error::Error};
 
 use actix_web::{
-    App, HttpResponse, HttpServer,
+    App, HttpRequest, HttpResponse, HttpServer,
     error::ErrorServiceUnavailable,
     web::{self, Bytes, Data, Json, Path, Query},
 };
-use chinwag::{Group, Node, Topic};
+use chinwag::{Group, Node, Topic, WhenSlow};
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -41,8 +41,15 @@ async fn say(chat: Data<Group>, name: Path<String>, said: Json<Said>) -> actix_w
 }
 
 /// Sends what is said in a room and who is in it, as server-sent events. The visitor is present for as long as it reads them.
-async fn visit(chat: Data<Group>, name: Path<String>, visitor: Query<Visitor>) -> actix_web::Result<HttpResponse> {
-    let room = room(&chat, &name);
+async fn visit(
+    chat: Data<Group>,
+    name: Path<String>,
+    visitor: Query<Visitor>,
+    request: HttpRequest,
+) -> actix_web::Result<HttpResponse> {
+    // A phone in a tunnel must not hold up the room: it gets a gap, and leaves if its network stays away.
+    let room = room(&chat, &name).when_slow(WhenSlow::Gap).subscriber(&visitor.who);
+    chinwag::watch_client(&request);
     let messages = room.messages().await.map_err(ErrorServiceUnavailable)?;
     let here = room.track(visitor.0.who, ()).await.map_err(ErrorServiceUnavailable)?;
 

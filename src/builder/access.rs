@@ -111,6 +111,17 @@ impl Builder {
         self
     }
 
+    /// Lets the pages of this origin make calls and read streams (CORS). They cannot start or stop nodes or ship code. On a node with
+    /// secrets, they need a bearer token. Default: only the node's own pages.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().allow_origin("https://app.example");
+    /// ```
+    pub fn allow_origin(mut self, origin: impl Into<String>) -> Builder {
+        self.config.allowed_origins.push(origin.into());
+        self
+    }
+
     /// Also answers `/healthz` and `/readyz` on this port, without TLS, for watchers that have no certificate. It answers nothing else
     /// there. A [mounted](Builder::mounted) node ignores it. Default: no such port.
     ///

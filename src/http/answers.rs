@@ -61,7 +61,7 @@ impl AnswerBytes {
     ) -> Result<AnswerBytes, CallError> {
         let broke_off =
             |why: String| CallError::new(ErrorKind::Interrupted, format!("the answer of {from} broke off: {why}"));
-        check_length(announced.unwrap_or(0), from, bounds)?;
+        check_length(announced.unwrap_or(0), bounds)?;
         let mut answer = AnswerBytes::default();
         loop {
             let next = poll_fn(|task| match answer.has_given_way(task) {
@@ -81,7 +81,7 @@ impl AnswerBytes {
     /// Adds the next part.
     fn push(&mut self, part: &[u8], from: &NodeAddr, bounds: &PeerBounds) -> Result<(), CallError> {
         let length = self.bytes.len() + part.len();
-        check_length(length, from, bounds)?;
+        check_length(length, bounds)?;
         if length > LARGE {
             let charge = self.charge.get_or_insert_with(|| bounds.charge(from));
             charge.set(length).map_err(|_| CallError::no_room_for_answer(from))?;
@@ -112,10 +112,7 @@ impl AnswerBytes {
     }
 }
 
-fn check_length(length: usize, from: &NodeAddr, bounds: &PeerBounds) -> Result<(), CallError> {
+fn check_length(length: usize, bounds: &PeerBounds) -> Result<(), CallError> {
     let most = bounds.limits.bytes;
-    if length > most {
-        return Err(CallError::new(ErrorKind::BadAnswer, format!("the answer of {from} is larger than {most} bytes")));
-    }
-    Ok(())
+    if length > most { Err(CallError::unread_answer(length, most)) } else { Ok(()) }
 }

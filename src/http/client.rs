@@ -15,7 +15,7 @@ use std::{
 use actix_web::web::Bytes;
 use chinwag_actors::{
     link::{Carried, KEPT_LINKS, Links, MOST_LINKS, Manner},
-    transport::{Replier, Transport, TransportFuture, Typed},
+    transport::{ListedLink, Replier, Transport, TransportFuture, Typed},
 };
 use chinwag_protocol::{
     auth::Keyring,
@@ -25,7 +25,7 @@ use chinwag_protocol::{
     link::{Lane, Parcel},
     peer::{self, Outgoing},
     value::Text,
-    wire::Limits,
+    wire::{self, Limits},
 };
 use futures_util::FutureExt as _;
 use lru::LruCache;
@@ -203,6 +203,28 @@ impl HttpTransport {
         self.links().is_usable(to)
     }
 
+    /// Makes a call in plain JSON, as `curl` would. That holds several times as much data in a message as the form that nodes use, but no
+    /// functions, dates or cycles. Nodes of the JavaScript reference do not take it.
+    ///
+    /// # Errors
+    /// Those of a call.
+    ///
+    /// ```
+    /// use chinwag::{Call, Gid, HttpTransport, Limits, Node};
+    /// # actix_web::rt::System::new().block_on(async {
+    /// # let node = Node::builder().port(0).start().await?;
+    /// let call = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
+    /// let sid = HttpTransport::new(Limits::default()).call_plain(node.addr(), &call).await?.into_value();
+    /// assert_eq!(sid.as_str(), Some(node.sid().as_str()));
+    /// # node.stop().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub async fn call_plain(&self, to: &NodeAddr, call: &Call) -> Reply {
+        let body = wire::encode_plain_within(&call.arguments.clone().into(), self.requests.bounds.limits.written)
+            .map_err(|why| CallError::unwritten_arguments(format_args!("{call} of {to}"), &why))?;
+        self.requests.call(to, call, &body.into(), Instant::now() + call.context.time_left).await.0
+    }
+
     fn links(&self) -> &Links<Requests> {
         self.links.get_or_init(|| {
             // the connections that the node accepts may take three quarters of the files
@@ -341,8 +363,10 @@ impl Transport for HttpTransport {
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
         let (length, most) = (typed.message.bytes().len(), self.requests.bounds.limits.written);
         if length > most {
-            let why =
-                format!("{} of {to}: the message has {length} bytes, and a node writes at most {most}", typed.call);
+            let why = format!(
+                "{} of {to}: the message has {length} bytes, and a node writes at most {most} (--max-message)",
+                typed.call
+            );
             return replier.reply(Err(CallError::new(ErrorKind::BadArgument, why)));
         }
         self.links().send(to, typed, replier);
@@ -350,6 +374,10 @@ impl Transport for HttpTransport {
 
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.links().has(to)
+    }
+
+    fn links(&self) -> Vec<ListedLink> {
+        self.links.get().map(Links::list).unwrap_or_default()
     }
 
     fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {

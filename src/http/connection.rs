@@ -119,6 +119,7 @@ impl State {
     fn is_spent(&self, now: Instant) -> bool {
         let idle = self.idle_since.get().map(|since| now.saturating_duration_since(since));
         idle.zip(self.most_idle.get()).is_some_and(|(idle, most)| idle >= most)
+            || self.identity.as_ref().is_some_and(|identity| identity.is_outdated())
     }
 }
 

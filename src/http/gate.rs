@@ -89,6 +89,16 @@ pub(super) struct Admitted {
     pub rights: Rights,
     /// In a box, because it is kept while the body arrives.
     stamp: Option<Box<Stamp>>,
+    /// The key that its sender has proved to know.
+    known: Option<(KeyId, KeyRole)>,
+}
+
+/// The credentials with which a request has entered. Whatever stays open after it checks them again and again.
+pub(super) struct Credentials {
+    key: Option<(KeyId, KeyRole)>,
+    #[cfg(feature = "dashboard")]
+    session: Option<Digest>,
+    identity: Option<Identity>,
 }
 
 impl Admitted {
@@ -109,6 +119,8 @@ impl Admitted {
 pub(super) struct Unauthorized {
     pub error: Box<CallError>,
     pub challenge: Option<Challenge>,
+    /// Whether the request has stated a bearer token.
+    pub has_token: bool,
 }
 
 impl Gate {
@@ -183,14 +195,19 @@ impl Gate {
             // rights that cannot be read count as none
             rights.to_str().ok().and_then(|rights| rights.parse().ok()).unwrap_or(Rights::READ)
         });
-        let admitted = |role: Rights, stamp| Admitted { rights: role.and(most).and(claimed), stamp };
+        let admitted = |role: Rights, key: Option<&Key>| Admitted {
+            rights: role.and(most).and(claimed),
+            stamp: None,
+            known: key.map(|key| (key.id(), key.role())),
+        };
+        self.check_certificate(request.identity())?;
         let Some(keys) = &self.entry.keys else { return Ok(admitted(Rights::ALL, None)) };
         let Some(header) = stated.authorization.first else {
             #[cfg(feature = "dashboard")]
             if let Some(session) = self.dashboard.as_ref().and_then(|dashboard| dashboard.session(request))
-                && keys.find(session.key).is_some()
+                && let Some(key) = keys.find(session.key)
             {
-                return Ok(admitted(session.rights, None));
+                return Ok(admitted(session.rights.and(rights_of(key.role())), Some(&key)));
             }
             return match self.admits_unsigned(from) {
                 true => Ok(admitted(Rights::ALL, None)),
@@ -200,7 +217,10 @@ impl Gate {
         if let Some((scheme, secret)) = header.to_str().ok().and_then(|header| header.split_once(' '))
             && scheme.eq_ignore_ascii_case("bearer")
         {
-            return Ok(admitted(self.check_bearer(request, prefix, keys, secret)?, None));
+            let key = self.check_bearer(request, prefix, keys, secret);
+            let key = key.map_err(|refused| Unauthorized { has_token: true, ..refused })?;
+            // nodes sign
+            return Ok(admitted(rights_of(key.role()).and(Rights::TOOL), Some(&key)));
         }
         let stamp = header.as_bytes().strip_prefix(SCHEME.as_bytes()).and_then(Stamp::parse);
         let Some(stamp) = stamp else { return Err(self.refuse("the header Authorization is not a signature")) };
@@ -227,11 +247,41 @@ impl Gate {
         if !self.is_own_port(host) || !self.is_own_machine(host, request.connection().and_then(Connection::dialled)) {
             return Err(self.refuse(format!("the request was signed for another node; call this one at {}", self.me)));
         }
-        Ok(admitted(rights_of(key.role()), Some(Box::new(stamp))))
+        Ok(Admitted { stamp: Some(Box::new(stamp)), ..admitted(rights_of(key.role()), Some(&key)) })
+    }
+
+    /// Refuses a certificate that has expired or lost its authority since its connection was opened.
+    fn check_certificate(&self, identity: Option<&Identity>) -> Result<(), Unauthorized> {
+        let refused = |why| self.refuse(format!("this connection is no longer admitted: {why}; open another one"));
+        identity.map_or(Ok(()), |identity| identity.check_valid().map_err(refused))
+    }
+
+    /// Returns the credentials of a request that was admitted.
+    pub(super) fn credentials(&self, request: Head<'_>, admitted: &Admitted) -> Credentials {
+        Credentials {
+            key: admitted.known,
+            #[cfg(feature = "dashboard")]
+            session: self
+                .dashboard
+                .as_ref()
+                .filter(|_| !request.headers().contains_key("authorization"))
+                .and_then(|dashboard| dashboard.session(request).map(|session| session.hash)),
+            identity: request.identity().cloned(),
+        }
+    }
+
+    /// Returns whether these credentials would still be admitted.
+    pub(super) fn still_admits(&self, credentials: &Credentials) -> bool {
+        #[cfg(feature = "dashboard")]
+        if self.dashboard.as_ref().zip(credentials.session).is_some_and(|(dashboard, hash)| !dashboard.is_open(&hash)) {
+            return false;
+        }
+        credentials.key.is_none_or(|(id, role)| self.find_key(id).is_some_and(|key| key.role() == role))
+            && credentials.identity.as_ref().is_none_or(|identity| identity.check_valid().is_ok())
     }
 
     /// Admits a client that cannot sign, and states a secret instead. The secret of readers may also come in the open for `/metrics`.
-    fn check_bearer(&self, request: Head<'_>, prefix: &str, keys: &Keys, secret: &str) -> Result<Rights, Unauthorized> {
+    fn check_bearer(&self, request: Head<'_>, prefix: &str, keys: &Keys, secret: &str) -> Result<Key, Unauthorized> {
         let is_private = request.identity().is_some()
             || request.peer_addr().is_some_and(|peer| peer.ip().to_canonical().is_loopback());
         let is_scraping = request.is_read() && request.path().strip_prefix(prefix) == Some("/metrics");
@@ -242,10 +292,10 @@ impl Gate {
         }
         // comparing signatures takes the same time whatever the secret is
         let subject = Subject { method: "", host: b"", path: "", headers: std::array::from_fn(|_| &b""[..]) };
-        let has_role = |role: &KeyRole| {
-            let Ok(claimed) = Key::new(secret.trim(), *role) else { return false };
+        let with_role = |role: &KeyRole| {
+            let claimed = Key::new(secret.trim(), *role).ok()?;
             let stamp = Stamp::sign(&claimed, Challenge::default(), 0, 0, BodyHasher::hash(b""), &subject);
-            keys.find(claimed.id()).is_some_and(|known| known.role() == *role && stamp.is_signed_by(&known, &subject))
+            keys.find(claimed.id()).filter(|known| known.role() == *role && stamp.is_signed_by(known, &subject))
         };
         let roles =
             if is_private { &[KeyRole::Reader, KeyRole::Tool, KeyRole::Cluster][..] } else { &[KeyRole::Reader] };
@@ -253,13 +303,7 @@ impl Gate {
             true => "the text after Bearer is no secret of this node",
             false => "the text after Bearer is not the secret of readers (--reader-secret-file)",
         };
-        // nodes sign
-        roles
-            .iter()
-            .copied()
-            .find(has_role)
-            .map(|role| rights_of(role).and(Rights::TOOL))
-            .ok_or_else(|| self.refuse(unknown))
+        roles.iter().find_map(with_role).ok_or_else(|| self.refuse(unknown))
     }
 
     /// Returns the rights with which a batch of a link arrives.
@@ -274,6 +318,7 @@ impl Gate {
     ) -> Result<Rights, CallError> {
         let from = from.map(|peer| peer.ip().to_canonical());
         let most = self.most(from, identity);
+        self.check_certificate(identity).map_err(|refused| *refused.error)?;
         match signer {
             _ if self.entry.keys.is_none() => Ok(most),
             Signer::Key(role) => Ok(rights_of(role).and(most)),
@@ -331,7 +376,7 @@ impl Gate {
 
     fn refuse(&self, why: impl Into<String>) -> Unauthorized {
         self.refused.fetch_add(1, Ordering::Relaxed);
-        Unauthorized { error: Box::new(CallError::new(ErrorKind::Unauthorized, why)), challenge: None }
+        Unauthorized::new(CallError::new(ErrorKind::Unauthorized, why))
     }
 
     /// Refuses a request with a valid signature, whose sender knows a key and can open another session.
@@ -350,8 +395,14 @@ impl Gate {
             false => String::new(),
         };
         let error = CallError::new(ErrorKind::Unauthorized, format!("{why}{clock}"));
-        Unauthorized { error: Box::new(error), challenge: Some(challenge) }
+        Unauthorized { challenge: Some(challenge), ..Unauthorized::new(error) }
     }
+}
+
+/// Returns the challenge of RFC 6750, with this error.
+pub(super) fn bearer(error: Option<&'static str>) -> HeaderValue {
+    let error = error.map(|error| format!(", error=\"{error}\"")).unwrap_or_default();
+    HeaderValue::from_str(&format!("Bearer realm=\"chinwag\"{error}")).unwrap_or(HeaderValue::from_static("Bearer"))
 }
 
 /// The rights that a key gives.
@@ -364,6 +415,10 @@ fn rights_of(role: KeyRole) -> Rights {
 }
 
 impl Unauthorized {
+    pub(super) fn new(error: CallError) -> Unauthorized {
+        Unauthorized { error: Box::new(error), challenge: None, has_token: false }
+    }
+
     /// Answers with 401. The body of a sender that can answer a challenge is read and dropped, so that the sender gets the challenge
     /// and keeps its connection.
     pub(super) async fn answer(self, mut body: Payload, most: usize, time: std::time::Duration) -> HttpResponse {
@@ -389,6 +444,10 @@ impl Unauthorized {
         let mut response = refuse(StatusCode::UNAUTHORIZED, *self.error, form);
         if let Ok(value) = HeaderValue::from_str(format!("{SCHEME}{challenge}").trim_end()) {
             response.headers_mut().insert(WWW_AUTHENTICATE, value);
+        }
+        // whoever gets a challenge can sign
+        if self.challenge.is_none() {
+            response.headers_mut().append(WWW_AUTHENTICATE, bearer(self.has_token.then_some("invalid_token")));
         }
         response
     }

@@ -24,7 +24,7 @@ use actix_server::Server;
 use actix_web::HttpResponse;
 use chinwag_actors::handle::NodeHandle;
 
-use super::{request::Head, state::HEAD_TIMEOUT};
+use super::{request::Head, response::RETRY_SOON, state::HEAD_TIMEOUT};
 
 /// The most connections to the port for health checks. A guess: a few watchers make one each, and close it.
 const CONNECTIONS: usize = 256;
@@ -40,7 +40,7 @@ pub(crate) fn listen(listener: TcpListener, node: Arc<OnceLock<NodeHandle>>) -> 
                     Some(node) => {
                         answer(Head::from(&request), &node).await.unwrap_or_else(|| HttpResponse::NotFound().finish())
                     }
-                    None => HttpResponse::ServiceUnavailable().finish(),
+                    None => HttpResponse::ServiceUnavailable().insert_header(RETRY_SOON).finish(),
                 };
                 Ok::<_, Infallible>(Response::from(response))
             }
@@ -62,5 +62,8 @@ pub(super) async fn answer(request: Head<'_>, node: &NodeHandle) -> Option<HttpR
         _ => return None,
     };
     let mut response = if is_well { HttpResponse::Ok() } else { HttpResponse::ServiceUnavailable() };
+    if !is_well {
+        response.insert_header(RETRY_SOON);
+    }
     Some(response.content_type("text/plain").body(if is_well { "ok\n" } else { "no\n" }))
 }

@@ -19,6 +19,7 @@ use chinwag_protocol::{
 
 use super::{
     link::CALLS,
+    pages,
     reading::is_path_of_call,
     request::Head,
     response::refuse,
@@ -70,7 +71,14 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
     // without a prefix, the node also gets each `POST` to a page that the application does not have
     let may_be_astray = guest.prefix.is_empty() && request.method() == Method::POST;
     let is_for_node = is_call && (!may_be_astray || is_path_of_call(request.path()));
-    if guest.prefix.is_empty() && !is_for_node && request.path() != CALLS && Source::of(request.path()).is_none() {
+    let is_preflight =
+        request.method() == Method::OPTIONS && served.state.hosts.origins.of(Head::from(&request)).is_some();
+    if guest.prefix.is_empty()
+        && !is_for_node
+        && !is_preflight
+        && request.path() != CALLS
+        && Source::of(request.path()).is_none()
+    {
         // the application has no such page
         return Ok(request.into_response(HttpResponse::NotFound().finish()));
     }
@@ -115,6 +123,7 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
     if may_be_astray && response.extensions().contains::<Unrouted>() {
         *response.status_mut() = StatusCode::NOT_FOUND;
     }
+    pages::share(served.state.hosts.origins.of(Head::from(&request)), response.headers_mut());
     Ok(request.into_response(response))
 }
 

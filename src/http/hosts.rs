@@ -2,14 +2,14 @@
 //!
 //! The `Host` of a request must be one of the node's own addresses, localhost, or a name that its owner allows. Otherwise a web page,
 //! which can make a browser send requests under any name, could control a node. For the same reason, the `Origin` that a browser
-//! states must be the `Host`.
+//! states must be the `Host`, or one that the owner admits (`pages.rs`).
 
 use std::{borrow::Cow, net::IpAddr};
 
 use actix_web::http::{StatusCode, header::HeaderValue};
 use chinwag_protocol::{host, identity::NodeAddr};
 
-use super::{request::Head, stated::Stated};
+use super::{pages::Origins, request::Head, stated::Stated};
 
 /// The names by which a node is known.
 #[derive(Clone, Debug)]
@@ -18,13 +18,14 @@ pub(crate) struct Hosts {
     any_address: bool,
     /// The header of most requests, if it names the node: the node's own address, which needs no parser.
     usual: Option<String>,
+    pub origins: Origins,
 }
 
 impl Hosts {
     /// The node's names, in canonical form, and whether the node is bound to every address. It then also answers under any IP address,
     /// but under no other names, because anyone can point a name to the node.
     pub(crate) fn new(names: Vec<String>, any_address: bool, usual: String) -> Hosts {
-        let mut hosts = Hosts { names, any_address, usual: None };
+        let mut hosts = Hosts { names, any_address, usual: None, origins: Origins::default() };
         hosts.usual = Some(usual).filter(|usual| hosts.is_name(usual));
         hosts
     }
@@ -83,8 +84,9 @@ pub(super) fn from_browser(
             return Some((StatusCode::FORBIDDEN, message));
         }
     }
-    is_of_another_site(stated, host.or(authority).as_deref()).then(|| {
-        let message = "the request comes from a web page of another site, which may make no calls";
+    (is_of_another_site(stated, host.or(authority).as_deref()) && hosts.origins.of(request).is_none()).then(|| {
+        let message =
+            "the request comes from a web page of another site, which may make no calls; --allow-origin admits one";
         (StatusCode::FORBIDDEN, message.to_owned())
     })
 }
@@ -94,7 +96,7 @@ pub(super) fn from_browser(
 /// allow all sites to use its own routes.
 ///
 /// A browser sends no `Origin` with some `GET`s, but says in `Sec-Fetch-Site` where they come from.
-fn is_of_another_site(stated: &Stated<'_>, host: Option<&str>) -> bool {
+pub(super) fn is_of_another_site(stated: &Stated<'_>, host: Option<&str>) -> bool {
     let site = stated.fetch_site.first.map(HeaderValue::as_bytes);
     if site.is_some_and(|site| site != b"same-origin" && site != b"none") {
         return true;

@@ -25,6 +25,15 @@ pub(crate) trait SpeaksAs: fmt::Debug {
 
     /// What it may do at the most.
     fn rights(&self) -> Rights;
+
+    /// Checks that it would still be admitted on a new connection.
+    ///
+    /// # Errors
+    /// A sentence that says why not.
+    fn check_valid(&self) -> Result<(), String>;
+
+    /// Whether the connection should give way to a new one, because the credentials of one end have changed or ended.
+    fn is_outdated(&self) -> bool;
 }
 
 /// Checks that the sender of a call is the node that the call says it is from.

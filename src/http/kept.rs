@@ -10,7 +10,13 @@
 //! peer may have closed a connection that it no longer used. A node that is stopping closes its connections itself, and
 //! therefore reports none.
 
-use std::{cell::RefCell, fmt, net::IpAddr, rc::Rc, sync::Arc};
+use std::{
+    cell::RefCell,
+    fmt,
+    net::{IpAddr, SocketAddr},
+    rc::Rc,
+    sync::Arc,
+};
 
 use chinwag_actors::handle::NodeHandle;
 use chinwag_protocol::{call::Call, identity::NodeAddr, value::Value};
@@ -18,6 +24,7 @@ use chinwag_protocol::{call::Call, identity::NodeAddr, value::Value};
 use super::{
     accepted::{Asking, Link},
     identity::Identity,
+    vanishing::SocketOf,
 };
 
 /// A closure that is called, on the node's own thread, when a connection that a peer kept open has ended.
@@ -45,6 +52,7 @@ pub(crate) struct Connection {
     identity: Option<Identity>,
     /// The address at which a plain connection arrived, on a node that has bound every address.
     dialled: Option<IpAddr>,
+    socket: Option<SocketOf>,
     keeper: Rc<Keeper>,
 }
 
@@ -61,11 +69,13 @@ impl Connection {
         link: Option<Rc<Link>>,
         identity: Option<Identity>,
         dialled: Option<IpAddr>,
+        socket: Option<SocketOf>,
     ) -> Connection {
         Connection {
             link,
             identity,
             dialled,
+            socket,
             keeper: Rc::new(Keeper { report: report.clone(), peer: RefCell::default() }),
         }
     }
@@ -82,6 +92,11 @@ impl Connection {
 
     pub(super) fn dialled(&self) -> Option<IpAddr> {
         self.dialled
+    }
+
+    /// Ends the connection soon after the network of this client is gone. Returns whether that is possible.
+    pub(super) fn watch(&self, client: Option<SocketAddr>) -> bool {
+        self.socket.is_some_and(|socket| socket.watch(client))
     }
 
     pub(super) fn keeper(&self) -> &Rc<Keeper> {

@@ -23,6 +23,7 @@ use super::{
     server::{self, Served},
     state::{HEAD_TIMEOUT, KEEP_ALIVE, ServerState},
     upgrading::upgrade,
+    vanishing::SocketOf,
 };
 #[cfg(feature = "tls")]
 use crate::tls::Handshakes;
@@ -62,7 +63,9 @@ pub(crate) fn listen(
             let is_anywhere = listener.local_addr()?.ip().to_canonical().is_unspecified();
             let dialled =
                 move |socket: &TcpStream| Some(is_anywhere.then(|| socket.local_addr())?.ok()?.ip().to_canonical());
-            listen_over(listener, state, report, serve, open, move |socket| (None, dialled(socket)))
+            listen_over(listener, state, report, serve, open, move |socket| {
+                (None, dialled(socket), SocketOf::new(socket))
+            })
         }
         #[cfg(feature = "tls")]
         Some(tls) => {
@@ -74,22 +77,24 @@ pub(crate) fn listen(
                     async move { handshakes.accept(socket).await }
                 }
             };
-            listen_over(listener, state, report, serve, open, move |stream| (tls.identity(stream), None))
+            listen_over(listener, state, report, serve, open, move |stream| {
+                (tls.identity(stream), None, SocketOf::new(stream.get_ref().0))
+            })
         }
         #[cfg(not(feature = "tls"))]
         Some(tls) => match tls {},
     }
 }
 
-/// Serves a node over the streams that a worker opens over sockets. `ends` returns who is at the other end of a stream, and at
-/// which address it arrived.
+/// Serves a node over the streams that a worker opens over sockets. `ends` returns who is at the other end of a stream, at which
+/// address it arrived, and its socket.
 fn listen_over<O, T, N>(
     listener: TcpListener,
     state: Arc<ServerState>,
     report: Arc<Report>,
     serve: impl Fn() -> Option<Served> + Clone + Send + 'static,
     opens: impl Fn() -> O + Clone + Send + 'static,
-    ends: impl Fn(&T) -> (Option<Identity>, Option<IpAddr>) + Clone + Send + 'static,
+    ends: impl Fn(&T) -> (Option<Identity>, Option<IpAddr>, SocketOf) + Clone + Send + 'static,
 ) -> io::Result<Server>
 where
     O: Fn(TcpStream) -> N + Clone + 'static,
@@ -115,8 +120,8 @@ where
             .h1_allow_half_closed(false)
             .local_addr(address)
             .on_connect_ext(move |accepted: &Accepted<T>, data: &mut Extensions| {
-                let (identity, dialled) = ends(accepted.stream());
-                data.insert(Connection::new(&report, Some(accepted.link().clone()), identity, dialled));
+                let (identity, dialled, socket) = ends(accepted.stream());
+                data.insert(Connection::new(&report, Some(accepted.link().clone()), identity, dialled, Some(socket)));
             });
         let served = serve().map(Rc::new);
         let upgraded = served.clone();

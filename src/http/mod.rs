@@ -18,7 +18,7 @@ mod link;
 pub(crate) mod listen;
 #[cfg(feature = "metrics")]
 mod metrics;
-
+pub(crate) mod pages;
 pub(crate) mod reading;
 mod remote_events;
 mod request;
@@ -32,6 +32,7 @@ pub(crate) mod state;
 mod stated;
 pub(crate) mod streams;
 mod upgrading;
+pub(crate) mod vanishing;
 
 use actix_web::http::header::{HeaderName, HeaderValue};
 use chinwag_protocol::call::{CallError, ErrorKind};

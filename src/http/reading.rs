@@ -55,8 +55,8 @@ impl Refusal {
     pub(super) fn response(self, request: Head<'_>) -> HttpResponse {
         let form = self.form.unwrap_or(request.form());
         match self {
-            Refusal { error, challenge: Some(challenge), .. } => {
-                Unauthorized { error: Box::new(error), challenge: Some(challenge) }.response(form)
+            Refusal { status: StatusCode::UNAUTHORIZED, error, challenge, .. } => {
+                Unauthorized { challenge, ..Unauthorized::new(error) }.response(form)
             }
             Refusal { status, error, .. } => refuse(status, error, form),
         }
@@ -64,7 +64,7 @@ impl Refusal {
 }
 
 impl From<Unauthorized> for Refusal {
-    fn from(Unauthorized { error, challenge }: Unauthorized) -> Refusal {
+    fn from(Unauthorized { error, challenge, .. }: Unauthorized) -> Refusal {
         Refusal { error: *error, challenge, ..Refusal::new(StatusCode::UNAUTHORIZED, "") }
     }
 }
@@ -107,14 +107,15 @@ pub(super) fn call_of(
     context.rights = admitted.rights;
     context.peer = request.peer_addr();
     context.identity = request.proven();
-    if stated.length.number().is_some_and(|length: u64| length > state.limits.bytes as u64) {
-        return Err(too_large(state).into());
+    if let Some(length) = stated.length.number().filter(|length: &u64| *length > state.limits.bytes as u64) {
+        return Err(too_large(state, &length).into());
     }
     Ok(call.within(context))
 }
 
-fn too_large(state: &ServerState) -> Refusal {
-    Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("a body has at most {} bytes", state.limits.bytes))
+fn too_large(state: &ServerState, length: &dyn std::fmt::Display) -> Refusal {
+    let message = format!("a body has at most {} bytes (--max-message), and this one has {length}", state.limits.bytes);
+    Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, message)
 }
 
 /// Reads the arguments of a call.
@@ -154,8 +155,8 @@ fn take<'a>(
 ) -> Result<Taken<'a>, Box<Refusal>> {
     let bad = |message: String| Refusal::new(StatusCode::BAD_REQUEST, message);
     let (body, charge) = match arrived {
-        None => return Err(bad("the body did not arrive in time".to_owned()).into()),
-        Some(Err(Unread::TooLarge)) => return Err(too_large(state).into()),
+        None => return Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time").into()),
+        Some(Err(Unread::TooLarge)) => return Err(too_large(state, &"more").into()),
         Some(Err(Unread::Busy)) => return Err(no_room(None).into()),
         Some(Err(Unread::BrokeOff(why))) => return Err(bad(format!("the body broke off: {why}")).into()),
         Some(Ok(body)) => body,

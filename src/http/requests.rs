@@ -179,8 +179,9 @@ impl Requests {
             }
             error
         })?;
-        // if there was no call, an object is not a group's errors by member but one error in plain form
-        if !response.status().is_success() && !error.is_nullish() {
+        // Such an object is not a group's errors by member but one error in plain form.
+        let is_plain_error = body.starts_with(b"[") && error.get("message").and_then(Value::as_str).is_some();
+        if is_plain_error || !response.status().is_success() && !error.is_nullish() {
             return Err(CallError::from_value(error));
         }
         reply_from_pair(error, value)

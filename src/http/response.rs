@@ -3,12 +3,15 @@
 use actix_web::{
     HttpResponse,
     body::BoxBody,
-    http::{ConnectionType, StatusCode, header},
+    http::{
+        ConnectionType, StatusCode,
+        header::{self, HeaderName, HeaderValue},
+    },
 };
 use chinwag_actors::{crossing::Crossing, request::Response};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, reply_to_pair},
-    value::Value,
+    value::{Value, memory_bytes},
     wire::{self, Form, Limits},
 };
 
@@ -18,6 +21,12 @@ use super::{JSON, THIS_VERSION, VERSION};
 /// large for as long as the connection is kept: after a burst of answers of 8 MB, each idle connection would hold as much. A
 /// new connection costs less than a body of this size.
 pub(super) const LARGE: usize = 64 << 10;
+
+/// The header of each response with the status 503.
+pub(super) const RETRY_SOON: (HeaderName, &str) = (header::RETRY_AFTER, "1");
+
+/// The protocol that a response with the status 426 asks for.
+const UPGRADE: &str = "chinwag/2";
 
 /// Performs a call, and logs how it ended.
 pub(super) fn perform(node: &Crossing, call: Call) -> Response {
@@ -48,7 +57,15 @@ pub(super) fn refuse(status: StatusCode, error: CallError, form: Form) -> HttpRe
     let ends = error.kind == ErrorKind::Stopping;
     // these errors quote little, and their lengths are bounded
     let mut response = respond(status, Err(error), form, false, &Limits::default());
-    if ends {
+    let required = match status {
+        StatusCode::SERVICE_UNAVAILABLE => Some(RETRY_SOON),
+        StatusCode::UPGRADE_REQUIRED => Some((header::UPGRADE, UPGRADE)),
+        _ => None,
+    };
+    if let Some((name, value)) = required {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    if ends || status == StatusCode::REQUEST_TIMEOUT {
         response.head_mut().set_connection_type(ConnectionType::Close);
     }
     response
@@ -58,7 +75,8 @@ pub(super) fn refuse(status: StatusCode, error: CallError, form: Form) -> HttpRe
 pub(super) fn encode(reply: Reply, form: Form, limits: &Limits) -> Vec<u8> {
     let (error, value): (Value, Value) = reply_to_pair(reply);
     wire::encode_pair(&error, &value, form, limits).unwrap_or_else(|why| {
-        let error = CallError::unwritten_answer(&why);
+        let mut error = CallError::unwritten_answer(&why);
+        error.message += &format!("; it takes {} bytes of memory", memory_bytes(&[value]));
         log::debug!(target: "chinwag::http", cause:% = error; "{error}");
         // this error is short, so it fits
         wire::encode_pair(&error.into(), &Value::Null, form, &Limits::default()).unwrap_or_default()

@@ -44,7 +44,7 @@ use actix_web::{
 use chinwag_actors::{crossing::Crossing, handle::NodeHandle, request::Response};
 use chinwag_protocol::{
     auth::BodyHasher,
-    call::{Call, CallError, ErrorKind, Performed as Ran, Reply},
+    call::{Call, CallError, ErrorKind, Performed as Ran, Reply, Rights},
     identity::NodeAddr,
     wire::Form,
 };
@@ -55,10 +55,11 @@ use super::{
     check_version,
     gate::{Admitted, Unauthorized},
     health,
-    hosts::from_browser,
+    hosts::{from_browser, is_of_another_site},
     identity::check_sender,
     kept::{Connection, keeper},
     link::{CALLS, Link},
+    pages,
     reading::{self, Asked, call_of, read},
     request::Head,
     response::{perform, refuse, respond},
@@ -101,11 +102,13 @@ pub(crate) fn service(
 pub(super) async fn serve(request: Request, served: Rc<Served>) -> Result<Sent, Infallible> {
     let mut request = Cleared(request);
     let body = request.0.take_payload();
+    let origin = served.state.hosts.origins.of(Head::from(&request.0));
     if !Head::from(&request.0).is_call("") {
-        let response = Box::pin(answer_other(Head::from(&request.0), body, None, &served)).await;
+        let mut response = Box::pin(answer_other(Head::from(&request.0), body, None, &served)).await;
+        pages::share(origin, response.headers_mut());
         return Ok(response.into());
     }
-    let response = match answer_call(Head::from(&request.0), body, "", &served).await {
+    let mut response = match answer_call(Head::from(&request.0), body, "", &served).await {
         Answer::Now(response) => response,
         Answer::Refusal(response) => response.await,
         Answer::Later(reply, performed) => {
@@ -114,6 +117,7 @@ pub(super) async fn serve(request: Request, served: Rc<Served>) -> Result<Sent, 
             performed.respond(reply.await, Head::from(&request.0), &served)
         }
     };
+    pages::share(origin, response.headers_mut());
     Ok(response.into())
 }
 
@@ -205,7 +209,10 @@ fn enter(request: Head<'_>, prefix: &str, node: &NodeHandle, state: &ServerState
         return Err(NoCall::Refused(Box::new(refusal)));
     }
     let admitted = state.gate.check(request, &stated, prefix);
-    let admitted = admitted.map_err(|refused| NoCall::Unauthorized(Box::new(refused)))?;
+    let mut admitted = admitted.map_err(|refused| NoCall::Unauthorized(Box::new(refused)))?;
+    if state.hosts.origins.of(request).is_some() {
+        admitted.rights = admitted.rights.and(Rights::CALL);
+    }
     let call = call_of(request, &stated, prefix, &admitted, node, state);
     let call = call.map_err(|refusal| NoCall::Refused(Box::new(refusal.response(request))))?;
     Ok((admitted, call))
@@ -287,8 +294,23 @@ pub(super) async fn answer_other(
         return response;
     }
     let (prefix, stated) = (prefix.unwrap_or_default(), Stated::of(request.headers()));
-    if let Some(refusal) = refuse_at_once(request, &stated, node, state) {
-        return refusal;
+    let path = request.path().strip_prefix(prefix).filter(|_| request.is_read());
+    let (source, is_of_page) = (path.and_then(Source::of), state.hosts.origins.of(request).is_some());
+    if let Some(response) = is_of_page.then(|| pages::preflight(request)).flatten() {
+        return response;
+    }
+    match refuse_at_once(request, &stated, node, state) {
+        Some(refusal) if source.is_some() && refusal.status() == StatusCode::SERVICE_UNAVAILABLE => {
+            return streams::refuse(request, CallError::stopping("the node is stopping"));
+        }
+        Some(refusal) => return refusal,
+        // a page that the node has served itself can have an admitted origin, too
+        None if is_of_page && source.is_none() && is_of_another_site(&stated, stated.host.lossy().as_deref()) => {
+            let error =
+                CallError::new(ErrorKind::BadCall, "a page of another site may only make calls and read streams");
+            return refuse(StatusCode::FORBIDDEN, error, Form::Plain);
+        }
+        None => {}
     }
     #[cfg(feature = "metrics")]
     if let Some(response) = super::metrics::answer(request, prefix, node, &state.gate).await {
@@ -301,8 +323,7 @@ pub(super) async fn answer_other(
     {
         return response;
     }
-    let path = request.path().strip_prefix(prefix).filter(|_| request.method() == Method::GET);
-    if path == Some(CALLS) {
+    if path == Some(CALLS) && request.method() == Method::GET {
         return match open_link(request, &stated, prefix, served, asking) {
             Ok((link, head)) => link.respond(head, body),
             Err(NoCall::Refused(response)) => *response,
@@ -313,21 +334,13 @@ pub(super) async fn answer_other(
         Ok(admitted) => admitted,
         Err(refused) => return refuse_unauthorized(refused, body, state).await,
     };
-    let Some(source) = path.and_then(Source::of) else { return not_allowed(request, prefix) };
-    if node.is_stopping() {
-        let error = CallError::stopping("the node is stopping");
-        return refuse(StatusCode::SERVICE_UNAVAILABLE, error, Form::Plain);
-    }
+    let Some(source) = source else { return not_allowed(request, prefix) };
     if let Err(refused) = state.gate.admit(&admitted, BodyHasher::default().finish()) {
         return refused.response(Form::Plain);
     }
     // nothing follows the stream
     asking.iter().for_each(Asking::complete);
-    streams::respond(
-        streams::open(source, request, admitted.rights, node, &state.resumable).await,
-        state.heartbeat,
-        asking,
-    )
+    streams::answer(source, request, &admitted, (node, state), asking).await
 }
 
 fn open_link(
@@ -344,7 +357,10 @@ fn open_link(
 /// Returns the link that a request to the node's own server opens. If it opens none, [`serve`] answers it.
 pub(super) fn link_of(request: Head<'_>, served: &Served) -> Option<(Link, actix_http::Response<()>)> {
     let (stated, is_link) = (Stated::of(request.headers()), request.method() == Method::GET && request.path() == CALLS);
-    if !is_link || refuse_at_once(request, &stated, &served.node, &served.state).is_some() {
+    if !is_link
+        || served.state.hosts.origins.of(request).is_some()
+        || refuse_at_once(request, &stated, &served.node, &served.state).is_some()
+    {
         return None;
     }
     open_link(request, &stated, "", served, request.connection().and_then(Connection::begin)).ok()
@@ -356,7 +372,8 @@ fn not_allowed(request: Head<'_>, prefix: &str) -> HttpResponse {
         // without a dashboard, or in an application's server, nothing is there
         "" | "/" | "/healthz" | "/readyz" | "/metrics" if request.is_read() => "",
         "" | "/" | "/healthz" | "/readyz" | "/metrics" => "GET, HEAD",
-        path if path == CALLS || Source::of(path).is_some() => "GET, POST, PUT",
+        CALLS => "GET, POST, PUT",
+        path if Source::of(path).is_some() => "GET, HEAD, POST, PUT",
         _ => "POST, PUT",
     };
     let message = format!(

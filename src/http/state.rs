@@ -48,6 +48,10 @@ pub(crate) struct ServerState {
     pub peers: Arc<SlowClients>,
     /// The number of connections, and how many there may be. A node in an application's server does not count them.
     pub connections: (Arc<AtomicUsize>, usize),
+    /// The same for those that read server-sent events.
+    pub streams: (AtomicUsize, usize),
+    /// Whether they can make publishers wait.
+    pub streams_slow_publishers: bool,
     /// Set when the node no longer answers even gossip and membership. It refuses all other calls earlier, from
     /// [`NodeHandle::is_stopping`] on.
     pub closed: AtomicBool,
@@ -66,6 +70,7 @@ pub(crate) struct ServerState {
 impl ServerState {
     /// The state of a node that has answered no requests.
     pub(crate) fn new(hosts: Hosts, gate: Gate, limits: Limits, sid: Sid, settings: &Settings) -> ServerState {
+        let (files, three_quarters) = (crate::files::most_open().unwrap_or(usize::MAX), |all: usize| all - all / 4);
         ServerState {
             hosts,
             gate,
@@ -76,6 +81,8 @@ impl ServerState {
             under_way: AtomicUsize::new(0),
             longest: settings.longest_deadline.min(MAX_DEADLINE),
             connections: (Arc::default(), settings.connections),
+            streams: (AtomicUsize::new(0), three_quarters(settings.connections.min(three_quarters(files)))),
+            streams_slow_publishers: settings.streams_slow_publishers,
             closed: AtomicBool::new(false),
             drained: watch::Sender::new(false),
             heartbeat: settings.membership.heartbeat,
@@ -110,6 +117,7 @@ impl ServerState {
             unauthorized,
             sessions,
             ("http.connections", fill(connections.load(Ordering::Relaxed), *most)),
+            ("http.streams", fill(self.streams.0.load(Ordering::Relaxed), self.streams.1)),
             ("http.slowBytes", fill(slow, most_slow)),
             ("http.peerBytes", fill(peers, most_peers)),
         ]

@@ -17,10 +17,7 @@ use tokio_rustls::{
     server::TlsStream,
 };
 
-use super::{
-    certificate::Peer,
-    current::{Tls, reason},
-};
+use super::current::{Credentials, Tls, reason};
 use crate::http::identity::Identity;
 
 /// A connection from a client that has presented a certificate.
@@ -87,8 +84,7 @@ impl Drop for Place<'_> {
 impl Tls {
     /// Returns the program at the other end of a connection.
     pub(crate) fn identity(&self, stream: &Accepted) -> Option<Identity> {
-        let certificate = stream.get_ref().1.peer_certificates()?.first()?;
-        Some(Rc::new(Peer::new(certificate.clone(), self.uri().cloned())))
+        self.peer(stream.get_ref().1.peer_certificates()?, &self.credentials(), Credentials::check_client)
     }
 
     /// Returns the socket of a connection to an application's server, if that has TLS.

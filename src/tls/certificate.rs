@@ -1,20 +1,8 @@
 //! Which nodes a certificate is for, and which rights it gives.
 
-use std::{
-    cell::RefCell,
-    hash::{DefaultHasher, Hash as _, Hasher as _},
-    sync::Arc,
-};
-
-use chinwag_protocol::{
-    call::{Client, Rights},
-    host,
-    identity::NodeAddr,
-};
+use chinwag_protocol::{call::Rights, host};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use webpki::EndEntityCert;
-
-use crate::http::identity::SpeaksAs;
 
 /// The most names of a certificate that an error shows.
 const SHOWN: usize = 8;
@@ -52,7 +40,7 @@ pub(super) fn check(certificate: &CertificateDer<'_>, host: &str, port: u16, uri
 }
 
 /// Returns the rights that a certificate gives: those of a node, unless the path of one of its URIs names another role.
-fn rights(certificate: &EndEntityCert<'_>) -> Rights {
+pub(super) fn rights(certificate: &EndEntityCert<'_>) -> Rights {
     // the path follows `scheme:`, an empty part, and the authority
     let segments = certificate.valid_uri_names().flat_map(|uri| uri.split('/').skip(3));
     segments.fold(Rights::ALL, |rights, segment| match segment {
@@ -89,44 +77,4 @@ fn names(certificate: &EndEntityCert<'_>) -> String {
         names[SHOWN] = "others".to_owned();
     }
     if names.is_empty() { "no host".to_owned() } else { names.join(", ") }
-}
-
-/// The program at the other end of a connection, as its certificate identifies it.
-#[derive(Debug)]
-pub(super) struct Peer {
-    certificate: CertificateDer<'static>,
-    client: Client,
-    rights: Rights,
-    uri: Option<Arc<str>>,
-    /// The node as which the peer spoke last. Most peers are one node, which need not be compared with the certificate again.
-    spoke_as: RefCell<Option<(String, u16)>>,
-}
-
-impl Peer {
-    pub(super) fn new(certificate: CertificateDer<'static>, uri: Option<Arc<str>>) -> Peer {
-        let mut hasher = DefaultHasher::new();
-        certificate.hash(&mut hasher);
-        let rights = EndEntityCert::try_from(&certificate).map_or(Rights::READ, |read| rights(&read));
-        Peer { client: Client::identified(hasher.finish()), rights, certificate, uri, spoke_as: RefCell::default() }
-    }
-}
-
-impl SpeaksAs for Peer {
-    fn check_speaks_as(&self, node: &NodeAddr) -> Result<(), String> {
-        let mut spoke_as = self.spoke_as.borrow_mut();
-        if spoke_as.as_ref().is_some_and(|(host, port)| host == node.ip() && *port == node.port()) {
-            return Ok(());
-        }
-        check(&self.certificate, node.ip(), node.port(), self.uri.as_deref())?;
-        *spoke_as = Some((node.ip().to_owned(), node.port()));
-        Ok(())
-    }
-
-    fn client(&self) -> Client {
-        self.client
-    }
-
-    fn rights(&self) -> Rights {
-        self.rights
-    }
 }

@@ -3,7 +3,6 @@
 use std::{
     io,
     pin::Pin,
-    rc::Rc,
     sync::Arc,
     task::{Context, Poll, Waker},
 };
@@ -20,8 +19,8 @@ use tokio_rustls::{
 };
 
 use super::{
-    certificate::{self, Peer},
-    current::{Tls, reason},
+    certificate,
+    current::{Credentials, Tls, reason},
     tickets::TicketsOf,
 };
 use crate::http::{
@@ -33,7 +32,7 @@ use crate::http::{
 #[derive(Debug)]
 pub(crate) struct ClientStream {
     stream: TlsStream<TcpStream>,
-    identity: Identity,
+    identity: Option<Identity>,
 }
 
 impl Tls {
@@ -65,7 +64,8 @@ impl Tls {
             None => Err(why),
         });
         checked.map_err(refused)?;
-        let identity = Rc::new(Peer::new(certificate.clone(), self.uri().cloned()));
+        let identity =
+            self.peer(session.peer_certificates().unwrap_or_default(), &credentials, Credentials::check_server);
         Ok(ClientStream { stream, identity })
     }
 
@@ -150,6 +150,6 @@ impl Wire for ClientStream {
     }
 
     fn identity(&self) -> Option<Identity> {
-        Some(self.identity.clone())
+        self.identity.clone()
     }
 }

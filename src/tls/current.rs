@@ -254,12 +254,19 @@ impl Credentials {
             rustls::Error::InconsistentKeys(_) => {
                 TlsError::OtherKey { key: files.key.clone(), certificate: files.certificate.clone() }
             }
-            why => unusable(&files.key, &why),
+            rustls::Error::InvalidCertificate(_) => unusable(&files.certificate, &why),
+            why => TlsError::Unusable(
+                files.key.clone(),
+                format!("{why}; a key is RSA with 2,048 bits or more, P-256, P-384 or Ed25519"),
+            ),
         })?;
         if let [certificate, intermediates @ ..] = &*chain {
             // nobody would accept it
             let checked = clients.verify_client_cert(certificate, intermediates, UnixTime::now());
-            checked.map_err(|why| unusable(&files.certificate, &why))?;
+            let authorities = format!("--tls-ca ({})", files.authorities.display());
+            checked.map_err(|why| {
+                TlsError::Unusable(files.certificate.clone(), reason(&why).replace("--tls-ca", &authorities))
+            })?;
         }
         let own = Arc::new(SingleCertAndKey::from(own));
 
@@ -316,6 +323,15 @@ pub(super) fn reason(why: &rustls::Error) -> String {
             Wrong::InvalidPurpose | Wrong::InvalidPurposeContext { .. } => {
                 "the certificate's extended key usage does not allow this: a node needs serverAuth and clientAuth, and a tool clientAuth"
             }
+            Wrong::Other(other) => match other.0.downcast_ref::<webpki::Error>() {
+                Some(webpki::Error::CaUsedAsEndEntity) => {
+                    "the certificate is that of an authority (CA:TRUE); let the authority sign another one with basicConstraints=CA:FALSE"
+                }
+                Some(webpki::Error::UnsupportedCertVersion) => {
+                    "the certificate has no extensions (X.509 version 1); sign it with a subjectAltName, as with `openssl x509 -extfile`"
+                }
+                _ => return why.to_string(),
+            },
             _ => return why.to_string(),
         },
         Error::NoCertificatesPresented => "it presented no certificate",

@@ -75,11 +75,15 @@ impl TlsFiles {
         if let Some(pattern) = self.uri.as_ref().filter(|pattern| !is_pattern(pattern)) {
             return Err(TlsError::Uri(pattern.chars().take(80).collect()));
         }
-        let key = match PrivateKeyDer::from_pem_slice(&contents(&self.key)?) {
-            Ok(key) => key,
-            Err(pem::Error::NoItemsFound) => return Err(TlsError::NoKey(self.key.clone())),
-            Err(why) => return Err(malformed(&self.key, &why)),
-        };
+        let text = contents(&self.key)?;
+        let key = PrivateKeyDer::from_pem_slice(&text).map_err(|why| match (instead(&text), why) {
+            (Some(found), _) => TlsError::Unusable(
+                self.key.clone(),
+                format!("it contains no private key in PEM form that can be used, but {found}"),
+            ),
+            (None, pem::Error::NoItemsFound) => TlsError::NoKey(self.key.clone()),
+            (None, why) => malformed(&self.key, &why),
+        })?;
         Ok(Read3 { chain: certificates(&self.certificate)?, key, authorities: certificates(&self.authorities)? })
     }
 
@@ -114,11 +118,33 @@ fn contents(path: &Path) -> Result<Vec<u8>, TlsError> {
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let read: Result<Vec<_>, pem::Error> = CertificateDer::pem_slice_iter(&contents(path)?).collect();
+    let text = contents(path)?;
+    let read: Result<Vec<_>, pem::Error> = CertificateDer::pem_slice_iter(&text).collect();
     match read {
-        Ok(certificates) if certificates.is_empty() => Err(TlsError::NoCertificate(path.to_owned())),
+        Ok(certificates) if certificates.is_empty() => Err(match instead(&text) {
+            Some(found) => {
+                TlsError::Unusable(path.to_owned(), format!("it contains no certificate in PEM form, but {found}"))
+            }
+            None => TlsError::NoCertificate(path.to_owned()),
+        }),
         Ok(certificates) => Ok(certificates),
         Err(why) => Err(malformed(path, &why)),
+    }
+}
+
+/// Says what a file contains in place of what was expected, if the error for a missing key or certificate would not lead to the cause.
+fn instead(file: &[u8]) -> Option<&'static str> {
+    let has = |text: &str| memchr::memmem::find(file, text.as_bytes()).is_some();
+    if has("BEGIN ENCRYPTED PRIVATE KEY") || has("Proc-Type: 4,ENCRYPTED") {
+        Some("a key that is encrypted with a password; `openssl pkey -in FILE -out NEW` writes it without one")
+    } else if has("CERTIFICATE REQUEST-----") {
+        Some("a request for a certificate, which an authority has yet to sign")
+    } else if has("BEGIN OPENSSH PRIVATE KEY") {
+        Some("a key of OpenSSH; `openssl genpkey` makes one for TLS")
+    } else if let [0x30, 0x2e | 0x41 | 0x77 | 0x81..=0x83, ..] = file {
+        Some("DER or PKCS #12, which `openssl x509`, `openssl pkey` and `openssl pkcs12` convert")
+    } else {
+        None
     }
 }
 

@@ -4,8 +4,9 @@
 //! a node or a tool connects   both ends show a certificate that an authority of `--tls-ca` has signed; TLS 1.3, HTTP/1.1
 //! the client                  the certificate must be for the address that it has dialled
 //! the server                  a request of the protocols that says `from: HOST:PORT` needs a certificate for that node
-//! a file changes              new connections use it, open ones go on; a broken file is logged, and the previous one stays in use
-//! the certificate expires     the log, the load and the metrics say so beforehand
+//! a file changes              links give way to new ones that use it; a broken file is logged, and the previous one stays in use
+//! the certificate expires     the log, the load and the metrics say so beforehand; open connections carry nothing more, as when
+//!                             its authority is removed
 //! ```
 //!
 //! **What a certificate is for.** Without `--tls-uri`, it is for the hosts that it names, as IP addresses or as DNS names: for each
@@ -26,6 +27,7 @@ mod certificate;
 mod connect;
 mod current;
 mod files;
+mod peer;
 mod tickets;
 
 pub(crate) use self::{accept::Handshakes, current::Tls};

@@ -1,6 +1,10 @@
 //! What the pages of a dashboard may do.
 
-use chinwag_protocol::{auth::KeyId, call::Rights, identity::NodeAddr};
+use chinwag_protocol::{
+    auth::{Digest, KeyId},
+    call::Rights,
+    identity::NodeAddr,
+};
 
 use super::sessions::{Session, Sessions};
 use crate::http::request::Head;
@@ -63,6 +67,11 @@ impl Dashboard {
     /// The session of the browser that sends a request.
     pub(crate) fn session(&self, request: Head<'_>) -> Option<Session> {
         self.sessions.find(request)
+    }
+
+    /// Whether the session whose token has this hash goes on.
+    pub(crate) fn is_open(&self, hash: &Digest) -> bool {
+        self.sessions.get(hash).is_some()
     }
 
     /// Ends the session of the browser that sends a request.

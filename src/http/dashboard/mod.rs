@@ -108,7 +108,7 @@ pub(super) async fn answer(
             let call = path.strip_prefix("/dashboard/on/")?.to_owned();
             let Some(rights) = rights(request, prefix, gate, dashboard) else {
                 let error = CallError::new(ErrorKind::Unauthorized, "the browser has not signed in");
-                return Some(refuse(StatusCode::UNAUTHORIZED, error, Form::Plain));
+                return Some(Unauthorized::new(error).response(Form::Plain));
             };
             let mut context = CallContext::new(DEFAULT_DEADLINE);
             (context.outside, context.peer, context.rights) = (true, request.peer_addr(), rights);

@@ -26,6 +26,8 @@ const MOST: usize = 256;
 pub(crate) struct Session {
     pub rights: Rights,
     pub key: KeyId,
+    /// The hash of its token.
+    pub hash: Digest,
     until: Instant,
 }
 
@@ -53,14 +55,20 @@ impl Sessions {
         {
             open.remove(&oldest);
         }
-        open.insert(BodyHasher::hash(token.as_bytes()), Session { rights, key, until: now + LASTS });
+        let hash = BodyHasher::hash(token.as_bytes());
+        open.insert(hash, Session { rights, key, hash, until: now + LASTS });
         format!("{}={token}", self.cookie)
     }
 
     /// The session of the browser that sends a request.
     pub(super) fn find(&self, request: Head<'_>) -> Option<Session> {
+        self.get(&self.hash(request)?)
+    }
+
+    /// The session whose token has this hash, unless it has ended.
+    pub(super) fn get(&self, hash: &Digest) -> Option<Session> {
         let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        open.get(&self.hash(request)?).filter(|session| session.until > Instant::now()).copied()
+        open.get(hash).filter(|session| session.until > Instant::now()).copied()
     }
 
     /// Ends the session of the browser that sends a request.

@@ -91,6 +91,10 @@ impl Network for Requests {
         })
     }
 
+    fn is_outdated(&self, identity: &Option<Identity>) -> bool {
+        identity.as_ref().is_some_and(|identity| identity.is_outdated())
+    }
+
     fn send_plain(&self, to: &NodeAddr, typed: Typed, replier: Replier) {
         let (requests, to) = (self.clone(), to.clone());
         typed.send_as_value(replier, |call| {

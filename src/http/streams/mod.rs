@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! GET /local/membership/events                                      what happens to members and groups
-//! GET /GID/topics/subscribe?topic=NAME[&presence][&track=KEY[&state=JSON]]   messages and gaps; joins and leaves
+//! GET /GID/topics/subscribe?topic=NAME[&whenSlow=gap][&presence][&track=KEY[&state=JSON]]   messages and gaps; joins and leaves
 //! GET /GID/maps/watch?map=NAME                                      the entries, and then each change
 //!
 //! event: message
@@ -15,41 +15,36 @@
 //! Once the head of the response has arrived, the client misses nothing. A stream ends when its node stops or leaves. The entries of a map and of
 //! presence begin with the event `reset` on every connection. `resuming.rs` says how the messages of a topic go on.
 
+mod parameters;
+mod response;
 mod resuming;
 mod text;
 
-use std::{convert::Infallible, task::Poll, time::Duration};
+use std::{sync::Arc, task::Poll};
 
-use actix_web::{
-    HttpResponse,
-    http::{StatusCode, header},
-    web::{Bytes, Query},
-};
+use actix_web::{HttpResponse, http::Method, web::Bytes};
 use chinwag_actors::handle::{Group, NodeHandle};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Rights},
     identity::Gid,
+    topics::WhenSlow,
     value::{Object, Value},
-    wire::{self, Form, Limits},
+    wire::{self, Limits},
 };
 use futures_util::{
     StreamExt as _,
     stream::{self, LocalBoxStream},
 };
 use percent_encoding::percent_decode_str;
-use serde::{Deserialize, de::DeserializeOwned};
-use tokio::time::timeout;
 
-use self::text::text;
-use super::{accepted::Asking, request::Head, response::refuse};
+use self::{parameters::Parameters, response::Reader, text::text};
+use super::{accepted::Asking, gate::Admitted, request::Head, state::ServerState};
 
+pub(super) use self::response::refuse;
 pub(crate) use self::resuming::Resumable;
 
 /// The path of the events of membership.
 pub(crate) const EVENTS: &str = "/local/membership/events";
-
-/// The most events that leave in one write.
-const AT_ONCE: usize = 64;
 
 /// The events of a stream, each as its text.
 type Events = LocalBoxStream<'static, Bytes>;
@@ -74,32 +69,33 @@ impl Source<'_> {
     }
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct TopicQuery {
-    topic: String,
-    /// Any value but `false` and `0` asks for the joins and leaves.
-    presence: Option<String>,
-    /// The key and the state of an entry that lasts as long as the connection.
-    track: Option<String>,
-    state: Option<String>,
-    /// Stands for the header `Last-Event-ID`.
-    after: Option<String>,
+/// Answers the request for a stream. `asking` is held until the stream ends.
+pub(super) async fn answer(
+    source: Source<'_>,
+    request: Head<'_>,
+    admitted: &Admitted,
+    (node, state): (&NodeHandle, &Arc<ServerState>),
+    asking: Option<Asking>,
+) -> HttpResponse {
+    let opening = async {
+        if node.is_stopping() {
+            return Err(CallError::stopping("the node is stopping"));
+        }
+        let reader = Reader::admit(state, state.gate.credentials(request, admitted), asking)?;
+        Ok((open(source, request, admitted.rights, node, state).await?, reader))
+    };
+    match opening.await {
+        Ok((events, reader)) => reader.respond(request, events),
+        Err(why) => refuse(request, why),
+    }
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct MapQuery {
-    map: String,
-}
-
-/// Opens a stream.
-pub(super) async fn open(
+async fn open(
     source: Source<'_>,
     request: Head<'_>,
     rights: Rights,
     node: &NodeHandle,
-    resumable: &Resumable,
+    state: &ServerState,
 ) -> Result<Events, CallError> {
     let (gid, service, method) = match source {
         Source::Topic(gid) => (gid, "topics", "subscribe"),
@@ -117,11 +113,19 @@ pub(super) async fn open(
     call.check_rights()?;
     let group = node.group(call.gid.as_str());
     // an unknown group must leave nothing behind
-    group.members().await?;
-    if let Source::Topic(_) = source {
-        return Ok(until_left(node, open_topic(&group, request, resumable).await?));
+    match group.members().await {
+        Err(why) if !node.health().await.is_ready() => {
+            return Err(CallError::new(ErrorKind::Busy, format!("{why}, but the node is not ready")));
+        }
+        members => members?,
+    };
+    if request.method() == Method::HEAD {
+        return Ok(stream::empty().boxed_local());
     }
-    let map = group.map::<String, Value>(query::<MapQuery>(request)?.map);
+    if let Source::Topic(_) = source {
+        return Ok(until_left(node, open_topic(&group, request, state).await?));
+    }
+    let map = group.map::<String, Value>(Parameters::of(request, &["map"])?.required("map")?);
     map.caught_up().await?;
     Ok(until_left(node, reset().chain(map.watch().map(|change| text(change.to_value(), None))).boxed_local()))
 }
@@ -138,19 +142,33 @@ fn until_left(node: &NodeHandle, mut events: Events) -> Events {
     .boxed_local()
 }
 
-async fn open_topic(group: &Group, request: Head<'_>, resumable: &Resumable) -> Result<Events, CallError> {
-    let TopicQuery { topic: name, presence, track, state, after } = query(request)?;
-    let not_json = |why| CallError::new(ErrorKind::BadArgument, format!("the parameter state is no JSON: {why}"));
-    let state = state
-        .map_or(Ok(Value::Null), |state| wire::decode_plain(state.as_bytes(), &Limits::default()).map_err(not_json))?;
-    let (topic, last) =
-        (group.topic::<Value>(name.as_str()), request.headers().get("last-event-id").and_then(|id| id.to_str().ok()));
-    let shows_presence = !matches!(presence.as_deref(), None | Some("false" | "0"));
+async fn open_topic(group: &Group, request: Head<'_>, server: &ServerState) -> Result<Events, CallError> {
+    let given = Parameters::of(request, &["topic", "presence", "track", "state", "whenSlow", "lastEventId", "after"])?;
+    let bad = |why| CallError::new(ErrorKind::BadArgument, why);
+    let (name, state) = (given.required("topic")?, given.get("state").unwrap_or("null"));
+    let state = wire::decode_plain(state.as_bytes(), &Limits::default())
+        .map_err(|why| bad(format!("the parameter state is no JSON: {why}")))?;
+    let when_slow = match given.get("whenSlow") {
+        None | Some("wait") if server.streams_slow_publishers => WhenSlow::Wait,
+        None | Some("gap") => WhenSlow::Gap,
+        Some("wait") => {
+            let why = "this node lets no stream make publishers wait (--slow-streams gap); ask for whenSlow=gap";
+            return Err(CallError::new(ErrorKind::Forbidden, why));
+        }
+        Some(other) => return Err(bad(format!("the parameter whenSlow is gap or wait, not {other:?}"))),
+    };
+    let from = request.peer_addr().map(|peer| format!(" to {peer}")).unwrap_or_default();
+    let subscriber = format!("a stream{from}{}", given.get("track").map(|key| format!(" ({key})")).unwrap_or_default());
+    let topic = group.topic::<Value>(name).when_slow(when_slow).subscriber(&subscriber);
+    // a browser that connects again states its last id in the header, and repeats the parameters with which it began
+    let header = request.headers().get("last-event-id").and_then(|id| id.to_str().ok());
+    let last = [header, given.get("lastEventId"), given.get("after")].into_iter().flatten().find(|id| !id.is_empty());
+    let shows_presence = !matches!(given.get("presence"), None | Some("false" | "0"));
     if shows_presence {
         topic.caught_up().await?;
     }
-    let messages = resumable.follow(&topic, (group.gid()?.clone(), name), last.or(after.as_deref())).await?;
-    let tracked = if let Some(key) = track { Some(topic.track(key, state).await?) } else { None };
+    let messages = server.resumable.follow(&topic, (group.gid()?.clone(), name.to_owned()), last).await?;
+    let tracked = if let Some(key) = given.get("track") { Some(topic.track(key, state).await?) } else { None };
     let changes = match shows_presence {
         false => stream::empty().boxed_local(),
         true => reset().chain(topic.changes().map(|change| text(change.to_value(), None))).boxed_local(),
@@ -161,43 +179,6 @@ async fn open_topic(group: &Group, request: Head<'_>, resumable: &Resumable) -> 
     Ok(events.boxed_local())
 }
 
-fn query<T: DeserializeOwned>(request: Head<'_>) -> Result<T, CallError> {
-    let read = Query::<T>::from_query(request.uri().query().unwrap_or_default());
-    read.map(Query::into_inner)
-        .map_err(|why| CallError::new(ErrorKind::BadArgument, format!("the parameters of {}: {why}", request.path())))
-}
-
 fn reset() -> Events {
     stream::iter([text(Value::Object(Object::from_iter([("event", "reset")])), None)]).boxed_local()
-}
-
-/// Answers with the events, and with a comment after each `heartbeat` without one. `asking` is held until the stream ends.
-pub(super) fn respond(events: Result<Events, CallError>, heartbeat: Duration, asking: Option<Asking>) -> HttpResponse {
-    let events = match events {
-        Ok(events) => events.ready_chunks(AT_ONCE),
-        Err(error) => {
-            let status = match error.kind {
-                ErrorKind::Unsupported | ErrorKind::UnknownGroup => StatusCode::NOT_FOUND,
-                ErrorKind::BadArgument | ErrorKind::BadCall => StatusCode::BAD_REQUEST,
-                ErrorKind::Forbidden => StatusCode::FORBIDDEN,
-                _ => StatusCode::SERVICE_UNAVAILABLE,
-            };
-            return refuse(status, error, Form::Plain);
-        }
-    };
-    let comment = || Bytes::from_static(b":\n\n");
-    let parts = stream::unfold((events, asking), move |(mut events, asking)| async move {
-        let part = match timeout(heartbeat.max(Duration::from_millis(1)), events.next()).await {
-            Ok(events) => events?.concat().into(),
-            Err(_) => comment(),
-        };
-        Some((part, (events, asking)))
-    });
-    HttpResponse::Ok()
-        .content_type("text/event-stream")
-        .insert_header((header::CACHE_CONTROL, "no-store"))
-        // nginx would otherwise hold the events back
-        .insert_header(("x-accel-buffering", "no"))
-        // the comment makes the head leave at once
-        .streaming(stream::iter([comment()]).chain(parts).map(Ok::<_, Infallible>))
 }
