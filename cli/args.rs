@@ -35,6 +35,10 @@ pub(crate) struct NodeArgs {
     /// Also answer under this host name, such as that of a load balancer; may be repeated
     #[arg(long, value_name = "NAME", value_parser = host_names)]
     pub(crate) allow_host: Vec<List<String>>,
+    /// Let the pages of this origin make calls and read streams, such as https://app.example; may be repeated
+    #[arg(long, value_name = "ORIGIN", value_parser = values::words::<String>)]
+    #[allow(rustdoc::bare_urls, reason = "this is the text of --help")]
+    pub(crate) allow_origin: Vec<List<String>>,
     /// Also answer /healthz and /readyz on this port, without TLS, for watchers that have no certificate
     #[arg(long, value_name = "PORT")]
     pub(crate) health_port: Option<NonZeroU16>,
@@ -107,7 +111,7 @@ pub(crate) struct NodeArgs {
     /// Most nodes that it may spawn and that run at a time; each may spawn a sixteenth as many [default: 1024, which may spawn 4 each]
     #[arg(long, value_name = "N")]
     pub(crate) children: Option<usize>,
-    /// Memory that the node may use; below 3.3GiB, its default limits in bytes and on connections shrink to fit [default: that of the
+    /// Memory that the node may use; below 4.4GiB, its default limits in bytes and on connections shrink to fit [default: that of the
     /// container or the machine]
     #[arg(long, value_name = "BYTES", value_parser = memory, help_heading = "Limits")]
     pub(crate) memory: Option<usize>,

@@ -4,7 +4,7 @@
 //! member after another, so that answers can be printed as they arrive. Any other service of a group is called as it is.
 
 use chinwag::{
-    Answer, Call, CallError, ErrorKind, Gid, Remote, Value,
+    Answer, Call, CallError, ErrorKind, Gid, Limits, Remote, Value,
     protocol::{tree::Reduce, value::Object, wire},
 };
 use clap::Args;
@@ -14,8 +14,7 @@ use crate::{
     client::{Client, ConnectArgs, Failure, MAX_PRINTED, named, print, write},
     cluster::{self, Target},
     ending::fail,
-    escape,
-    listing::print_json,
+    escape, files,
     typed::{self, read_json},
     values,
     waiting::patiently,
@@ -175,10 +174,10 @@ pub(crate) async fn print_each(
             Ok(value) => {
                 for sid in target.sids {
                     match json {
-                        true => print_json(&Value::Object(Object::from_iter([
-                            ("sid", Value::from(sid)),
-                            ("value", value.clone()),
-                        ])))?,
+                        true => print_value(
+                            &Object::from_iter([("sid", Value::from(sid)), ("value", value.clone())]).into(),
+                            true,
+                        )?,
                         false => {
                             let key = escape::json(&serde_json::to_string(&sid).unwrap_or_default());
                             let before = if done == 0 { "{" } else { "," };
@@ -219,7 +218,23 @@ fn argument(number: usize, text: &str) -> Result<Value, String> {
             |why| format!("argument {number} begins like JSON and is {why}; to pass it as text, quote it as JSON");
         return read_json(text).map_err(refused);
     }
-    Ok(serde_json::from_str(text).map_or_else(|_| Value::from(text), Value::from_json))
+    Ok(json_or_text(text))
+}
+
+/// Returns the value of JSON, and any other text as it is.
+pub(crate) fn json_or_text(text: &str) -> Value {
+    wire::decode_plain(text.as_bytes(), &Limits::default()).unwrap_or_else(|_| text.into())
+}
+
+/// Reads a value or a message as an argument, or from standard input for `-`.
+pub(crate) fn data(text: &str) -> Result<Value, Failure> {
+    let input = (text == "-").then(files::standard_input).transpose();
+    let input = input.map_err(|why| format!("cannot read standard input: {why}"))?;
+    let line = input.as_deref().map(|input| input.strip_suffix('\n').map_or(input, |line| line.trim_end_matches('\r')));
+    if input.as_deref() == Some("") {
+        return Err(Failure::Misuse("standard input is empty; write '\"-\"' for the text -".to_owned()));
+    }
+    argument(1, line.unwrap_or(text)).map_err(Failure::Misuse)
 }
 
 /// Adds the tags that members must have to the arguments of a call.
@@ -268,18 +283,21 @@ fn filtered(
     Ok(arguments)
 }
 
-fn pretty(value: &Value) -> Result<String, Failure> {
-    wire::encode_pretty_within(value, MAX_PRINTED)
+/// Returns a value as JSON that is safe for a terminal, in one line or with indentation.
+pub(crate) fn written(value: &Value, is_one_line: bool) -> Result<String, Failure> {
+    let encode = if is_one_line { wire::encode_plain_within } else { wire::encode_pretty_within };
+    encode(value, MAX_PRINTED)
         .map(|json| escape::json(&json))
         .map_err(|why| Failure::Refused(format!("the answer cannot be written as JSON: {why}")))
 }
 
+fn pretty(value: &Value) -> Result<String, Failure> {
+    written(value, false)
+}
+
 /// Prints a value as JSON.
 pub(crate) fn print_value(value: &Value, json: bool) -> Result<(), Failure> {
-    match json {
-        true => print_json(value),
-        false => print(&pretty(value)?),
-    }
+    print(&written(value, json)?)
 }
 
 #[cfg(test)]

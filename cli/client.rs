@@ -14,7 +14,7 @@ use std::{
 };
 
 use chinwag::{
-    Answer, Call, CallError, ErrorKind, Gid, HttpTransport, NodeAddr, Remote, RemoteEvents, Value,
+    Answer, Call, CallError, ErrorKind, Gid, HttpTransport, Limits, NodeAddr, Remote, RemoteEvents, Value,
     actors::transport::Transport,
     protocol::{
         auth::Keyring,
@@ -207,7 +207,13 @@ impl Client {
     pub(crate) async fn try_call(&self, call: Call, time_left: Duration) -> Result<Answer, CallError> {
         let mut context = CallContext::new(time_left);
         context.rights = self.rights;
-        self.transport.call(&self.node, call.within(context)).await
+        let call = call.within(context);
+        let is_data = ["maps", "counters", "topics"].contains(&call.service.as_str()) && !call.gid.is_local();
+        // plain JSON holds whatever a client of HTTP can send and read
+        match is_data || wire::encode_arguments(&call.arguments, &Limits::default()).is_err() {
+            true => self.transport.call_plain(&self.node, &call).await,
+            false => self.transport.call(&self.node, call).await,
+        }
     }
 
     /// The address that the node tells others.
@@ -232,11 +238,8 @@ impl Client {
         gid: &Gid,
         path: &str,
         parameters: &[(&str, &str)],
-    ) -> Result<RemoteEvents, Failure> {
-        match self.transport.stream(&self.node, &format!("/{gid}/{path}"), parameters, self.timeout).await {
-            Ok(events) => Ok(events),
-            Err(why) => Err(self.failure(&why).await),
-        }
+    ) -> Result<RemoteEvents, CallError> {
+        self.transport.stream(&self.node, &format!("/{gid}/{path}"), parameters, self.timeout).await
     }
 
     /// Tells a node that was not reached from one that reports that another was not. Both errors have the same kind, so the node is

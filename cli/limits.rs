@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chinwag::Config;
+use chinwag::{Config, WhenSlow};
 use clap::{Args, builder::RangedU64ValueParser};
 
 use crate::values;
@@ -34,7 +34,7 @@ pub(crate) struct LimitArgs {
     /// Most connections of clients [default: 8192]
     #[arg(long, value_name = "N", value_parser = count(), help_heading = HEADING)]
     max_connections: Option<usize>,
-    /// Longest time that a client can allow a call, up to 10m; a longer one is shortened [default: 1m]
+    /// Longest time that a client can allow a call, up to 10m; a longer one is shortened [default: 10m]
     #[arg(long, value_name = "TIME", value_parser = values::TIME, help_heading = HEADING)]
     longest_deadline: Option<Duration>,
     /// Longest message that the node reads or writes; give all nodes the same [default: 8MiB]
@@ -52,6 +52,12 @@ pub(crate) struct LimitArgs {
     /// How long the node's rumors wait for a member that makes no progress [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = values::TIME, help_heading = HEADING)]
     stall_time: Option<Duration>,
+    /// What a slow reader of a topic's server-sent events gets: publishers that wait unless it asks for gaps, or always gaps [default: wait]
+    #[arg(long, value_name = "wait|gap", value_parser = values::when_slow, help_heading = HEADING)]
+    slow_streams: Option<WhenSlow>,
+    /// Most memory of the maps and counters of all groups; an eighth of --memory and at least 64MiB, if that is known [default: 4GiB]
+    #[arg(long, value_name = "BYTES", value_parser = bytes, help_heading = HEADING)]
+    max_values: Option<usize>,
     /// Most memory of one service that callers put on the node [default: 8MiB]
     #[arg(long, value_name = "BYTES", value_parser = bytes, help_heading = HEADING)]
     max_service: Option<usize>,
@@ -109,6 +115,8 @@ impl LimitArgs {
         set(&mut settings.retained_bytes, self.retained_bytes);
         set(&mut settings.retained_age, self.retained_age);
         set(&mut settings.stall_time, self.stall_time);
+        set(&mut settings.streams_slow_publishers, self.slow_streams.map(|slow| slow == WhenSlow::Wait));
+        set(&mut settings.bytes_of_values, self.max_values);
         set(&mut settings.bytes_of_a_service, self.max_service);
         set(&mut settings.bytes_of_services, self.max_services);
         set(&mut settings.scripts.memory, self.script_memory);
@@ -152,13 +160,14 @@ mod tests {
             let other = match option.get_value_names().unwrap()[0].as_str() {
                 "N" => "77",
                 "TIME" => "7s",
+                "wait|gap" => "gap",
                 _ if name == "script-stack" => "77KiB",
                 _ => "77MiB",
             };
             assert_ne!(told(&configured(&[format!("--{name}={other}")])), told(&before), "--{name}");
             options += 1;
         }
-        assert_eq!(options, 16 + 27);
+        assert_eq!(options, 18 + 27);
     }
 
     #[test]

@@ -129,6 +129,9 @@ fn main() -> ExitCode {
     if let Some(code) = first::reap() {
         return code;
     }
+    if let Some(code) = outside::guardian::serve() {
+        return code;
+    }
     resolving::without_libraries();
     let given = match Given::gather(std::env::args_os().collect(), std::env::vars_os(), Cli::command) {
         Ok(given) => given,

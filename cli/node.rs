@@ -66,7 +66,10 @@ pub(super) async fn run(
     if let Err(why) = read_config(&mut args, end_with_stdin) {
         return fail(&why).into();
     }
-    let offers = outside::offers(&args.offer);
+    let offers = match outside::offers(&args.offer) {
+        Ok(offers) => offers,
+        Err(why) => return fail(&why).into(),
+    };
     let mut config = match configuration(args) {
         Ok(config) => config,
         Err(why) => return fail(&typed::explained(&why)).into(),
@@ -210,7 +213,7 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     config.port = args.port.or(config.port);
     config.advertise = args.advertise.or(config.advertise);
     (config.allowed_hosts, config.health_port) = (args.allow_host.concat(), args.health_port.map(u16::from));
-    config.store = args.store;
+    (config.allowed_origins, config.store) = (args.allow_origin.concat(), args.store);
     args.access.secret.apply(&mut config.secrets);
     (config.secrets.tools, config.secrets.readers) = (args.tool_secret_file, args.reader_secret_file);
     config.admit = args.admit.concat();

@@ -7,7 +7,7 @@ use std::{convert::Infallible, ffi::OsStr, path::PathBuf, str::FromStr, time::Du
 
 use bytesize::ByteSize;
 use chinwag::{
-    Gid, NodeAddr, Value,
+    Gid, NodeAddr, Value, WhenSlow,
     protocol::{
         call::MAX_DEADLINE,
         wire::{self, Limits},
@@ -19,6 +19,9 @@ use clap::{
 };
 
 use crate::ending::note;
+
+/// From 2^53 on, a whole number in a tag stays text, as earlier releases state it.
+const MOST_EXACT: f64 = 9_007_199_254_740_994.0;
 
 /// The values in one argument. The alias keeps clap from taking the vector for repetitions of the argument.
 pub(crate) type List<T> = Vec<T>;
@@ -114,6 +117,11 @@ pub(crate) fn word<T: FromStr>(text: &str) -> Result<T, T::Err> {
     text.trim().to_lowercase().parse()
 }
 
+/// Reads what happens when a subscriber is slow.
+pub(crate) fn when_slow(text: &str) -> Result<WhenSlow, String> {
+    Value::from(text.trim().to_lowercase()).deserialize().map_err(|_| "expected wait or gap".to_owned())
+}
+
 /// Reads a level of the log.
 pub(crate) fn level<T: FromStr>(text: &str) -> Result<T, String> {
     let text = if text.trim().eq_ignore_ascii_case("warning") { "warn" } else { text };
@@ -181,8 +189,11 @@ pub(crate) fn group(text: &str) -> Result<Gid, String> {
 pub(crate) fn tag(text: &str) -> (String, Value) {
     let Some((name, typed)) = text.split_once('=') else { return (text.trim().to_owned(), true.into()) };
     let typed = typed.trim();
-    let is_kept =
-        |value: &Value| value.as_f64().is_none() || serde_json::to_string(value).is_ok_and(|shown| shown == typed);
+    let is_kept = |value: &Value| {
+        typed.parse::<f64>().is_err()
+            || value.as_f64().is_some_and(|number| number.abs() < MOST_EXACT)
+                && serde_json::to_string(value).is_ok_and(|shown| shown == typed)
+    };
     let json = wire::decode_plain(typed.as_bytes(), &Limits::default()).ok().filter(is_kept);
     (name.trim().to_owned(), json.unwrap_or_else(|| typed.into()))
 }

@@ -36,6 +36,32 @@ groups:
         annotations:
           summary: "{{ $labels.part }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
           description: "At 100%, the node refuses more. The operating guide says what each part is."
+      - alert: ChinwagRumorsMissed
+        expr: sum by (instance) (increase(chinwag_message_failures_total{reason="gap"}[5m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has missed rumors"
+          description: "It was slow or cut off for longer than its members retain them. Its log names their groups and origins."
+      - alert: ChinwagTopicGaps
+        expr: increase(chinwag_topic_gaps_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Subscribers on {{ $labels.instance }} have missed messages"
+          description: "They are slow, or a publisher has crashed or was cut off. `chinwag doctor` names slow subscribers."
+      - alert: ChinwagTopicSlowed
+        expr: chinwag_topic_slowing_subscribers > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Publishers wait for a subscriber on {{ $labels.instance }}"
+          description: "`chinwag doctor` names it. With --slow-streams gap, no stream of a node makes publishers wait."
+      - alert: ChinwagValuesDiffer
+        expr: increase(chinwag_value_repairs_total[5m]) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps missing writes of shared values, and gets them only by comparison"
+          description: "Its reads are stale meanwhile. It is overloaded, or the network loses its connections."
       - alert: ChinwagCertificateExpires
         # the last quarter of its lifetime, and at most its last 30 days
         expr: chinwag_certificate_remaining_seconds <= clamp_max(chinwag_certificate_lifetime_seconds / 4, 30 * 86400)

@@ -96,7 +96,8 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 64Mi}
+          # the state file takes up to about five times the shared values, of which a group has at most 64 MiB
+          requests: {storage: 1Gi}
 ---
 # Keeps maintenance of the machines from stopping two nodes at a time.
 apiVersion: policy/v1

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! repl    a line -> Node::evaluate -> its result; the output of console.log appears between the lines
-//! run     a file -> Node::evaluate -> until nothing is pending, or the node is stopped
+//! run     a file -> Node::evaluate -> until nothing is pending or subscribed, or the node is stopped
 //!
 //! keyboard, piped --Ask--> prompt --Script--> the node
 //! ```
@@ -22,8 +22,13 @@ mod terminal;
 
 use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
-use chinwag::{Config, Node, NodeAddr, Script, Value, actors::scripts::ConsoleLevel, protocol::call::MAX_DEADLINE};
+use chinwag::{
+    Config, Node, NodeAddr, Remote, Script, Value,
+    actors::scripts::ConsoleLevel,
+    protocol::{call::MAX_DEADLINE, value::Function},
+};
 use clap::Args;
+use futures_util::future::join_all;
 
 use self::{
     errors::{READER_TIMEOUT, ended_with_its_node, uncaught},
@@ -31,6 +36,7 @@ use self::{
 };
 use crate::{
     args::NodeArgs,
+    call::json_or_text,
     ending::{Ended, Ending, fail},
     files, memory, node,
     outputs::Outputs,
@@ -39,6 +45,9 @@ use crate::{
 
 /// How long a script waits until its node has joined. A guess: a seed that runs answers within a second.
 const JOINING: Duration = Duration::from_secs(10);
+
+/// How long another node may take to end what a script has started there. A guess.
+const ENDING: Duration = Duration::from_secs(2);
 
 /// The processor time for code that the user types or runs on their own machine.
 const PROCESSOR_TIME: Duration = Duration::from_secs(60);
@@ -70,14 +79,14 @@ pub(super) struct RunArgs {
     node: NodeArgs,
 }
 
-/// Starts a node whose scripts print to `console`, and binds the bare names.
+/// Starts a node whose scripts print to `console`, and binds the bare names. `stays` is as for [`names::bound`].
 async fn start(
     args: NodeArgs,
-    connect: Option<&NodeAddr>,
+    (connect, stays): (Option<&NodeAddr>, bool),
     outputs: &Outputs,
     console: impl Fn(ConsoleLevel, &str) + Send + Sync + 'static,
 ) -> Result<Node, String> {
-    let offers = outside::offers(&args.offer);
+    let offers = outside::offers(&args.offer)?;
     let mut config: Config = node::configuration(args).map_err(|why| typed::explained(&why))?;
     if !config.settings.scripts.enabled {
         return Err("a prompt needs scripts; leave out --scripts off".to_owned());
@@ -99,10 +108,10 @@ async fn start(
     }
     let reached = match connect {
         None => Ok(Value::Null),
-        Some(other) => node.comm().send(("sid",), &chinwag::Remote::new("status", "get").on(other.clone())).await,
+        Some(other) => node.comm().send(("sid",), &Remote::new("status", "get").on(other.clone())).await,
     };
     let bound = match reached {
-        Ok(_) => patient(&node).evaluate(names::bound(connect)).await,
+        Ok(_) => patient(&node).evaluate(names::bound(connect, stays)).await,
         Err(why) => Err(why),
     };
     match bound {
@@ -114,10 +123,26 @@ async fn start(
     }
 }
 
-/// How many functions of this program others can still call.
-async fn lent_functions(node: &Node) -> u64 {
+/// Ends the subscriptions, watches, entries and timers that the code has started on another node. Returns how many other functions of
+/// this program that node still has.
+async fn end_on(other: &NodeAddr, node: &Node) -> u64 {
+    let quick = node.with_deadline(ENDING);
+    let started = quick.apply(Function::new(names::STARTED), Vec::new()).await.ok();
+    let started = started.and_then(|started| started.into_value().deserialize().ok());
+    let (ends, of_ended): (Vec<[String; 4]>, u64) = started.unwrap_or_default();
+    let ending = ends.into_iter().map(|[gid, service, method, name]| {
+        let (quick, remote) = (&quick, Remote::new(service, method).on(other.clone()));
+        async move {
+            let remote = remote.of(gid.parse().ok()?);
+            // what has failed here ends when the other node finds that its function is gone
+            quick.comm().send((json_or_text(&name),), &remote).await.ok()
+        }
+    });
+    join_all(ending).await;
     let load = node.status().load().await.ok();
-    load.and_then(|load| load.get("callbacks").map(|callbacks| callbacks.held)).unwrap_or_default()
+    load.and_then(|load| load.get("callbacks").map(|callbacks| callbacks.held))
+        .unwrap_or_default()
+        .saturating_sub(of_ended)
 }
 
 /// A handle with a long deadline.
@@ -154,13 +179,13 @@ pub(super) async fn run(mut args: RunArgs, outputs: &Outputs) -> Ended {
         let output = if matches!(level, ConsoleLevel::Error | ConsoleLevel::Warn) { &err } else { &out };
         output.wait_and_push(format!("{line}\n"), READER_TIMEOUT);
     };
-    let node = match start(args.node, args.connect.as_ref(), outputs, console).await {
+    let node = match start(args.node, (args.connect.as_ref(), true), outputs, console).await {
         Ok(node) => node,
         Err(why) => return fail(&why).into(),
     };
     let whole = async {
         patient(&node).evaluate(script).await?;
-        node.handle().scripts_idle().await
+        node.handle().scripts_done().await
     };
     let (outcome, cause) = tokio::select! {
         biased;
@@ -172,7 +197,7 @@ pub(super) async fn run(mut args: RunArgs, outputs: &Outputs) -> Ended {
     let error = outcome.as_ref().map_or_else(Some, Option::as_ref);
     let has_ended_with_it = error.is_some_and(|why| ended_with_its_node(why, node.handle()));
     if let Some(other) = &args.connect
-        && let lent @ 1.. = lent_functions(&node).await
+        && let lent @ 1.. = end_on(other, &node).await
     {
         outputs.err.line(format_args!(
             "warning: {other} keeps {lent} functions of this script, which nobody can call after its end; a script without --connect \
@@ -200,8 +225,8 @@ pub(super) async fn repl(args: ReplArgs, outputs: &Outputs) -> Ended {
     if args.node.config.as_deref() == Some("-") {
         return fail(&"a prompt reads standard input; pass --config as text").into();
     }
-    let prompt = Prompt::new(outputs, names::bound(args.connect.as_ref()));
-    let node = match start(args.node, args.connect.as_ref(), outputs, prompt.console()).await {
+    let prompt = Prompt::new(outputs, names::bound(args.connect.as_ref(), false));
+    let node = match start(args.node, (args.connect.as_ref(), false), outputs, prompt.console()).await {
         Ok(node) => node,
         Err(why) => return fail(&why).into(),
     };
@@ -230,6 +255,9 @@ pub(super) async fn repl(args: ReplArgs, outputs: &Outputs) -> Ended {
         }
     };
     prompt.leave();
+    if let Some(other) = &args.connect {
+        end_on(other, &node).await;
+    }
     node.stop().await;
     ended
 }

@@ -2,11 +2,16 @@
 
 use chinwag::{NodeAddr, Script};
 
-/// Returns the script that binds the names: those of this program's node, or those of another one.
-pub(super) fn bound(connect: Option<&NodeAddr>) -> Script {
+/// Returns the script that binds the names: those of this program's node, or those of another one. With `stays`, a
+/// subscription on the other node counts as pending.
+pub(super) fn bound(connect: Option<&NodeAddr>, stays: bool) -> Script {
     // errors leave out places in a file of this name, which are not in the user's code
-    Script::named("chinwag:prelude", connect.map_or_else(|| BARE.to_owned(), through))
+    Script::named("chinwag:prelude", connect.map_or_else(|| BARE.to_owned(), |other| through(other, stays)))
 }
+
+/// Returns the calls that end what the code has started on another node, as `[gid, service, method, name in JSON]`, and how many functions
+/// it has lent for such things.
+pub(super) const STARTED: &str = "() => globalThis[Symbol.for('chinwag.started')]()";
 
 /// The names on a node of this program.
 const BARE: &str = "
@@ -17,7 +22,7 @@ const BARE: &str = "
     undefined";
 
 /// The names for another node: every service is that node's, and callbacks run in this program.
-fn through(other: &NodeAddr) -> String {
+fn through(other: &NodeAddr, stays: bool) -> String {
     let node = serde_json::json!({"ip": other.ip(), "port": other.port()});
     format!(
         "{{
@@ -25,7 +30,22 @@ fn through(other: &NodeAddr) -> String {
             const node = {node};
             // what keeps a function gets a stub of it, so that the function keeps its variables in this program. The
             // numbers are those of arguments that are functions, or objects of functions
-            const kept = {{__proto__: null, 'routes.put': 0, 'groups.put': 0, 'membership.subscribe': 0, 'gossip.at': 1}};
+            const kept = {{__proto__: null, 'routes.put': 0, 'groups.put': 0, 'membership.subscribe': 0, 'gossip.at': 1,
+                'topics.subscribe': 1, 'maps.watch': 1}};
+            // what lasts until a further call ends it, by the methods that start and end it
+            const ends = {{__proto__: null, 'topics.subscribe': 'unsubscribe', 'topics.track': 'untrack', 'maps.watch': 'unwatch',
+                'membership.subscribe': 'unsubscribe', 'gossip.at': 'del'}};
+            const started = new Map();
+            let lent = 0;
+            globalThis[Symbol.for('chinwag.started')] = () => [[...started.keys()].map((key) => JSON.parse(key)), lent];
+            const note = (gid, service, method, args, value) => {{
+                const end = ends[`${{service}}.${{method}}`];
+                const key = JSON.stringify([gid, service, end ?? method, JSON.stringify(end ? value : args[0])]);
+                if (!end) return clearInterval(started.get(key)), started.delete(key);
+                const isFollowing = {stays} && service !== 'gossip' && service !== 'membership' && method !== 'track';
+                started.set(key, isFollowing ? setInterval(() => {{}}, 1e9) : undefined);
+                if (method !== 'track') lent++;
+            }};
             const stub = (value) => typeof value === 'function' ? here.util.wire.createRPC(value) : value;
             const stubs = (value) => value !== null && typeof value === 'object'
                 ? Object.fromEntries(Object.entries(value).map(([key, member]) => [key, stub(member)]))
@@ -37,7 +57,12 @@ fn through(other: &NodeAddr) -> String {
                 const index = kept[`${{service}}.${{method}}`] ?? -1;
                 const isCallback = typeof args[args.length - 1] === 'function' &&
                     (args.length - 1 > index || typeof args[index] !== 'function');
-                const callback = isCallback ? args.pop() : () => {{}};
+                const given = isCallback ? args.pop() : () => {{}};
+                const isNoted = `${{service}}.${{method}}` in ends || (started.size > 0 && /^(un|del$)/.test(method) && typeof args[0] !== 'object');
+                const callback = !isNoted ? given : (error, value) => {{
+                    if (!(error instanceof Error)) note(gid, service, method, args, value);
+                    given(error, value);
+                }};
                 if (index in args) args[index] = stubs(args[index]);
                 const put = `${{gid}}.${{service}}.${{method}}` === 'local.groups.put' ? args[0]?.gid ?? args[0] : undefined;
                 const waiting = [];

@@ -1,34 +1,42 @@
 //! Plots with a median and a band for each protocol, one below the other.
 
-use std::ops::Range;
-
 use plotters::{coord::Shift, element::DashedPathElement, prelude::*};
 
 use super::{
     frame::Line,
     picture::{DrawingError, Picture},
+    scale::Scale,
+    sweep::Protocol,
 };
 
-/// Colours that people who confuse red and green tell apart (Okabe and Ito).
-const COLOURS: [RGBColor; 4] =
-    [RGBColor(0, 114, 178), RGBColor(213, 94, 0), RGBColor(0, 158, 115), RGBColor(204, 121, 167)];
 const FONT: (&str, u32) = ("sans-serif", 14);
+
+/// Returns the colour and the width of a protocol's line. People who confuse red and green tell the colours apart (Okabe and Ito). Wider
+/// lines are drawn first, so that lines with the same values all show.
+fn style(protocol: Protocol) -> (RGBColor, u32) {
+    match protocol {
+        Protocol::Chinwag => (RGBColor(0, 114, 178), 2),
+        Protocol::Push => (RGBColor(213, 94, 0), 5),
+        Protocol::PushPull => (RGBColor(0, 158, 115), 8),
+        Protocol::Flood => (RGBColor(204, 121, 167), 11),
+    }
+}
 
 /// The measurements of one protocol.
 pub(super) struct Band {
-    name: String,
+    protocol: Protocol,
     /// For each x, the values below which 10%, 50% and 90% of the runs are.
     points: Vec<(f64, [f64; 3])>,
 }
 
 impl Band {
-    pub(super) fn of(name: impl ToString, runs: impl IntoIterator<Item = (f64, Vec<f64>)>) -> Band {
+    pub(super) fn of(protocol: Protocol, runs: impl IntoIterator<Item = (f64, Vec<f64>)>) -> Band {
         let point = |(x, mut values): (f64, Vec<f64>)| {
             values.sort_by(f64::total_cmp);
             let rank = |percent: usize| (values.len() * percent).div_ceil(100).saturating_sub(1);
             (x, [10, 50, 90].map(|percent| values.get(rank(percent)).copied().unwrap_or_default()))
         };
-        Band { name: name.to_string(), points: runs.into_iter().map(point).collect() }
+        Band { protocol, points: runs.into_iter().map(point).collect() }
     }
 
     pub(super) fn highest(&self) -> f64 {
@@ -36,7 +44,7 @@ impl Band {
     }
 }
 
-/// What an axis shows, and whether it is logarithmic.
+/// What an axis shows, and whether it may be logarithmic.
 type Axis = (&'static str, bool);
 
 /// One plot.
@@ -45,23 +53,6 @@ pub(super) struct Panel {
     pub(super) y: Axis,
     pub(super) bands: Vec<Band>,
     pub(super) theory: Line,
-}
-
-fn place((_, is_logarithmic): Axis, value: f64) -> f64 {
-    if is_logarithmic { value.max(0.01).log10() } else { value }
-}
-
-fn label((_, is_logarithmic): Axis, place: f64) -> String {
-    let value = if is_logarithmic { 10_f64.powf(place) } else { place };
-    let scale = if value < 10.0 { 100.0 } else { 1.0 };
-    ((value * scale).round() / scale).to_string()
-}
-
-/// Returns a range around places, which is not empty even for one.
-fn around(places: impl Iterator<Item = f64>) -> Range<f64> {
-    let (least, most) = places.fold((f64::MAX, f64::MIN), |(least, most), place| (least.min(place), most.max(place)));
-    let margin = if most > least { (most - least) * 0.03 } else { 0.5 };
-    least - margin..most + margin
 }
 
 /// Plots under one title.
@@ -75,10 +66,11 @@ impl Picture for Panels {
     fn draw<B: DrawingBackend>(self, root: &DrawingArea<B, Shift>) -> Result<(), DrawingError<B>> {
         let Panels(title, panels) = &self;
         let (key, plots) = root.margin(12, 0, 0, 0).titled(title, ("sans-serif", 18))?.split_vertically(32);
-        let (mut left, dashed) = (88, BLACK.stroke_width(2));
-        for (band, colour) in panels.iter().take(1).flat_map(|panel| &panel.bands).zip(COLOURS.iter().cycle()) {
-            key.draw(&PathElement::new([(left, 20), (left + 28, 20)], colour.stroke_width(3)))?;
-            key.draw(&Text::new(band.name.as_str(), (left + 36, 14), FONT))?;
+        let (mut left, dashed) = (88, BLACK.stroke_width(1));
+        for Band { protocol, .. } in panels.iter().take(1).flat_map(|panel| &panel.bands) {
+            let (colour, width) = style(*protocol);
+            key.draw(&PathElement::new([(left, 20), (left + 28, 20)], colour.stroke_width(width)))?;
+            key.draw(&Text::new(protocol.to_string(), (left + 36, 14), FONT))?;
             left += 130;
         }
         if panels.iter().any(|panel| !panel.theory.is_empty()) {
@@ -94,15 +86,17 @@ impl Picture for Panels {
 
 impl Panel {
     fn draw<B: DrawingBackend>(&self, area: &DrawingArea<B, Shift>, dashed: ShapeStyle) -> Result<(), DrawingError<B>> {
-        let at = |x: f64, y: f64| (place(self.x, x), place(self.y, y));
         let points = self.bands.iter().flat_map(|band| &band.points).flat_map(|(x, ys)| ys.map(|y| (*x, y)));
-        let all: Line = points.chain(self.theory.iter().copied()).map(|(x, y)| at(x, y)).collect();
+        let all: Line = points.chain(self.theory.iter().copied()).collect();
         let mut chart = ChartBuilder::on(area)
             .margin(12)
             .margin_right(32)
             .x_label_area_size(44)
             .y_label_area_size(64)
-            .build_cartesian_2d(around(all.iter().map(|(x, _)| *x)), around(all.iter().map(|(_, y)| *y)))?;
+            .build_cartesian_2d(
+                Scale::new(all.iter().map(|(x, _)| *x), self.x.1),
+                Scale::new(all.iter().map(|(_, y)| *y), self.y.1),
+            )?;
         chart
             .configure_mesh()
             .light_line_style(TRANSPARENT)
@@ -110,19 +104,23 @@ impl Panel {
             .x_desc(self.x.0)
             .y_desc(self.y.0)
             .y_labels(6)
-            .x_label_formatter(&|place| label(self.x, *place))
-            .y_label_formatter(&|place| label(self.y, *place))
             .label_style(FONT)
             .draw()?;
-        for (Band { points, .. }, colour) in self.bands.iter().zip(COLOURS.iter().cycle()) {
-            let lower = points.iter().map(|(x, [low, ..])| at(*x, *low));
-            let outline: Line = lower.chain(points.iter().rev().map(|(x, [.., high])| at(*x, *high))).collect();
+        let mut bands: Vec<_> = self.bands.iter().map(|band| (&band.points, style(band.protocol))).collect();
+        bands.sort_by_key(|(_, (_, width))| std::cmp::Reverse(*width));
+        for (points, (colour, _)) in &bands {
+            let lower = points.iter().map(|(x, [low, ..])| (*x, *low));
+            let outline: Line = lower.chain(points.iter().rev().map(|(x, [.., high])| (*x, *high))).collect();
             chart.draw_series([Polygon::new(outline, colour.mix(0.18))])?;
-            let medians = points.iter().map(|(x, [_, median, _])| at(*x, *median));
-            let marks = if points.len() > 30 { 0 } else { 3 };
-            chart.draw_series(LineSeries::new(medians, colour.stroke_width(2)).point_size(marks))?;
         }
-        chart.draw_series(DashedLineSeries::new(self.theory.iter().map(|(x, y)| at(*x, *y)), 6, 5, dashed))?;
+        for (points, (colour, width)) in bands {
+            let medians: Line = points.iter().map(|(x, [_, median, _])| (*x, *median)).collect();
+            // single strokes with round joints, because a wide line would grow spikes at its corners
+            chart.draw_series(medians.windows(2).map(|ends| PathElement::new(ends, colour.stroke_width(width))))?;
+            let radius = if points.len() > 30 { width / 2 } else { width / 2 + 2 };
+            chart.draw_series(medians.iter().map(|point| Circle::new(*point, radius, colour.filled())))?;
+        }
+        chart.draw_series(DashedLineSeries::new(self.theory.iter().copied(), 6, 5, dashed))?;
         Ok(())
     }
 }

@@ -151,13 +151,13 @@ fn fanout(spread: &Spread) -> f64 {
     spread.fanout.count(spread.nodes) as f64
 }
 
-/// Returns the plots of coverage, time and payloads over the values of a sweep.
+/// Returns the plots of coverage, complete runs, time and payloads over the values of a sweep.
 fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Panel> {
     let panel = |y, is_y_logarithmic, figure: fn(&Spread, &Run) -> f64| {
         let band = |protocol: &Protocol| {
             let own = cases.iter().filter(|case| case.protocol == *protocol);
             Band::of(
-                protocol,
+                *protocol,
                 own.map(|case| (case.value, case.runs.iter().map(|run| figure(&case.spread, run)).collect())),
             )
         };
@@ -170,13 +170,28 @@ fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Pan
     let limit = |case: &Case| (case.value, 100.0 * theory::limit(fanout(&case.spread), case.spread.loss));
     reached.theory = cases.iter().filter(|case| has_theory(case)).map(limit).collect();
     let payloads = panel("payloads for each node", true, |spread, run| run.payloads as f64 / spread.nodes as f64);
-    vec![reached, panel("latencies to the last reached", true, latencies), payloads]
+    let share = |case: &Case| {
+        let complete = case.runs.iter().filter(|run| run.convergence.is_some()).count();
+        (case.value, vec![100.0 * complete as f64 / case.runs.len().max(1) as f64])
+    };
+    let band =
+        |protocol: &Protocol| Band::of(*protocol, cases.iter().filter(|case| case.protocol == *protocol).map(share));
+    let everybody = |Case { value, spread, .. }: &Case| {
+        (*value, 100.0 * theory::everybody(spread.nodes, fanout(spread), spread.loss))
+    };
+    let complete = Panel {
+        x: reached.x,
+        y: ("% of runs complete; theory exp(-e^-c)", false),
+        bands: protocols.iter().map(band).collect(),
+        theory: cases.iter().filter(|case| has_theory(case)).map(everybody).collect(),
+    };
+    vec![reached, complete, panel("latencies to the last reached", true, latencies), payloads]
 }
 
 /// Returns the plot of coverage over time, until nine in ten runs of every protocol have ended.
 fn by_time(cases: &[Case]) -> Panel {
     let ends = |case: &Case| {
-        Band::of("", [(0.0, case.runs.iter().map(|run| latencies(&case.spread, run)).collect())]).highest()
+        Band::of(case.protocol, [(0.0, case.runs.iter().map(|run| latencies(&case.spread, run)).collect())]).highest()
     };
     let end = cases.iter().map(ends).fold(1.0, f64::max).ceil() + 1.0;
     // repair takes hundreds of latencies, and the first waves a few
@@ -191,7 +206,7 @@ fn by_time(cases: &[Case]) -> Panel {
             let reached = run.curve.iter().take_while(|(at, _)| *at <= until).last().map_or(0, |(_, reached)| *reached);
             100.0 * f64::from(reached) / spread.nodes as f64
         };
-        Band::of(protocol, times.iter().map(|time| (*time, runs.iter().map(|run| share(*time, run)).collect())))
+        Band::of(*protocol, times.iter().map(|time| (*time, runs.iter().map(|run| share(*time, run)).collect())))
     };
     let epidemic = |Case { spread, .. }: &Case| (0..).zip(theory::epidemic(spread.nodes, fanout(spread), spread.loss));
     let theory = cases

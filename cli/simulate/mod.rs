@@ -14,6 +14,7 @@ mod parallel;
 mod picture;
 mod plot;
 mod rumor;
+mod scale;
 mod scenarios;
 mod sweep;
 mod table;

@@ -106,6 +106,13 @@ pub(super) fn parse(text: &str) -> Result<Sweep, String> {
     let mut all = Vec::new();
     for item in list.split(',') {
         let (range, step) = item.split_once(':').map_or((item, None), |(range, step)| (range, Some(step)));
+        if let Some(last) = step.filter(|_| !range.contains("..")) {
+            return Err(format!(
+                "a range has two dots, as in {}..{}; a colon begins its step",
+                range.trim(),
+                last.trim()
+            ));
+        }
         let (first, last) = range.split_once("..").unwrap_or((range, range));
         let (mut value, last) = (setting.read(first)?, setting.read(last.trim_start_matches('='))?);
         let step = step.map(|step| setting.read(step)).transpose()?;
@@ -147,6 +154,7 @@ mod tests {
             ("nodes=9..1", "ends before"),
             ("fanout=1..2:0", "at most"),
             ("fanout=log", "whole"),
+            ("fanout=1:5", "as in 1..5"),
         ] {
             assert!(parse(text).unwrap_err().contains(cause), "{text}");
         }

@@ -5,19 +5,19 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{Gid, Value};
+use chinwag::{ErrorKind, Gid, RemoteEvents, Value};
 
 use crate::{
-    client::{Client, Failure},
+    call::written,
+    client::{Client, Failure, named},
     ending::note,
-    escape,
 };
 
 /// How long the program waits before it connects again.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Prints the line that `show` returns for each event, until `count` are printed or nobody reads them. After a connection has ended, it
-/// goes on from the last event.
+/// goes on from the last event, unless the node refuses it for good.
 pub(super) async fn follow(
     client: &Client,
     (gid, path): (&Gid, &str),
@@ -25,18 +25,16 @@ pub(super) async fn follow(
     mut count: Option<u64>,
     show: impl Fn(&Value) -> Option<String>,
 ) -> Result<(), Failure> {
-    let (mut events, mut last) = (client.stream(gid, path, parameters).await?, None);
+    let (mut events, mut last) = match client.stream(gid, path, parameters).await {
+        Ok(events) => (events, None),
+        Err(why) => return Err(client.failure(&why).await),
+    };
     while count != Some(0) {
         let Some(event) = events.next().await else {
             note(&format!("the connection to {} has ended; it is opened again", client.node));
             let parameters: Vec<_> =
                 parameters.iter().copied().chain(last.as_deref().map(|last| ("after", last))).collect();
-            events = loop {
-                tokio::time::sleep(PAUSE).await;
-                if let Ok(events) = client.stream(gid, path, &parameters).await {
-                    break events;
-                }
-            };
+            events = reopen(client, (gid, path), &parameters).await?;
             continue;
         };
         if matches!(text(&event, "event"), "subscribed" | "message" | "gap") && !text(&event, "id").is_empty() {
@@ -52,6 +50,31 @@ pub(super) async fn follow(
     Ok(())
 }
 
+/// Opens a stream as soon as the node takes it, and says each new reason why it does not.
+async fn reopen(
+    client: &Client,
+    (gid, path): (&Gid, &str),
+    parameters: &[(&str, &str)],
+) -> Result<RemoteEvents, Failure> {
+    let mut said = None;
+    loop {
+        tokio::time::sleep(PAUSE).await;
+        let why = match client.stream(gid, path, parameters).await {
+            Ok(events) => return Ok(events),
+            Err(why) => why,
+        };
+        if matches!(
+            why.kind,
+            ErrorKind::Unauthorized | ErrorKind::Forbidden | ErrorKind::BadCall | ErrorKind::BadArgument
+        ) {
+            return Err(Failure::Refused(named(&why)));
+        }
+        if said.replace(why.kind.clone()).as_ref() != Some(&why.kind) {
+            note(&format!("{}; it is tried again every second", named(&why)));
+        }
+    }
+}
+
 /// Returns a text of an event, or an empty one.
 pub(super) fn text<'a>(event: &'a Value, key: &str) -> &'a str {
     event.get(key).and_then(Value::as_str).unwrap_or_default()
@@ -59,5 +82,5 @@ pub(super) fn text<'a>(event: &'a Value, key: &str) -> &'a str {
 
 /// Returns a value as one line of JSON that is safe for a terminal.
 pub(super) fn json(value: Option<&Value>) -> String {
-    escape::json(&serde_json::to_string(&value).unwrap_or_default())
+    written(value.unwrap_or(&Value::Null), true).unwrap_or_default()
 }

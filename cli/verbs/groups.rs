@@ -1,7 +1,8 @@
 //! `chinwag groups`: the groups that a node knows, and changes of groups on all their members.
 
-use std::convert::Infallible;
+use std::{collections::BTreeMap, convert::Infallible};
 
+use bytesize::ByteSize;
 use chinwag::{
     Call, Gid, GroupConfig, NodeAddr, Remote, Value,
     protocol::{
@@ -14,9 +15,11 @@ use chinwag::{
 use clap::{Args, Subcommand};
 use futures_util::stream;
 
+use super::names;
 use crate::{
-    client::{Client, ConnectArgs, Failure},
+    client::{Client, ConnectArgs, Failure, print},
     cluster::{self, Outcome, Target},
+    ending::note,
     escape::plain,
     listing::{Listing, Tone, print_json},
     typed, values,
@@ -87,11 +90,14 @@ enum GroupsVerb {
         #[command(flatten)]
         connect: ConnectArgs,
     },
-    /// Delete a group, on all members
-    #[command(after_help = "Examples:\n  chinwag groups del town")]
+    /// Delete a group with its maps and counters, on all members
+    #[command(after_help = "Examples:\n  chinwag groups del town --dry-run\n  chinwag groups del town")]
     Del {
         /// Group
         gid: Gid,
+        /// Only say what would be dropped
+        #[arg(long)]
+        dry_run: bool,
         #[command(flatten)]
         connect: ConnectArgs,
     },
@@ -119,7 +125,13 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
             change(&gid, "rem", vec![gid.as_str().into(), sid.as_str().into()], &format!("have removed {sid}"), connect)
                 .await
         }
-        GroupsVerb::Del { gid, connect } => {
+        GroupsVerb::Del { gid, dry_run: true, connect } => {
+            let (json, client) = (connect.json, Client::new(connect)?);
+            let held = held(&client, &gid).await?;
+            let text = format!("deleting {gid} would drop {}", described(held));
+            if json { print_json(&BTreeMap::from(held)) } else { print(&text) }
+        }
+        GroupsVerb::Del { gid, dry_run: false, connect } => {
             change(&gid, "del", vec![gid.as_str().into()], &format!("have deleted the group {gid}"), connect).await
         }
     }
@@ -248,6 +260,35 @@ async fn defer(client: &Client, gid: &Gid, method: &str, arguments: &[Value]) ->
     }
 }
 
+/// What a group holds, as counts with their names.
+type Held = [(&'static str, u64); 5];
+
+/// Asks the connected node what a group holds, or else a member.
+async fn held(client: &Client, gid: &Gid) -> Result<Held, Failure> {
+    let (me, members) = (client.stated_address().await?, cluster::targets(client, gid).await?);
+    let other = members.first().filter(|_| !members.iter().any(|member| member.node.is_same_node(&me)));
+    let client = client.of(other.map_or(&client.node, |member| &member.node).clone());
+    let ((maps, counters), topics) = (names::values(&client, gid).await?, names::of(&client, gid, "topics").await?);
+    let sum = |of: &[Value], key| of.iter().filter_map(|entry| entry.get(key)?.as_f64()).sum::<f64>() as u64;
+    Ok([
+        ("maps", maps.len() as u64),
+        ("keys", sum(&maps, "entries")),
+        ("counters", counters.len() as u64),
+        ("bytes", sum(&maps, "bytes") + sum(&counters, "bytes")),
+        ("topics", topics.len() as u64),
+    ])
+}
+
+fn described([(_, maps), (_, keys), (_, counters), (_, bytes), (_, topics)]: Held) -> String {
+    let counted = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    let (maps, keys, counters) = (counted(maps, "map"), counted(keys, "key"), counted(counters, "counter"));
+    format!(
+        "{maps} with {keys} and {counters} ({}), and the subscriptions to {}",
+        ByteSize(bytes),
+        counted(topics, "topic")
+    )
+}
+
 /// Changes a group on all members, and on the connected node, which may be no member.
 async fn change(
     gid: &Gid,
@@ -258,6 +299,13 @@ async fn change(
 ) -> Result<(), Failure> {
     let json = connect.json;
     let client = Client::new(connect)?;
+    // nodes of earlier releases do not say what they hold
+    if method == "del"
+        && let Ok(held) = held(&client, gid).await
+        && held.iter().any(|(_, count)| *count > 0)
+    {
+        note(&format!("this drops {}", described(held)));
+    }
     defer(&client, gid, method, &arguments).await?;
     let targets = cluster::targets(&client, gid).await?;
     if !targets.iter().any(|target| target.node.is_same_node(&client.node)) {

@@ -1,12 +1,16 @@
 //! `chinwag map` and `chinwag counter`: the values that the members of a group share.
 
-use chinwag::{Call, Gid, Value, protocol::value::Object};
+use chinwag::{Call, ErrorKind, Gid, Value, protocol::value::Object};
 use clap::{Args, Subcommand};
 
-use super::following::{follow, json, text};
+use super::{
+    backup,
+    following::{follow, json, text},
+    names,
+};
 use crate::{
-    call::{arguments, print_value},
-    client::{Client, ConnectArgs, Failure},
+    call::{data, print_value, written},
+    client::{Client, ConnectArgs, Failure, write},
     escape::plain,
 };
 
@@ -31,7 +35,7 @@ struct Which {
 }
 
 #[derive(Debug, Args)]
-struct Write {
+pub(super) struct Write {
     /// Fail unless another member has the write, so that it outlives the node
     #[arg(long)]
     replicated: bool,
@@ -39,7 +43,7 @@ struct Write {
 
 impl Write {
     /// Returns the last argument of the call, if it has one.
-    fn options(&self) -> Vec<Value> {
+    pub(super) fn options(&self) -> Vec<Value> {
         Vec::from_iter(self.replicated.then(|| Value::Object(Object::from_iter([("replicated", true)]))))
     }
 }
@@ -53,7 +57,7 @@ enum MapVerb {
         which: Which,
         /// Key
         key: String,
-        /// Value, as an argument of `chinwag call`
+        /// Value, as an argument of `chinwag call`; - reads it from standard input
         #[arg(allow_negative_numbers = true)]
         value: String,
         #[command(flatten)]
@@ -77,9 +81,16 @@ enum MapVerb {
         #[command(flatten)]
         write: Write,
     },
-    /// Print all entries
-    #[command(after_help = "Examples:\n  chinwag map ls shop flags")]
-    Ls(Which),
+    /// Print all entries of a map, or list the maps of a group
+    #[command(after_help = "Examples:\n  chinwag map ls shop\n  chinwag map ls shop flags")]
+    Ls {
+        /// Group
+        gid: Gid,
+        /// Name of the map
+        map: Option<String>,
+        #[command(flatten)]
+        connect: ConnectArgs,
+    },
     /// Print all entries, and then each change; `reset` begins them again after a connection has ended
     #[command(after_help = "Examples:\n  chinwag map watch shop flags --json")]
     Watch {
@@ -94,16 +105,56 @@ enum MapVerb {
 pub(super) async fn run(args: MapArgs) -> Result<(), Failure> {
     let (Which { gid, map, connect }, method, given) = match args.verb {
         MapVerb::Set { which, key, value, write } => {
-            (which, "set", [vec![key.into()], arguments(&[value])?, write.options()].concat())
+            (which, "set", [vec![key.into(), data(&value)?], write.options()].concat())
         }
         MapVerb::Get { which, key } => (which, "get", vec![key.into()]),
         MapVerb::Rem { which, key, write } => (which, "remove", [vec![key.into()], write.options()].concat()),
-        MapVerb::Ls(which) => (which, "entries", Vec::new()),
+        MapVerb::Ls { gid, map: Some(map), connect } => return entries(Which { gid, map, connect }).await,
+        MapVerb::Ls { gid, map: None, connect } => {
+            let (is_json, (maps, _)) = (connect.json, names::values(&Client::new(connect)?, &gid).await?);
+            return names::print(&maps, [("MAP", "name"), ("KEYS", "entries"), ("BYTES", "bytes")], is_json);
+        }
         MapVerb::Watch { which, count } => return watch(which, count).await,
     };
     let is_json = connect.json;
     let answer = Client::new(connect)?.call(Call::new(gid, "maps", method, [vec![map.into()], given].concat())).await?;
     if matches!(method, "set" | "remove") { Ok(()) } else { print_value(&answer.into_value(), is_json) }
+}
+
+/// Prints the entries as one object, page by page.
+async fn entries(Which { gid, map, connect }: Which) -> Result<(), Failure> {
+    let (is_json, client, mut last) = (connect.json, Client::new(connect)?, None);
+    let ask = |method, key: Option<&Value>| {
+        client.call(Call::new(
+            gid.clone(),
+            "maps",
+            method,
+            [map.as_str().into()].into_iter().chain(key.cloned()).collect(),
+        ))
+    };
+    let (indent, colon, end) = if is_json { ("", ":", "}\n") } else { ("\n  ", ": ", "\n}\n") };
+    loop {
+        let records = match backup::page(&client, &gid, Some(&map), last.as_ref()).await {
+            Ok(records) if records.is_empty() => return write(if last.is_none() { "{}\n" } else { end }),
+            Ok(records) => records,
+            // a node of an earlier release has no pages
+            Err(why) if why.kind == ErrorKind::UnknownMethod => {
+                return print_value(&ask("entries", None).await?.into_value(), is_json);
+            }
+            Err(why) => return Err(client.failure(&why).await),
+        };
+        let mut text = String::new();
+        for record in records {
+            let value = match record.get("value") {
+                Some(value) => written(value, is_json)?,
+                None => written(&ask("get", record.get("key")).await?.into_value(), is_json)?,
+            };
+            let before = if last.is_none() { '{' } else { ',' };
+            text += &format!("{before}{indent}{}{colon}{}", json(record.get("key")), value.replace('\n', indent));
+            last = Some(record);
+        }
+        write(&text)?;
+    }
 }
 
 async fn watch(Which { gid, map, connect }: Which, count: Option<u64>) -> Result<(), Failure> {
@@ -127,11 +178,11 @@ async fn watch(Which { gid, map, connect }: Which, count: Option<u64>) -> Result
 pub(crate) struct CounterArgs {
     /// Group
     gid: Gid,
-    /// Name of the counter
-    counter: String,
+    /// Name of the counter; without one, all are listed
+    counter: Option<String>,
     /// Add this whole number first
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    add: Option<i32>,
+    #[arg(long, value_name = "N", allow_negative_numbers = true, requires = "counter")]
+    add: Option<i64>,
     #[command(flatten)]
     write: Write,
     #[command(flatten)]
@@ -139,6 +190,10 @@ pub(crate) struct CounterArgs {
 }
 
 pub(super) async fn count(CounterArgs { gid, counter, add, write, connect }: CounterArgs) -> Result<(), Failure> {
+    let Some(counter) = counter else {
+        let (is_json, (_, counters)) = (connect.json, names::values(&Client::new(connect)?, &gid).await?);
+        return names::print(&counters, [("COUNTER", "name"), ("SUM", "sum"), ("BYTES", "bytes")], is_json);
+    };
     let (is_json, given) = (
         connect.json,
         [counter.into()]

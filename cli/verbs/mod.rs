@@ -3,6 +3,7 @@
 //! They share their options, their exit codes (`client.rs`) and the form of their lists (`listing.rs`). Each has a file of its own here,
 //! and an example in its `--help`, which a test parses.
 
+mod backup;
 mod bench;
 mod chaos;
 mod doctor;
@@ -15,6 +16,7 @@ mod leave;
 mod logs;
 mod map;
 mod members;
+mod names;
 mod offers;
 mod ping;
 mod query;
@@ -77,10 +79,16 @@ pub(super) enum Verb {
     Pub(topics::PubArgs),
     /// Print the messages of a topic, and who is present in it
     Sub(topics::SubArgs),
+    /// List the topics of a group, with their subscribers
+    Topics(topics::TopicsArgs),
     /// Read, change and watch a map that the members of a group share
     Map(map::MapArgs),
     /// Read a counter that the members of a group share, and add to it
     Counter(map::CounterArgs),
+    /// Print the maps and counters of a group as lines of JSON
+    Export(backup::ExportArgs),
+    /// Write such lines into the maps and counters of a group
+    Import(backup::ImportArgs),
     /// Show and change the tags of a node
     Tags(tags::TagsArgs),
 }
@@ -108,6 +116,9 @@ pub(super) async fn run(verb: Verb) -> Ended {
         Verb::Sub(args) => topics::subscribe(args).await,
         Verb::Map(args) => map::run(args).await,
         Verb::Counter(args) => map::count(args).await,
+        Verb::Topics(args) => topics::list(args).await,
+        Verb::Export(args) => backup::export(args).await,
+        Verb::Import(args) => backup::import(args).await,
         Verb::Tags(args) => tags::run(args).await,
         Verb::Top(args) => return top::run(args).await.unwrap_or_else(|why| ended(Err(why))),
     };

@@ -1,28 +1,36 @@
-//! `chinwag pub` and `chinwag sub`: the messages of a topic, and who is present in it.
+//! `chinwag pub`, `sub` and `topics`: the messages of a topic, and who is present in it.
 
-use chinwag::{Call, Gid, Value};
+use chinwag::{Call, Gid, Limits, Value, WhenSlow};
 use clap::Args;
 
-use super::following::{follow, json, text};
+use super::{
+    following::{follow, json, text},
+    names,
+};
 use crate::{
-    call::arguments,
+    call::{arguments, data, json_or_text},
     client::{Client, ConnectArgs, Failure},
     ending::note,
     escape::plain,
+    files, values,
 };
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag pub chat room:42 hello
-  chinwag pub chat room:42 '{who: \"ada\", text: \"hello\"}'")]
+  chinwag pub chat room:42 '{who: \"ada\", text: \"hello\"}'
+  chinwag pub chat log --lines")]
 pub(crate) struct PubArgs {
     /// Group
     gid: Gid,
     /// Topic
     topic: String,
-    /// Message, as an argument of `chinwag call`
-    #[arg(allow_negative_numbers = true)]
-    message: String,
+    /// Message, as an argument of `chinwag call`; - reads it from standard input
+    #[arg(allow_negative_numbers = true, required_unless_present = "lines")]
+    message: Option<String>,
+    /// Publish each line of standard input as it comes: its value if it is JSON, and else its text
+    #[arg(long)]
+    lines: bool,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -47,6 +55,9 @@ pub(crate) struct SubArgs {
     /// What that entry says, as an argument of `chinwag call`
     #[arg(long, value_name = "VALUE", requires = "track")]
     state: Option<String>,
+    /// What happens when this command is 1MiB behind: publishers wait, or it gets a gap [default: wait, unless the node forbids it]
+    #[arg(long, value_name = "wait|gap", value_parser = values::when_slow)]
+    when_slow: Option<WhenSlow>,
     /// Exit after this many lines
     #[arg(long, value_name = "N")]
     count: Option<u64>,
@@ -54,13 +65,46 @@ pub(crate) struct SubArgs {
     connect: ConnectArgs,
 }
 
-pub(super) async fn publish(PubArgs { gid, topic, message, connect }: PubArgs) -> Result<(), Failure> {
-    let given = [vec![topic.into()], arguments(&[message])?].concat();
-    Client::new(connect)?.call(Call::new(gid, "topics", "publish", given)).await.map(drop)
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  chinwag topics chat")]
+pub(crate) struct TopicsArgs {
+    /// Group
+    gid: Gid,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+pub(super) async fn list(TopicsArgs { gid, connect }: TopicsArgs) -> Result<(), Failure> {
+    let is_json = connect.json;
+    let columns =
+        [("TOPIC", "name"), ("SUBSCRIBERS HERE", "subscribers"), ("OTHER MEMBERS", "members"), ("PRESENT", "present")];
+    names::print(&names::of(&Client::new(connect)?, &gid, "topics").await?, columns, is_json)
+}
+
+pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: PubArgs) -> Result<(), Failure> {
+    let client = Client::new(connect)?;
+    let publish =
+        |message| client.call(Call::new(gid.clone(), "topics", "publish", vec![topic.as_str().into(), message]));
+    match message.as_deref() {
+        Some(message) if !lines => return publish(data(message)?).await.map(drop),
+        None | Some("-") => {}
+        Some(_) => return Err(Failure::Misuse("--lines reads standard input; leave out the message".to_owned())),
+    }
+    for number in 1_u64.. {
+        let line = files::line_of_standard_input(Limits::default().bytes as u64);
+        let line = line.map_err(|why| format!("cannot read line {number} of standard input: {why}"))?;
+        if line.is_empty() {
+            break;
+        }
+        let published = publish(json_or_text(line.trim_end_matches(['\r', '\n']))).await;
+        published
+            .inspect_err(|_| note(&format!("{} lines are published, and line {number} has failed", number - 1)))?;
+    }
+    Ok(())
 }
 
 pub(super) async fn subscribe(
-    SubArgs { gid, topic, presence, track, state, count, connect }: SubArgs,
+    SubArgs { gid, topic, presence, track, state, when_slow, count, connect }: SubArgs,
 ) -> Result<(), Failure> {
     let (is_json, state) = (connect.json, arguments(state.as_slice())?.first().map(|state| json(Some(state))));
     let given = [
@@ -68,6 +112,7 @@ pub(super) async fn subscribe(
         ("presence", presence.then_some("true")),
         ("track", track.as_deref()),
         ("state", state.as_deref()),
+        ("whenSlow", when_slow.map(|slow| if slow == WhenSlow::Gap { "gap" } else { "wait" })),
     ];
     let parameters: Vec<_> = given.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
     let show = |event: &Value| match text(event, "event") {

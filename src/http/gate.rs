@@ -119,8 +119,8 @@ impl Admitted {
 pub(super) struct Unauthorized {
     pub error: Box<CallError>,
     pub challenge: Option<Challenge>,
-    /// Whether the request has stated a bearer token.
-    pub has_token: bool,
+    /// The challenge for a sender that does not sign.
+    pub bearer: Option<HeaderValue>,
 }
 
 impl Gate {
@@ -202,6 +202,7 @@ impl Gate {
         };
         self.check_certificate(request.identity())?;
         let Some(keys) = &self.entry.keys else { return Ok(admitted(Rights::ALL, None)) };
+        let unsigned = |why| Unauthorized { bearer: Some(bearer(None)), ..self.refuse(why) };
         let Some(header) = stated.authorization.first else {
             #[cfg(feature = "dashboard")]
             if let Some(session) = self.dashboard.as_ref().and_then(|dashboard| dashboard.session(request))
@@ -211,19 +212,19 @@ impl Gate {
             }
             return match self.admits_unsigned(from) {
                 true => Ok(admitted(Rights::ALL, None)),
-                false => Err(self.refuse(UNSIGNED)),
+                false => Err(unsigned(UNSIGNED)),
             };
         };
         if let Some((scheme, secret)) = header.to_str().ok().and_then(|header| header.split_once(' '))
             && scheme.eq_ignore_ascii_case("bearer")
         {
             let key = self.check_bearer(request, prefix, keys, secret);
-            let key = key.map_err(|refused| Unauthorized { has_token: true, ..refused })?;
+            let key = key.map_err(|refused| Unauthorized { bearer: Some(bearer(Some("invalid_token"))), ..refused })?;
             // nodes sign
             return Ok(admitted(rights_of(key.role()).and(Rights::TOOL), Some(&key)));
         }
         let stamp = header.as_bytes().strip_prefix(SCHEME.as_bytes()).and_then(Stamp::parse);
-        let Some(stamp) = stamp else { return Err(self.refuse("the header Authorization is not a signature")) };
+        let Some(stamp) = stamp else { return Err(unsigned("the header Authorization is not a signature")) };
         let Some(key) = keys.find(stamp.key) else {
             return Err(self.refuse(format!(
                 "this node does not know the key {} that signed the request; if the secret was changed while one of the two was down, \
@@ -416,7 +417,7 @@ fn rights_of(role: KeyRole) -> Rights {
 
 impl Unauthorized {
     pub(super) fn new(error: CallError) -> Unauthorized {
-        Unauthorized { error: Box::new(error), challenge: None, has_token: false }
+        Unauthorized { error: Box::new(error), challenge: None, bearer: None }
     }
 
     /// Answers with 401. The body of a sender that can answer a challenge is read and dropped, so that the sender gets the challenge
@@ -445,10 +446,7 @@ impl Unauthorized {
         if let Ok(value) = HeaderValue::from_str(format!("{SCHEME}{challenge}").trim_end()) {
             response.headers_mut().insert(WWW_AUTHENTICATE, value);
         }
-        // whoever gets a challenge can sign
-        if self.challenge.is_none() {
-            response.headers_mut().append(WWW_AUTHENTICATE, bearer(self.has_token.then_some("invalid_token")));
-        }
+        self.bearer.into_iter().for_each(|bearer| response.headers_mut().append(WWW_AUTHENTICATE, bearer));
         response
     }
 }

@@ -84,7 +84,12 @@ const tests = {
     await shows("#rumors", "status.get");
     await shows("#calls", "status.get", "membership.list");
     await until(page, () => document.querySelector("#rate").textContent !== "0" && document.querySelector("#tail").textContent.endsWith("s"));
-    await shows("#holds", "http.connections", "gossip.performing");
+    await shows("#holds", "http.connections", "http.streams");
+    assert(!(await page.textContent("#holds")).includes("children"), "a limit that is not in use is shown");
+    await shows("#links", "127.0.0.1:", "open");
+    await shows("#maps", "town");
+    const tag = await page.evaluate(async () => (await import("./dashboard/dom.js")).h("td", {}, "a\u202eb").textContent);
+    assert(tag === "a\\u202eb", `a text can reverse its neighbour: ${tag}`);
     await shows("#services", "math", "double", "timer, every 60 min", "inventory", `offered by ${viewer}`);
     await shows("#sharing", "town");
     await shows("#agreement", `Disagreement: ${viewer} sees ${seen} as failed, most others as alive`);

@@ -458,6 +458,58 @@ async fn changed_files_are_used_and_broken_ones_are_not() {
 }
 
 #[test]
+fn links_and_streams_end_with_their_certificates() {
+    in_actix(async {
+        let authority = Authority::new();
+        let node = at("127.0.0.1", authority.signs("node", &["127.0.0.1"])).group("chat").start().await.unwrap();
+        let expiring = |file| transport(&authority.signs_with(file, &[], |params| valid(params, -60, 4)));
+        let (expired, renewed) = (expiring("expired"), expiring("renewed"));
+        let path = "/chat/topics/subscribe";
+        let mut events = expired.stream(node.addr(), path, &[("topic", "t")], PATIENCE).await.unwrap();
+        events.next().await.unwrap();
+        for tool in [&expired, &renewed] {
+            until("a link is open", async || {
+                tool.call(node.addr(), sid()).await.is_ok() && tool.has_link_to(node.addr())
+            })
+            .await;
+        }
+        authority.signs("renewed", &[]);
+        until("the certificate has ended", async || {
+            renewed.call(node.addr(), sid()).await.unwrap();
+            expired.call(node.addr(), sid()).await.is_err()
+        })
+        .await;
+        let topic = node.group("chat").topic("t");
+        let ending = async { while topic.publish(1).await.is_ok() && events.next().await.is_some() {} };
+        tokio::time::timeout(PATIENCE, ending).await.expect("the stream ends");
+        renewed.call(node.addr(), sid()).await.unwrap();
+        node.stop().await;
+    });
+}
+
+#[tokio::test]
+async fn an_error_says_what_a_file_contains_instead() {
+    let authority = Authority::new();
+    let pem = |label| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n").into_bytes();
+    authority.signs("node", &["127.0.0.1"]);
+    let der = CertificateDer::from_pem_file(authority.file("node.pem")).unwrap().to_vec();
+    for (file, content, cause) in [
+        ("node.key", pem("ENCRYPTED PRIVATE KEY"), "password"),
+        ("node.pem", pem("CERTIFICATE REQUEST"), "request for a certificate"),
+        ("node.pem", pem("CERTIFICATE"), "certificate"),
+        ("ca.pem", der, "DER"),
+    ] {
+        let files = authority.signs("node", &["127.0.0.1"]);
+        fs::write(authority.file(file), content).unwrap();
+        let error = at("127.0.0.1", files).start().await.unwrap_err().to_string();
+        assert!(error.contains(file) && error.contains(cause), "{error}");
+    }
+    let authority = Authority::new();
+    let files = authority.signs_with("node", &[], |params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained));
+    assert!(at("127.0.0.1", files).start().await.unwrap_err().to_string().contains("CA:FALSE"));
+}
+
+#[test]
 fn a_node_that_is_joined_through_a_name_has_a_certificate_for_the_name() {
     in_actix(async {
         let authority = Authority::new();

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod auth;
+mod backup;
 mod chaos;
 mod chat;
 mod clocks;
@@ -17,6 +18,7 @@ mod handout;
 mod interop;
 mod lifecycle;
 mod logs;
+mod offered;
 mod outputs;
 mod program;
 mod prompt;
@@ -27,6 +29,7 @@ mod screens;
 mod sharing;
 mod shop;
 mod stored;
+mod streams;
 #[path = "../support/mod.rs"]
 mod support;
 mod up;

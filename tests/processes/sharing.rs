@@ -19,7 +19,7 @@ use crate::{
     verbs::{succeeds, typed},
 };
 
-fn pair(options: &[&str]) -> [Process; 2] {
+pub(crate) fn pair(options: &[&str]) -> [Process; 2] {
     let first = Process::start(&[&["--port", "0", "--group", "chat"], options].concat());
     let second = Process::start(&["--port", "0", "--group", "chat", "--join", &first.node.to_string()]);
     for node in [&first, &second] {
@@ -32,14 +32,14 @@ fn pair(options: &[&str]) -> [Process; 2] {
     [first, second]
 }
 
-fn send(on: &Process, head: &str, body: &str) -> String {
+pub(crate) fn send(on: &Process, head: &str, body: &str) -> String {
     let request =
         format!("{head}\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     raw(on.node.to_string().parse().unwrap(), request.as_bytes())
 }
 
 /// Returns the pair of error and value.
-fn call(on: &Process, path: &str, arguments: Value) -> Value {
+pub(crate) fn call(on: &Process, path: &str, arguments: Value) -> Value {
     serde_json::from_str(
         send(on, &format!("POST /{path} HTTP/1.1"), &arguments.to_string()).split_once("\r\n\r\n").unwrap().1,
     )
@@ -47,10 +47,10 @@ fn call(on: &Process, path: &str, arguments: Value) -> Value {
 }
 
 /// A stream of server-sent events.
-struct Events(BufReader<TcpStream>);
+pub(crate) struct Events(pub(crate) BufReader<TcpStream>);
 
 impl Events {
-    fn open(on: &Process, path: &str, last: Option<&Value>) -> Events {
+    pub(crate) fn open(on: &Process, path: &str, last: Option<&Value>) -> Events {
         let (mut socket, last) =
             (TcpStream::connect(on.node.to_string()).unwrap(), last.map(|event| event["id"].as_str().unwrap()));
         let last = last.map(|id| format!("Last-Event-ID: {id}\r\n")).unwrap_or_default();
@@ -61,7 +61,7 @@ impl Events {
         Events(BufReader::new(socket))
     }
 
-    fn next(&mut self) -> Value {
+    pub(crate) fn next(&mut self) -> Value {
         (&mut self.0)
             .lines()
             .find_map(|line| serde_json::from_str(line.unwrap().strip_prefix("data: ")?).ok())
@@ -208,7 +208,6 @@ fn a_command_is_a_service_and_one_that_fails_hangs_or_floods_costs_only_its_call
         "tool.text=sh -c 'echo \"I am $CHINWAG_METHOD\"'".to_owned(),
         "tool.fail=sh -c 'echo no paper >&2; exit 3'".to_owned(),
         "tool.flood=yes".to_owned(),
-        "tool.absent=./absent".to_owned(),
         format!("tool.hang=sh -c 'sleep 600 & echo $! > \"$0\"/child; wait' {}", folder.path()),
         format!("tool.note=sh -c 'cat >> \"$0\"/notes' {}", folder.path()),
     ];
@@ -216,7 +215,7 @@ fn a_command_is_a_service_and_one_that_fails_hangs_or_floods_costs_only_its_call
     let message = json!({"text": "$(exit 1); `x` \"'", "large": "y".repeat(100_000)});
     wait_for(|| (call(&two, "chat/tool/echo", json!([message]))[1] == message).then_some(()).ok_or("the echo".into()));
     assert_eq!(call(&two, "chat/tool/text", json!([]))[1], "I am text");
-    for (method, cause) in [("fail", "no paper"), ("flood", "more than"), ("absent", "cannot be started")] {
+    for (method, cause) in [("fail", "no paper"), ("flood", "more than")] {
         let error = call(&two, &format!("chat/tool/{method}"), json!([]))[0].to_string();
         assert!(error.contains(cause), "{method}: {error}");
     }

@@ -57,12 +57,14 @@ impl Gossip {
         call.check_names()?;
         check_rights(&call)?;
         let own_sid = self.state.groups.borrow().get(&gid)?.sid_of(&self.state.nid).cloned();
+        // peers can have the rumor before this thread goes on
+        let began = self.state.now();
         let (((id, replies), message), _) = self.drive(&gid, context, |group, entry, state, out| {
             let place = (!message.is_news()).then(|| group.next_place(state.now())).flatten();
             let message = Shared::new(message.at(place));
             Ok((group.broadcast(entry, state, message.clone(), Manner { urgency, replay }, out)?, message))
         })?;
-        if let Some(hearing) = Hearing::started(&gid, &id, &message, urgency, self.state.now()) {
+        if let Some(hearing) = Hearing::started(&gid, &id, &message, urgency, began) {
             self.shared.heard.borrow_mut().note(hearing, Way::Started);
         }
         let own_outcome = own_sid.map(|sid| (sid, self.perform_own((&gid, id), &message, call, letters)));

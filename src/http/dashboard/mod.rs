@@ -44,7 +44,7 @@ pub use self::{access::DashboardMode, recording::recording_page};
 use super::{
     gate::{Gate, Unauthorized},
     request::Head,
-    response::{refuse, respond},
+    response::respond,
     stated::Stated,
 };
 

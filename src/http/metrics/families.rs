@@ -10,6 +10,7 @@ use chinwag_actors::{
     meters::{BOUNDS, MeteredMethod},
     metrics::{Change, Metrics, TopicFigures, Traffic, ValueFigures},
 };
+use chinwag_protocol::topics::WhenSlow;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, NoLabelSet},
@@ -123,6 +124,16 @@ impl Families {
             ),
             ("chinwag_topic_subscribers", "Subscribers on this node.", topics(|of| of.subscribers)),
             ("chinwag_topic_entries", "Entries of presence on this node.", topics(|of| of.tracked)),
+            (
+                "chinwag_topic_slowing_subscribers",
+                "Subscribers on this node for which publishers have waited within the last minute, up to 100.",
+                one(self
+                    .metrics
+                    .slow_subscribers
+                    .iter()
+                    .filter(|slow| slow.subscriber.when_slow == WhenSlow::Wait)
+                    .count() as u64),
+            ),
             ("chinwag_value_entries", "Entries of shared maps and counters.", values(|of| of.entries)),
             ("chinwag_value_removals", "Removed keys of shared maps that are still kept.", values(|of| of.removals)),
         ] {

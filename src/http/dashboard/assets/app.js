@@ -141,7 +141,9 @@ async function holds() {
   const load = await status("load");
   await frame();
   const make = () => h("tr", {}, h("td"), h("td", { class: "n" }), h("td", { class: "n still" }), h("td", { class: "n" }));
-  list($("#holds tbody"), Object.entries(load), ([name]) => name, make, (row, [name, { held, most, limit }]) => {
+  // what is counted in bytes or has a large bound is never quite empty
+  const isUsed = ([name, { held, most, limit }]) => held > 0 && (name.startsWith("data.") || name.startsWith("http.") || (limit !== false && held / most >= 0.001));
+  list($("#holds tbody"), Object.entries(load).filter(isUsed), ([name]) => name, make, (row, [name, { held, most, limit }]) => {
     const [label, now, bound, share] = row.children;
     const written = (count) => (/bytes/i.test(name) ? bytes(count) : whole(count));
     text(label, name);
@@ -199,7 +201,7 @@ async function services() {
 async function sharing() {
   const { node } = state;
   // a node of an earlier release has neither
-  const { topics = {}, values = {}, phase = "ready" } = await status("metrics");
+  const { topics = {}, values = {}, phase = "ready", slowSubscribers = [] } = await status("metrics");
   await frame();
   if (node !== state.node) return;
   text($("#phase"), phase === "ready" ? "" : `The phase of this node is "${phase}", so its topics and values may be incomplete.`);
@@ -212,6 +214,31 @@ async function sharing() {
     attribute(row.children[6], "class", of.gaps ? "n warn" : "n");
   });
   $("#sharing").classList.toggle("none", !gids.length);
+  const effect = ({ whenSlow, missed }) => (whenSlow === "wait" ? "publishers wait" : `missed ${whole(missed)}`);
+  rows("#slow", 1, slowSubscribers.map(({ gid, topic, subscriber }) => [subscriber.name, `${topic} in ${gid}`, effect(subscriber), bytes(subscriber.behind)]));
+}
+
+// Fills the table of a panel with rows of texts, of which the last `numbers` are figures.
+function rows(panel, numbers, all) {
+  const make = (row) => h("tr", {}, row.map((cell, index) => h("td", { class: index >= row.length - numbers && "n" }, cell)));
+  list($(`${panel} tbody`), [...new Map(all.map((row) => [JSON.stringify(row), row]))], ([key]) => key, ([, row]) => make(row));
+  $(panel).classList.toggle("none", !all.length);
+}
+
+async function names() {
+  const { node } = state;
+  // a node of an earlier release has none of these
+  const [topics, values, links] = await Promise.all(["topics", "values", "links"].map((key) => status(key, { most: 100 }).catch(() => undefined)));
+  const each = (byGroup, row) => Object.entries(byGroup ?? {}).flatMap(([gid, all]) => (Array.isArray(all) ? all.map((one) => [one.name, gid, ...row(one)]) : []));
+  await frame();
+  if (node !== state.node) return;
+  rows("#topics", 3, each(topics, ({ subscribers, members, present }) => [subscribers, members, present].map(whole)));
+  await frame();
+  rows("#maps", 2, each(values, (of) => [of.sum === null ? `${whole(of.entries)} ${of.entries === 1 ? "key" : "keys"}` : `sum ${whole(of.sum)}`, bytes(of.bytes)]));
+  await frame();
+  const weight = ({ state, calls, unsent }) => (state === "open" ? calls + unsent : Infinity);
+  const busiest = (Array.isArray(links) ? links : []).sort((a, b) => weight(b) - weight(a) || a.to.localeCompare(b.to)).slice(0, 100);
+  rows("#links", 2, busiest.map(({ to, state, calls, unsent }) => [to, state, whole(calls), bytes(unsent)]));
 }
 
 // Shows the text of functions that somebody has put on the node.
@@ -321,6 +348,7 @@ const tasks = [
   new Task(holds, 2000),
   new Task(services, 5000),
   new Task(sharing, 3000),
+  new Task(names, 3000),
   new Task(views, 60),
 ];
 

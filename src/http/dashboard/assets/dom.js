@@ -2,12 +2,18 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 
+// Shows the characters that would reorder or hide the text around them.
+const visible = (value) =>
+  typeof value === "string"
+    ? value.replace(/[\0-\b\v-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g, (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`)
+    : value;
+
 function filled(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
     else if (value !== undefined && value !== false) element.setAttribute(name, value === true ? "" : value);
   }
-  element.append(...children.flat().filter((child) => child !== undefined && child !== null));
+  element.append(...children.flat().filter((child) => child !== undefined && child !== null).map(visible));
   return element;
 }
 
@@ -17,7 +23,8 @@ export const $ = (selector, of = document) => of.querySelector(selector);
 
 // Sets a text or an attribute, and touches the page only if that changes anything.
 export function text(element, value) {
-  if (element.textContent !== value) element.textContent = value;
+  const written = visible(value);
+  if (element.textContent !== written) element.textContent = written;
 }
 export function attribute(element, name, value) {
   if (element.getAttribute(name) !== String(value)) element.setAttribute(name, value);

@@ -116,7 +116,7 @@ export class Rumor {
     this.slider.value = Math.round(part * 1000);
     this.hand?.setAttribute("transform", `translate(${(8 + 984 * part).toFixed(1)} 0)`);
     const heard = part >= 1 ? this.told.length : this.told.filter(({ end }) => end <= time).length;
-    text($("#spread"), `${heard} of ${this.members} after ${duration(time)}`);
+    text($("#spread"), `${heard} of ${this.members} ${this.told.at(-1)?.end ? `after ${duration(time)}` : "at once, as far as their clocks show"}`);
     this.slider.setAttribute("aria-valuetext", $("#spread").textContent);
   }
 

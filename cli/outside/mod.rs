@@ -7,23 +7,27 @@
 //!
 //! This is an option of the node and no call, so only its owner can set it up. A message never becomes part of a command line.
 
-use std::{collections::BTreeMap, env, ffi::OsString, process::Stdio, sync::Arc, time::Duration};
+mod command;
+pub(crate) mod guardian;
+mod http;
+mod runnable;
 
-use awc::http::Uri;
+use std::{collections::BTreeMap, num::NonZeroU16, sync::Arc, time::Duration};
+
 use chinwag::{AnyOffer, CallError, ErrorKind, Incoming, Limits, Value, protocol::wire};
+use hyper::Uri;
 use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _},
-    process::Command,
     sync::{Mutex, Semaphore},
-    time::timeout,
+    time::{Instant, timeout},
 };
 
+use self::guardian::Guardian;
 use crate::values;
 
 /// How many calls a method performs at a time. The others wait within their deadlines. A guess.
 const AT_ONCE: usize = 32;
 
-/// How long a handler may take for a rumor or a one-way message, which have no deadline: the longest that a call gets by default.
+/// How long a handler may take for a rumor or a one-way message, which have no deadline. A guess.
 const ONE_WAY_TIME: Duration = Duration::from_secs(60);
 
 /// The longest result, and how much of the end of standard error an error quotes.
@@ -60,6 +64,10 @@ fn local_url(text: &str) -> Result<Uri, String> {
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
     let is_local =
         host.eq_ignore_ascii_case("localhost") || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    let port = url.authority().and_then(|authority| authority.as_str().rsplit(']').next()?.rsplit_once(':'));
+    if port.is_some_and(|(_, port)| port.parse::<NonZeroU16>().is_err()) {
+        return Err(format!("{text:?} has no port from 1 to 65535"));
+    }
     match url.scheme_str() == Some("http") && is_local {
         true => Ok(url),
         false => Err(format!("{text:?} is not on this machine; expected http://127.0.0.1:PORT/PATH")),
@@ -86,8 +94,14 @@ struct Method {
     places: Semaphore,
 }
 
-/// Returns one offer for each name.
-pub(crate) fn offers(methods: &[Outside]) -> Vec<AnyOffer> {
+/// Returns one offer for each name, unless a command can never run.
+pub(crate) fn offers(methods: &[Outside]) -> Result<Vec<AnyOffer>, String> {
+    for Outside { name, method, handler } in methods {
+        if let Handler::Command(program, _) = handler {
+            runnable::check(program).map_err(|why| format!("--offer {name}.{method}: {why}"))?;
+        }
+    }
+    let guardian = Arc::<Guardian>::default();
     let mut by_name: BTreeMap<&str, Vec<&Outside>> = BTreeMap::new();
     methods.iter().for_each(|method| by_name.entry(&method.name).or_default().push(method));
     let offer = |(name, methods): (&str, Vec<&Outside>)| {
@@ -95,15 +109,18 @@ pub(crate) fn offers(methods: &[Outside]) -> Vec<AnyOffer> {
             (of.method.clone(), Method { handler: of.handler.clone(), places: Semaphore::new(AT_ONCE) })
         };
         let service = Arc::new((methods.iter().map(running).collect::<BTreeMap<_, _>>(), Mutex::new(())));
+        let guardian = guardian.clone();
         AnyOffer::from_fn(name, methods.iter().map(|of| of.method.as_str()), move |incoming: Incoming| {
-            let service = service.clone();
+            let (service, guardian) = (service.clone(), guardian.clone());
+            let end = Instant::now() + incoming.context.time_left;
             async move {
                 let (methods, in_order) = &*service;
                 let method =
                     methods.get(&incoming.method).ok_or_else(|| CallError::other("the method is not offered"))?;
                 if !incoming.is_one_way {
                     let _place = method.places.acquire().await;
-                    return method.handler.perform(&incoming).await;
+                    let left = end.saturating_duration_since(Instant::now());
+                    return method.handler.perform(&incoming, left, &guardian).await;
                 }
                 // rumors keep the order of their origin, so they run one after another
                 let _turn = in_order.lock().await;
@@ -113,101 +130,63 @@ pub(crate) fn offers(methods: &[Outside]) -> Vec<AnyOffer> {
                         format!("the handler has taken {ONE_WAY_TIME:?}, and was ended"),
                     )
                 };
-                timeout(ONE_WAY_TIME, method.handler.perform(&incoming)).await.map_err(late)?
+                timeout(ONE_WAY_TIME, method.handler.perform(&incoming, ONE_WAY_TIME, &guardian)).await.map_err(late)?
             }
         })
     };
-    by_name.into_iter().map(offer).collect()
+    Ok(by_name.into_iter().map(offer).collect())
+}
+
+/// What a program learns of a call beside its message: the names of headers, and their values.
+type Stated = Vec<(&'static str, String)>;
+
+/// Why a program has given no result.
+enum Failed {
+    /// It has not got the message.
+    NotBegun(String),
+    /// With what it has said, which may be JSON.
+    Begun(String, Option<Value>),
+}
+
+impl From<String> for Failed {
+    fn from(why: String) -> Failed {
+        Failed::Begun(why, None)
+    }
 }
 
 impl Handler {
-    async fn perform(&self, incoming: &Incoming) -> Result<Value, CallError> {
+    async fn perform(&self, incoming: &Incoming, time_left: Duration, guardian: &Guardian) -> Result<Value, CallError> {
         let message = wire::encode_plain_within(&incoming.message, Limits::default().written);
         let message = message
             .map_err(|why| CallError::new(ErrorKind::BadArgument, format!("the message has no form in JSON: {why}")))?;
-        let output = match self {
+        let context = &incoming.context;
+        let stated = [
+            ("chinwag-method", Some(incoming.method.clone())),
+            ("chinwag-deadline", Some(time_left.as_millis().to_string())),
+            ("chinwag-request", context.request.as_ref().map(ToString::to_string)),
+            ("traceparent", context.trace.map(|trace| trace.to_string())),
+            ("tracestate", context.trace_state.as_ref().map(|state| state.as_str().to_owned())),
+        ];
+        let stated = stated.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+        let (name, output) = match self {
             Handler::Command(program, arguments) => {
-                let mut command = Command::new(program);
-                // the node's settings name its secret, and its service manager listens to the node alone
-                let is_own =
-                    |name: &OsString| name.as_encoded_bytes().starts_with(b"CHINWAG_") || name == "NOTIFY_SOCKET";
-                for name in env::vars_os().map(|(name, _)| name).filter(is_own) {
-                    command.env_remove(name);
-                }
-                run(command.args(arguments).env("CHINWAG_METHOD", &incoming.method), message)
-                    .await
-                    .map_err(|why| format!("{program} {why}"))
+                (program.clone(), command::run((program, arguments), stated, message, guardian).await)
             }
-            Handler::Http(url) => post(url, &incoming.method, message).await.map_err(|why| format!("{url} {why}")),
+            Handler::Http(url) => (url.to_string(), http::post(url, stated, message).await),
         };
-        let output = output.map_err(CallError::other)?;
+        let output = output.map_err(|failed| match failed {
+            Failed::NotBegun(why) => incoming.refuse(format!("{name} {why}")),
+            Failed::Begun(why, said) => CallError::other(format!("{name} {why}")).caused_by(said.unwrap_or_default()),
+        })?;
         let text = String::from_utf8_lossy(&output);
         let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
-        let as_text = |_| if text.is_empty() { Value::Null } else { text.into() };
-        Ok(wire::decode_plain(text.as_bytes(), &Limits::default()).unwrap_or_else(as_text))
+        Ok(json(&output).unwrap_or_else(|| if text.is_empty() { Value::Null } else { text.into() }))
     }
 }
 
-/// Ends a handler with all processes that it has started, unless it has finished.
-struct Running(Option<u32>);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        #[cfg(unix)]
-        if let Some(group) = self.0.and_then(|id| i32::try_from(id).ok()) {
-            // an error means that all have ended
-            let _ = nix::sys::signal::killpg(nix::unistd::Pid::from_raw(group), nix::sys::signal::Signal::SIGKILL);
-        }
-    }
-}
-
-async fn run(command: &mut Command, message: String) -> Result<Vec<u8>, String> {
-    #[cfg(unix)]
-    command.process_group(0);
-    let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn();
-    let mut child = child.map_err(|why| format!("cannot be started: {why}"))?;
-    let mut running = Running(child.id());
-    let (Some(mut input), Some(output), Some(errors)) = (child.stdin.take(), child.stdout.take(), child.stderr.take())
-    else {
-        return Err("has no pipes".to_owned());
-    };
-    let writing = async move {
-        // a handler need not read its message
-        let _ = input.write_all(format!("{message}\n").as_bytes()).await;
-        Ok(())
-    };
-    let ((), output, errors) = tokio::try_join!(writing, read(output), read(errors))?;
-    let status = child.wait().await.map_err(|why| format!("cannot be waited for: {why}"))?;
-    running.0 = None;
-    if status.success() { Ok(output) } else { Err(format!("has failed ({status}): {}", quote(&errors))) }
-}
-
-async fn read(pipe: impl AsyncRead + Unpin) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    pipe.take(MOST_OUTPUT as u64 + 1).read_to_end(&mut bytes).await.map_err(|why| format!("cannot be read: {why}"))?;
-    if bytes.len() > MOST_OUTPUT {
-        Err(format!("has written more than {MOST_OUTPUT} bytes, and was ended"))
-    } else {
-        Ok(bytes)
-    }
-}
-
-async fn post(url: &Uri, method: &str, message: String) -> Result<Vec<u8>, String> {
-    // A connection of its own cannot have been closed meanwhile, and a redirect could lead to another machine.
-    let client = awc::Client::builder().disable_timeout().disable_redirects().finish();
-    let request =
-        client.post(url).force_close().content_type("application/json").insert_header(("chinwag-method", method));
-    let mut response = request.send_body(message).await.map_err(|why| format!("does not answer: {why}"))?;
-    let body = response
-        .body()
-        .limit(MOST_OUTPUT)
-        .await
-        .map_err(|why| format!("has sent no answer of up to {MOST_OUTPUT} bytes: {why}"))?;
-    if response.status().is_success() {
-        Ok(body.into())
-    } else {
-        Err(format!("has answered {}: {}", response.status(), quote(&body)))
-    }
+fn json(bytes: &[u8]) -> Option<Value> {
+    let text = String::from_utf8_lossy(bytes);
+    wire::decode_plain(text.trim_start_matches('\u{feff}').as_bytes(), &Limits::default()).ok()
 }
 
 fn quote(bytes: &[u8]) -> String {
@@ -231,6 +210,8 @@ mod tests {
             ("a=cat | wc", "sh -c"),
             ("a='b", "quote"),
             ("a=http://example.org", "this machine"),
+            ("a=http://localhost:0/a", "port"),
+            ("a=http://[::1]:99999", "port"),
         ] {
             assert!(parse(text).unwrap_err().contains(cause), "{text}");
         }

@@ -1,5 +1,8 @@
 //! `chinwag doctor`: looks for what commonly goes wrong in a cluster, and says what to do about it.
 
+mod limits;
+mod messages;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -7,10 +10,7 @@ use std::{
 
 use chinwag::{
     CallError, ErrorKind, Gid, NodeAddr, Remote, Value,
-    actors::{
-        load::{CERTIFICATE, Fill, is_expiring, is_limit},
-        metrics::Metrics,
-    },
+    actors::load::{CERTIFICATE, Fill, is_expiring},
     protocol::{group::Group, identity::Nid, value::Object},
 };
 use clap::Args;
@@ -29,9 +29,6 @@ const CLOCK: f64 = 2_000.0;
 
 /// The fewest files that a node should be able to open, as the operating guide says.
 const FILES: f64 = 8_192.0;
-
-/// The share of a limit from which on it is reported.
-const FULL: f64 = 0.9;
 
 /// The spaces before what is said of a finding, below its mark.
 const INDENT: usize = 4;
@@ -96,10 +93,11 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     if others.len() == members.len() || others.iter().any(is_gone) {
         statuses(&others, &me, &mut findings);
     }
-    certificates(&client, &members, &mut findings).await;
-    gaps(&client, &members, &mut findings).await;
+    let loads = of_each(&client, &members, "load").await;
+    certificates(&loads, &mut findings);
+    messages::examine(of_each(&client, &members, "metrics").await, &mut findings);
     views(&client, &me, &mut findings).await?;
-    limits(&client, &mut findings).await?;
+    limits::examine(&loads, &mut findings);
     drop(shown);
     let is_well = findings.0.iter().all(|finding| finding.remedy.is_none());
     for Finding { what, remedy } in &findings.0 {
@@ -115,6 +113,20 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
         }
     }
     if is_well { Ok(()) } else { Err(Failure::Printed) }
+}
+
+/// Returns what the connected node and the members that answer say under a key of their status, by their SIDs.
+async fn of_each(client: &Client, members: &[Member], key: &str) -> Vec<(String, Value)> {
+    let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
+    let (remote, arguments) = (Remote::new("status", "get"), [key.into()]);
+    let answers = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await.done;
+    let mut answers: Vec<_> = answers.into_iter().map(|(target, answer)| (target.sids.join(", "), answer)).collect();
+    // a node that has left is no member
+    if answers.is_empty() {
+        answers.extend(client.ask("status", "get", arguments.to_vec()).await.map(|own| (client.node.to_string(), own)));
+    }
+    answers.sort_by(|(one, _), (other, _)| one.cmp(other));
+    answers
 }
 
 /// Compares versions, clocks and limits on files of all members.
@@ -243,8 +255,8 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
         findings.wrong(
             what,
             remedy_for_access(why).unwrap_or(
-                "Open the port in the firewalls between the two machines, and look at their routes. Gossip goes around the cut, but calls \
-                 and the messages of topics do not.",
+                "Open the port in the firewalls between the two machines, and look at their routes. Gossip and topics go around the cut, \
+                 but calls do not.",
             ),
         );
     }
@@ -323,22 +335,6 @@ fn statuses(members: &[Member], me: &NodeAddr, findings: &mut Findings) {
     if is_well {
         let alive = members.iter().filter(|member| member.status == "alive").count();
         findings.well(format!("{alive} of {} members are alive, and none has failed", members.len()));
-    }
-}
-
-/// Whether members have missed rumors.
-async fn gaps(client: &Client, members: &[Member], findings: &mut Findings) {
-    let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
-    let (remote, arguments) = (Remote::new("status", "get"), ["metrics".into()]);
-    for (target, metrics) in Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await.done {
-        let failures = metrics.deserialize::<Metrics>().map(|metrics| metrics.message_failures).unwrap_or_default();
-        if let Some(gap) = failures.iter().find(|failures| failures.reason == "gap") {
-            findings.wrong(
-                format!("{} has missed {} rumors since it started", target.sids.join(", "), gap.count),
-                "Its log names their groups and origins. Restart it if its actors need all of them. If it was slow or cut off, raise \
-                 --stall-time or --retained-rumors on all nodes.",
-            );
-        }
     }
 }
 
@@ -434,53 +430,20 @@ async fn shut_out(client: &Client, members: &[Member], findings: &mut Findings) 
 }
 
 /// Whether the certificates of the members last, if they have any.
-async fn certificates(client: &Client, members: &[Member], findings: &mut Findings) {
+fn certificates(loads: &[(String, Value)], findings: &mut Findings) {
     let read = |load: &Value| load.get(CERTIFICATE)?.clone().deserialize::<Fill>().ok();
-    let (remote, arguments) = (Remote::new("status", "get"), ["load".into()]);
-    if !client.ask("status", "get", arguments.to_vec()).await.is_ok_and(|load| read(&load).is_some()) {
-        return;
-    }
-    let targets = members.iter().filter(|member| member.status == "alive").map(Member::target).collect();
-    let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
-    let mut is_well = true;
-    for (target, load) in &outcome.done {
+    let mut is_well = loads.iter().any(|(_, load)| read(load).is_some());
+    for (sid, load) in loads {
         let Some(Fill { held, .. }) = read(load).filter(|certificate| is_expiring(*certificate)) else { continue };
         let when =
             if held == 0 { "has expired".to_owned() } else { format!("expires in {}", age(held as f64 * 1_000.0)) };
         is_well = false;
         findings.wrong(
-            format!("the certificate of {} {when}", target.sids.join(", ")),
+            format!("the certificate of {sid} {when}"),
             "Renew it. The node reads the new files by itself; its log says so, or why it cannot use them.",
         );
     }
     if is_well {
         findings.well("the certificates of the members that answer are far from their end");
     }
-}
-
-/// Whether the node is close to one of its limits.
-async fn limits(client: &Client, findings: &mut Findings) -> Result<(), Failure> {
-    let load = client.ask("status", "get", vec!["load".into()]).await?;
-    let mut is_well = true;
-    for (name, fill) in load.as_object().into_iter().flat_map(Object::iter) {
-        let number = |key| fill.get(key).and_then(Value::as_f64).unwrap_or_default();
-        let (held, most) = (number("held"), number("most"));
-        if name == "data.failing" && held > 0.0 {
-            is_well = false;
-            findings.wrong(
-                "the disk does not take the state of the node",
-                "Look at its log, and at the disk of --data-dir.",
-            );
-        } else if most > 1.0 && held >= FULL * most && is_limit(name) {
-            is_well = false;
-            findings.wrong(
-                format!("{name} is at {held} of {most}"),
-                "The operating guide says under \"Capacity\" what each limit means. More nodes share the work.",
-            );
-        }
-    }
-    if is_well {
-        findings.well("the node is far from all of its limits");
-    }
-    Ok(())
 }

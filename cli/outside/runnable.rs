@@ -1,0 +1,66 @@
+//! Finds out at the start of a node whether a command can ever run.
+
+use std::{
+    env,
+    fs::File,
+    io::Read as _,
+    path::{Path, PathBuf},
+};
+
+/// Checks that a program exists and may be run, and so does the interpreter that its first line names.
+pub(super) fn check(program: &str) -> Result<(), String> {
+    // other systems have their own rules for finding programs
+    if cfg!(not(unix)) {
+        return Ok(());
+    }
+    let mut start = Vec::new();
+    // a program need not be readable
+    let _ = File::open(find(program)?).and_then(|file| file.take(256).read_to_end(&mut start));
+    let Some(line) = start.strip_prefix(b"#!").and_then(|rest| rest.split(|byte| *byte == b'\n').next()) else {
+        return Ok(());
+    };
+    if line.ends_with(b"\r") && !line.contains(&b'-') {
+        return Err(format!(
+            "the lines of {program} end as on Windows, so its interpreter is not found; dos2unix converts it"
+        ));
+    }
+    let line = String::from_utf8_lossy(line);
+    let mut words = line.split_whitespace();
+    let interpreter = words.next().unwrap_or_default();
+    let of_env =
+        words.next().filter(|word| interpreter.ends_with("/env") && !word.starts_with('-') && !word.contains('='));
+    let found = [interpreter].into_iter().chain(of_env).try_for_each(|interpreter| find(interpreter).map(drop));
+    found.map_err(|why| format!("the first line of {program} names its interpreter, and {why}"))
+}
+
+fn find(program: &str) -> Result<PathBuf, String> {
+    let path = Path::new(program);
+    let folders = env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+    let found = match program.contains('/') {
+        true => Some(path.to_owned()).filter(|path| may_run(path)),
+        false => env::split_paths(&folders).map(|folder| folder.join(path)).find(|path| may_run(path)),
+    };
+    let is_address = program
+        .split('/')
+        .next()
+        .and_then(|first| first.rsplit_once(':'))
+        .is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    found.ok_or_else(|| match program.contains('/') {
+        _ if is_address => format!("{program} is no command; a URL begins with its scheme: http://{program}"),
+        true if path.is_dir() => format!("{program} is a folder"),
+        true if path.exists() => format!("{program} may not be run; `chmod +x` allows it"),
+        true => format!("{program} does not exist"),
+        false if path.is_file() => {
+            format!("{program} is not on the PATH; write ./{program} for the file in this folder")
+        }
+        false => format!("{program} is not on the PATH"),
+    })
+}
+
+fn may_run(path: &Path) -> bool {
+    #[cfg(unix)]
+    if !path.metadata().is_ok_and(|file| std::os::unix::fs::MetadataExt::mode(&file) & 0o111 != 0) {
+        return false;
+    }
+    path.is_file()
+}

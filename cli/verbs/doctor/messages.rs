@@ -1,0 +1,49 @@
+//! Findings about messages that were missed, held up or refused.
+
+use chinwag::{
+    Value, WhenSlow,
+    actors::metrics::{Metrics, SlowInTopic},
+};
+
+use super::Findings;
+
+/// Examines the metrics of each member.
+pub(super) fn examine(members: Vec<(String, Value)>, findings: &mut Findings) {
+    for (sid, metrics) in members {
+        let Ok(metrics) = metrics.deserialize::<Metrics>() else { continue };
+        if let Some(gap) = metrics.message_failures.iter().find(|failures| failures.reason == "gap") {
+            findings.wrong(
+                format!("{sid} has missed {} rumors since it started", gap.count),
+                "Its log names their groups and origins. Restart it if its actors need all of them. If it was slow or cut off, raise \
+                 --stall-time or --retained-rumors on all nodes.",
+            );
+        }
+        for (gid, topics) in metrics.topics.iter().filter(|(_, topics)| topics.gaps > 0) {
+            findings.wrong(
+                format!("subscribers on {sid} have had {} gaps in the topics of {gid} since it started, and missed messages", topics.gaps),
+                "Its log names the topics. A gap follows a subscriber that is too slow, a publisher that has crashed, or a partition. Let \
+                 subscribers read their state again after one.",
+            );
+        }
+        for SlowInTopic { gid, topic, subscriber, .. } in &metrics.slow_subscribers {
+            let who = format!("the subscriber \"{}\" on {sid}", subscriber.name);
+            match subscriber.when_slow {
+                WhenSlow::Wait => findings.wrong(
+                    format!("{who} slows the topic {topic} of {gid}, and is {} bytes behind", subscriber.behind),
+                    "Let it take gaps: whenSlow=gap over HTTP, `sub --when-slow gap`, or `when_slow` in Rust. With --slow-streams gap, no \
+                     stream of a node makes publishers wait.",
+                ),
+                WhenSlow::Gap => findings.wrong(
+                    format!("{who} is too slow for the topic {topic} of {gid}, and has missed {} messages", subscriber.missed),
+                    "It slows nobody else. If it needs all messages, make it faster or publish less.",
+                ),
+            }
+        }
+        for (method, why) in &metrics.refusing {
+            findings.wrong(
+                format!("{method} on {sid} has refused its last message: {why}"),
+                "Start or repair its program. Calls for any member go to the others meanwhile.",
+            );
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The names of the topics, maps and counters of a group, with their figures.
+
+use chinwag::{Gid, Value, protocol::value::Object};
+
+use super::following::json;
+use crate::{
+    call::print_value,
+    client::{Client, Failure},
+    listing::{Listing, Tone},
+};
+
+/// Returns the entries of `status.get` under the key `topics` or `values`, from all their pages.
+pub(super) async fn of(client: &Client, gid: &Gid, key: &str) -> Result<Vec<Value>, Failure> {
+    // a group that the node does not know is not an empty one
+    client.ask("groups", "get", vec![gid.as_str().into()]).await?;
+    let mut all: Vec<Value> = Vec::new();
+    loop {
+        let after = all.last().and_then(|last| last.get("name")).map(|name| ("after", name.clone()));
+        let page: Object = after.into_iter().chain([("gid", gid.as_str().into())]).collect();
+        let by_group = client.ask("status", "get", vec![key.into(), page.into()]).await?;
+        match by_group.get(gid.as_str()).and_then(Value::as_array).map(|page| page.clone().into_values()) {
+            Some(page) if !page.is_empty() => all.extend(page),
+            _ => return Ok(all),
+        }
+    }
+}
+
+/// Returns the maps and the counters.
+pub(super) async fn values(client: &Client, gid: &Gid) -> Result<(Vec<Value>, Vec<Value>), Failure> {
+    Ok(of(client, gid, "values").await?.into_iter().partition(|entry| entry.get("sum").is_none_or(Value::is_nullish)))
+}
+
+/// Prints entries as a table, whose columns have a title and a key.
+pub(super) fn print<const N: usize>(
+    entries: &[Value],
+    columns: [(&'static str, &str); N],
+    is_json: bool,
+) -> Result<(), Failure> {
+    if is_json {
+        let fields = |entry: &Value| {
+            columns.iter().filter_map(|(_, key)| Some((*key, entry.get(key)?.clone()))).collect::<Object>()
+        };
+        return entries.iter().try_for_each(|entry| print_value(&fields(entry).into(), true));
+    }
+    let mut listing = Listing::new(&columns.map(|(title, _)| (title, 0)));
+    for entry in entries {
+        let cell =
+            |(_, key)| entry.get(key).and_then(Value::as_str).map_or_else(|| json(entry.get(key)), str::to_owned);
+        listing.row(Tone::Plain, columns.map(cell));
+    }
+    listing.print()
+}

@@ -1,0 +1,83 @@
+//! What can be written can be read back: numbers, standard input, lists, exports and imports.
+
+use std::{
+    io::Write as _,
+    process::{Command, Stdio},
+};
+
+use serde_json::{Value, json};
+
+use crate::{
+    sharing::{Events, call, pair, send},
+    support::{
+        process::{PROGRAM, Process, text},
+        wait_for,
+    },
+};
+
+/// Runs a command with this input. Returns what it prints, or its error.
+fn piped(on: &Process, command: &str, input: &str) -> Result<String, String> {
+    let mut program = Command::new(PROGRAM);
+    program.args(shlex::split(command).unwrap()).args(["--connect", &on.node.to_string(), "--timeout", "60s"]);
+    let mut child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+    let output = child.wait_with_output().unwrap();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}
+
+#[cfg(unix)]
+#[test]
+fn integers_keep_their_digits_everywhere() {
+    const NUMBERS: &str = r#"[1234567890123456789,1798286400123456000,-9223372036854775808,18446744073709551615,123456789012345678901234567890,"9007199254740993",19.99]"#;
+    let [one, two] = pair(&["--offer", "echo=cat"]);
+    let post = |path: &str, body: String| send(&two, &format!("POST /chat/{path} HTTP/1.1"), &body);
+    wait_for(|| {
+        Some(post("echo/call", format!("[{NUMBERS}]"))).filter(|echo| echo.contains(NUMBERS)).ok_or("the echo".into())
+    });
+    assert_eq!(piped(&two, &format!("call chat echo call '{NUMBERS}' --json"), ""), Ok(format!("{NUMBERS}\n")));
+    post("maps/set", format!(r#"["m", "http", {NUMBERS}, {{"replicated": true}}]"#));
+    piped(&two, "map set chat m shell - --replicated", NUMBERS).unwrap();
+    assert_eq!(piped(&one, "map ls chat m --json", ""), Ok(format!("{{\"http\":{NUMBERS},\"shell\":{NUMBERS}}}\n")));
+    assert_eq!(piped(&one, "counter chat c --add 1234567890123456789", ""), Ok("1234567890123456789\n".into()));
+
+    let mut events = Events::open(&one, "/chat/topics/subscribe?topic=t", None);
+    events.next();
+    piped(&two, "pub chat t --lines", "1234567890123456789\r\n[INFO] text\n\n{\"a\": 1}").unwrap();
+    let messages = [(); 4].map(|()| events.next()["message"].clone());
+    assert_eq!(messages, [json!(1_234_567_890_123_456_789_u64), json!("[INFO] text"), json!(""), json!({"a": 1})]);
+    let topics: Value = serde_json::from_str(&piped(&one, "topics chat --json", "").unwrap()).unwrap();
+    assert_eq!(topics, json!({"name": "t", "subscribers": 1, "members": 0, "present": 0}));
+}
+
+#[test]
+fn an_export_at_the_limit_is_imported_exactly() {
+    let [from, to] = [(); 2].map(|()| Process::start(&["--port", "0", "--group", "chat", "--max-values", "1MiB"]));
+    let set = |key: String, value| call(&from, "chat/maps/set", json!(["m", key, value]))[0].clone();
+    assert!(set("bytes\n".into(), json!({"$bytes": "AQID"})).is_null());
+    call(&from, "chat/counters/add", json!(["m", -7]));
+    for size in [50_000, 100] {
+        let refusal = (0..)
+            .map(|number| set(format!("{size}-{number}"), json!("x".repeat(size))))
+            .find(|error| !error.is_null())
+            .unwrap();
+        assert_eq!((&refusal["name"], &refusal["cause"]["performed"]), (&json!("LimitExceeded"), &json!(false)));
+        assert!(refusal["message"].as_str().unwrap().contains("--max-values"));
+    }
+    let exported = piped(&from, "export chat", "").unwrap();
+    let refused = piped(&to, "import chat", &format!("{exported}{{\"map\": \"m\"}}\n")).unwrap_err();
+    assert!(refused.contains(&format!("line {}", exported.lines().count() + 1)), "{refused}");
+    assert_eq!(piped(&to, "export chat", ""), Ok(String::new()));
+    for _ in 0..2 {
+        piped(&to, "import chat", &format!("\u{feff}{}", exported.replace('\n', "\r\n"))).unwrap();
+        assert!(piped(&to, "export chat", "").unwrap() == exported);
+    }
+    let listed: Value = serde_json::from_str(&piped(&to, "map ls chat m", "").unwrap()).unwrap();
+    assert!(listed == call(&from, "chat/maps/entries", json!(["m"]))[1]);
+    let keys = exported.lines().count() - 1;
+    assert!(piped(&to, "map ls chat --json", "").unwrap().contains(&format!(r#""name":"m","entries":{keys},"#)));
+    assert!(piped(&to, "counter chat --json", "").unwrap().contains(r#""sum":-7"#));
+    assert!(
+        piped(&to, "groups del chat --dry-run", "").unwrap().contains(&format!("1 map with {keys} keys and 1 counter"))
+    );
+    assert_eq!(call(&to, "chat/counters/get", json!(["m"]))[1], -7);
+}

@@ -1,0 +1,128 @@
+//! `--offer` with real processes and real servers.
+#![cfg(unix)]
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader, Write as _},
+    net::TcpListener,
+    os::unix::fs::PermissionsExt as _,
+    process::Stdio,
+};
+
+use serde_json::{Value, json};
+
+use crate::{
+    sharing::{call, send},
+    support::{
+        folder::Folder,
+        free,
+        process::{Process, StreamReader, node_command},
+        wait_for,
+    },
+    verbs::typed,
+};
+
+fn offering(offers: &[&str], options: &[&str]) -> Process {
+    let offers: Vec<&str> = offers.iter().flat_map(|offer| ["--offer", offer]).collect();
+    Process::start(&[&["--port", "0", "--group", "chat"], &offers[..], options].concat())
+}
+
+/// Returns the URL of a server that answers one request with these bytes, and closes the connection.
+fn server(answer: &'static str) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let mut socket = listener.accept().unwrap().0;
+        // the message is an array
+        BufReader::new(&socket).read_until(b']', &mut Vec::new()).unwrap();
+        socket.write_all(answer.as_bytes()).unwrap();
+    });
+    url
+}
+
+#[test]
+fn an_answer_counts_only_if_it_is_whole() {
+    let cases = [
+        ("HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{\"n\":5}", Ok(json!({"n": 5}))),
+        ("HTTP/1.0 200 OK\r\n\r\n7", Ok(json!(7))),
+        (
+            "HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n8\r\n0\r\n\r\n",
+            Ok(json!(8)),
+        ),
+        ("HTTP/1.1 204 No Content\r\n\r\n", Ok(Value::Null)),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n123", Err("broken off")),
+        ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n123\r\n", Err("broken off")),
+        ("HTTP/1.1 409 Conflict\r\n\r\n{\"left\":0}", Err(r#""cause":{"left":0}"#)),
+        ("", Err("does not answer")),
+    ];
+    let offers: Vec<String> =
+        cases.iter().enumerate().map(|(number, (answer, _))| format!("u.m{number}={}", server(answer))).collect();
+    let node = offering(&offers.iter().map(String::as_str).collect::<Vec<_>>(), &[]);
+    for (number, (answer, expected)) in cases.into_iter().enumerate() {
+        let pair = call(&node, &format!("local/u/m{number}"), json!([[]]));
+        match expected {
+            Ok(value) => assert_eq!(pair, json!([null, value]), "{answer}"),
+            Err(cause) => assert!(pair[0].to_string().contains(cause), "{answer}: {pair}"),
+        }
+    }
+}
+
+#[test]
+fn a_member_whose_program_is_down_refuses_and_another_one_answers() {
+    let up = offering(&["w.do=cat"], &[]);
+    let down = offering(&[&format!("w.do=http://{}/", free())], &["--join", &up.node.to_string()]);
+    wait_for(|| Some(call(&down, "chat/w/do", json!([1]))).filter(|pair| pair[1] == 1).ok_or("an answer".into()));
+    assert!((0..20).all(|number| call(&down, "chat/w/do", json!([number])) == json!([null, number])));
+    assert_eq!(call(&down, "local/w/do", json!([1]))[0]["name"], "NoOffer");
+    assert!(typed(&format!("doctor --json --connect {}", up.node), 80).out.contains("has refused its last message"));
+    assert_eq!(call(&up, "chat/w/undo", json!([1]))[0]["name"], "UnknownMethod");
+}
+
+#[test]
+fn what_can_never_run_is_refused_at_the_start() {
+    let folder = Folder::new("offers");
+    let file = |name: &str, text: &str, mode| {
+        let path = format!("{}/{name}", folder.path());
+        fs::write(&path, text).and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(mode))).unwrap();
+        path
+    };
+    for (command, cause) in [
+        ("no-such-command".to_owned(), "not on the PATH"),
+        ("localhost:9000/count".to_owned(), "http://localhost:9000/count"),
+        (file("plain", "#!/bin/sh\n", 0o644), "chmod +x"),
+        (file("windows", "#!/bin/sh\r\n", 0o755), "dos2unix"),
+        (file("lost", "#!/usr/bin/env no-such-interpreter\n", 0o755), "no-such-interpreter"),
+    ] {
+        let printed = typed(&format!("--port 0 --end-with-stdin --offer t.a={command}"), 200);
+        assert!(printed.code == Some(1) && printed.err.contains(cause), "{command}: {}", printed.err);
+    }
+}
+
+#[test]
+fn a_command_answers_when_it_exits_learns_of_its_call_and_ends_with_a_killed_node() {
+    let mut command = node_command(&["--port", "0", "--group", "chat"]);
+    for offer in [
+        "t.job=sh -c 'sleep 600 & echo $!'",
+        "t.call=sh -c 'echo $((CHINWAG_DEADLINE > 60000)) $CHINWAG_REQUEST $TRACEPARENT'",
+        r#"t.fail=sh -c 'echo no paper >&2; echo {\"left\":0}; exit 1'"#,
+    ] {
+        command.args(["--offer", offer]);
+    }
+    let mut node = Process::up(command.stderr(Stdio::piped()));
+    let log = StreamReader::start(node.child.stderr.take().unwrap());
+    let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736";
+    let headers =
+        format!("Chinwag-Deadline: 300000\r\nChinwag-Request: r7\r\ntraceparent: {trace}-00f067aa0ba902b7-01");
+    for (path, body) in [("t/call", ""), ("comm/send", r#"[[0], {"service": "t", "method": "call"}]"#)] {
+        let answer = send(&node, &format!("POST /chat/{path} HTTP/1.1\r\n{headers}"), body);
+        assert!(answer.contains(&format!("1 r7 {trace}")), "{path}: {answer}");
+    }
+    assert_eq!(call(&node, "chat/t/fail", json!([]))[0]["cause"], json!({"left": 0}));
+    log.shows("no paper");
+
+    let job = call(&node, "chat/t/job", json!([]))[1].as_u64().unwrap();
+    let runs = || fs::read(format!("/proc/{job}/cmdline")).is_ok_and(|line| !line.is_empty());
+    wait_for(|| (runs() || cfg!(not(target_os = "linux"))).then_some(()).ok_or("the job".into()));
+    node.signal("-KILL");
+    wait_for(|| (!runs()).then_some(()).ok_or("the end of the job".into()));
+}
