@@ -152,7 +152,7 @@ pub use guest::WorkerNode;
 pub use heap::unmap_text;
 #[cfg(feature = "dashboard")]
 pub use http::dashboard::{DashboardMode, recording_page};
-pub use http::{HttpTransport, RemoteEvents, vanishing::watch_client};
+pub use http::{HttpTransport, RemoteEvents, hosted::watch_client};
 pub use keys::{SecretError, SecretsConfig};
 pub use launcher::ChildExit;
 pub use node::Node;

@@ -23,12 +23,9 @@ mod terminal;
 use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
 use chinwag::{
-    Config, Node, NodeAddr, Remote, Script, Value,
-    actors::scripts::ConsoleLevel,
-    protocol::{call::MAX_DEADLINE, value::Function},
+    Config, Node, NodeAddr, Remote, Script, Value, actors::scripts::ConsoleLevel, protocol::call::MAX_DEADLINE,
 };
 use clap::Args;
-use futures_util::future::join_all;
 
 use self::{
     errors::{READER_TIMEOUT, ended_with_its_node, uncaught},
@@ -36,7 +33,6 @@ use self::{
 };
 use crate::{
     args::NodeArgs,
-    call::json_or_text,
     ending::{Ended, Ending, fail},
     files, memory, node,
     outputs::Outputs,
@@ -125,20 +121,9 @@ async fn start(
 
 /// Ends the subscriptions, watches, entries and timers that the code has started on another node. Returns how many other functions of
 /// this program that node still has.
-async fn end_on(other: &NodeAddr, node: &Node) -> u64 {
-    let quick = node.with_deadline(ENDING);
-    let started = quick.apply(Function::new(names::STARTED), Vec::new()).await.ok();
-    let started = started.and_then(|started| started.into_value().deserialize().ok());
-    let (ends, of_ended): (Vec<[String; 4]>, u64) = started.unwrap_or_default();
-    let ending = ends.into_iter().map(|[gid, service, method, name]| {
-        let (quick, remote) = (&quick, Remote::new(service, method).on(other.clone()));
-        async move {
-            let remote = remote.of(gid.parse().ok()?);
-            // what has failed here ends when the other node finds that its function is gone
-            quick.comm().send((json_or_text(&name),), &remote).await.ok()
-        }
-    });
-    join_all(ending).await;
+async fn end_elsewhere(node: &Node) -> u64 {
+    let ended = tokio::time::timeout(ENDING, node.evaluate(names::END)).await;
+    let of_ended = ended.ok().and_then(|ended| ended.ok()?.parse().ok()).unwrap_or(0);
     let load = node.status().load().await.ok();
     load.and_then(|load| load.get("callbacks").map(|callbacks| callbacks.held))
         .unwrap_or_default()
@@ -197,7 +182,7 @@ pub(super) async fn run(mut args: RunArgs, outputs: &Outputs) -> Ended {
     let error = outcome.as_ref().map_or_else(Some, Option::as_ref);
     let has_ended_with_it = error.is_some_and(|why| ended_with_its_node(why, node.handle()));
     if let Some(other) = &args.connect
-        && let lent @ 1.. = end_on(other, &node).await
+        && let lent @ 1.. = end_elsewhere(&node).await
     {
         outputs.err.line(format_args!(
             "warning: {other} keeps {lent} functions of this script, which nobody can call after its end; a script without --connect \
@@ -255,8 +240,8 @@ pub(super) async fn repl(args: ReplArgs, outputs: &Outputs) -> Ended {
         }
     };
     prompt.leave();
-    if let Some(other) = &args.connect {
-        end_on(other, &node).await;
+    if args.connect.is_some() {
+        end_elsewhere(&node).await;
     }
     node.stop().await;
     ended

@@ -9,9 +9,8 @@ pub(super) fn bound(connect: Option<&NodeAddr>, stays: bool) -> Script {
     Script::named("chinwag:prelude", connect.map_or_else(|| BARE.to_owned(), |other| through(other, stays)))
 }
 
-/// Returns the calls that end what the code has started on another node, as `[gid, service, method, name in JSON]`, and how many functions
-/// it has lent for such things.
-pub(super) const STARTED: &str = "() => globalThis[Symbol.for('chinwag.started')]()";
+/// Ends what the code has started on another node. Its result is the number of functions that the code has lent for such things.
+pub(super) const END: &str = "await globalThis[Symbol.for('chinwag.end')]()";
 
 /// The names on a node of this program.
 const BARE: &str = "
@@ -37,7 +36,10 @@ fn through(other: &NodeAddr, stays: bool) -> String {
                 'membership.subscribe': 'unsubscribe', 'gossip.at': 'del'}};
             const started = new Map();
             let lent = 0;
-            globalThis[Symbol.for('chinwag.started')] = () => [[...started.keys()].map((key) => JSON.parse(key)), lent];
+            const stop = ([gid, service, method, name]) =>
+                new Promise((done) => here.local.comm.send([JSON.parse(name)], {{node, gid, service, method}}, done));
+            globalThis[Symbol.for('chinwag.end')] = () =>
+                Promise.all([...started.keys()].map((key) => stop(JSON.parse(key)))).then(() => lent);
             const note = (gid, service, method, args, value) => {{
                 const end = ends[`${{service}}.${{method}}`];
                 const key = JSON.stringify([gid, service, end ?? method, JSON.stringify(end ? value : args[0])]);

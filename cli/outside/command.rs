@@ -8,9 +8,8 @@ use tokio::{
 };
 
 use super::{
-    Failed, MOST_OUTPUT, Stated,
+    exchange::{Failed, MOST_OUTPUT, Stated, json, quote},
     guardian::{Guardian, kill_group},
-    json, quote,
 };
 
 /// How much of the end of standard error is kept, which may be an error in JSON. It is also the longest line of the log. A guess.

@@ -13,7 +13,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-use super::{Failed, MOST_OUTPUT, Stated, json, quote};
+use super::exchange::{Failed, MOST_OUTPUT, Stated, json, quote};
 
 /// Returns the body of the response. Each message has a connection of its own, which cannot have been closed meanwhile. A redirect is not
 /// followed, because it could lead to another machine.

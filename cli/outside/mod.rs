@@ -8,6 +8,7 @@
 //! This is an option of the node and no call, so only its owner can set it up. A message never becomes part of a command line.
 
 mod command;
+mod exchange;
 pub(crate) mod guardian;
 mod http;
 mod runnable;
@@ -21,7 +22,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use self::guardian::Guardian;
+use self::{
+    exchange::{Failed, json},
+    guardian::Guardian,
+};
 use crate::values;
 
 /// How many calls a method performs at a time. The others wait within their deadlines. A guess.
@@ -29,10 +33,6 @@ const AT_ONCE: usize = 32;
 
 /// How long a handler may take for a rumor or a one-way message, which have no deadline. A guess.
 const ONE_WAY_TIME: Duration = Duration::from_secs(60);
-
-/// The longest result, and how much of the end of standard error an error quotes.
-const MOST_OUTPUT: usize = 4 << 20;
-const QUOTED: usize = 1 << 10;
 
 /// A method, and what performs it.
 #[derive(Clone, Debug, PartialEq)]
@@ -137,23 +137,6 @@ pub(crate) fn offers(methods: &[Outside]) -> Result<Vec<AnyOffer>, String> {
     Ok(by_name.into_iter().map(offer).collect())
 }
 
-/// What a program learns of a call beside its message: the names of headers, and their values.
-type Stated = Vec<(&'static str, String)>;
-
-/// Why a program has given no result.
-enum Failed {
-    /// It has not got the message.
-    NotBegun(String),
-    /// With what it has said, which may be JSON.
-    Begun(String, Option<Value>),
-}
-
-impl From<String> for Failed {
-    fn from(why: String) -> Failed {
-        Failed::Begun(why, None)
-    }
-}
-
 impl Handler {
     async fn perform(&self, incoming: &Incoming, time_left: Duration, guardian: &Guardian) -> Result<Value, CallError> {
         let message = wire::encode_plain_within(&incoming.message, Limits::default().written);
@@ -182,15 +165,6 @@ impl Handler {
         let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
         Ok(json(&output).unwrap_or_else(|| if text.is_empty() { Value::Null } else { text.into() }))
     }
-}
-
-fn json(bytes: &[u8]) -> Option<Value> {
-    let text = String::from_utf8_lossy(bytes);
-    wire::decode_plain(text.trim_start_matches('\u{feff}').as_bytes(), &Limits::default()).ok()
-}
-
-fn quote(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(QUOTED)..]).trim().to_owned()
 }
 
 #[cfg(test)]

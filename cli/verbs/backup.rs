@@ -12,7 +12,7 @@ use chinwag::{
 };
 use clap::Args;
 
-use super::map::Write;
+use super::writing::Write;
 use crate::{
     call::written,
     client::{Client, ConnectArgs, Failure},

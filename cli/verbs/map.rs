@@ -1,12 +1,13 @@
 //! `chinwag map` and `chinwag counter`: the values that the members of a group share.
 
-use chinwag::{Call, ErrorKind, Gid, Value, protocol::value::Object};
+use chinwag::{Call, ErrorKind, Gid, Value};
 use clap::{Args, Subcommand};
 
 use super::{
     backup,
     following::{follow, json, text},
     names,
+    writing::Write,
 };
 use crate::{
     call::{data, print_value, written},
@@ -32,20 +33,6 @@ struct Which {
     map: String,
     #[command(flatten)]
     connect: ConnectArgs,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Write {
-    /// Fail unless another member has the write, so that it outlives the node
-    #[arg(long)]
-    replicated: bool,
-}
-
-impl Write {
-    /// Returns the last argument of the call, if it has one.
-    pub(super) fn options(&self) -> Vec<Value> {
-        Vec::from_iter(self.replicated.then(|| Value::Object(Object::from_iter([("replicated", true)]))))
-    }
 }
 
 #[derive(Debug, Subcommand)]

@@ -26,6 +26,7 @@ mod tags;
 mod top;
 mod topics;
 mod trace;
+mod writing;
 
 use clap::Subcommand;
 

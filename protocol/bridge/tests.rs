@@ -206,7 +206,7 @@ fn values_have_their_plain_forms() {
             "name": "Error", "message": "boom", "cause": {"name": "TypeError", "message": "inner"},
         },
         "array": [
-            null, null, 1.5, null, "1970-01-01T00:00:00.000Z", "console.log", "18446744073709551615", 1.5,
+            null, null, 1.5, null, "1970-01-01T00:00:00.000Z", "console.log", 18_446_744_073_709_551_615_u64, 1.5,
         ],
         "run": "() => 1",
     });

@@ -169,3 +169,26 @@ fn plain_json_carries_large_integers_bytes_and_negative_zero() {
     let read: (u64, i64, u64, Vec<u8>, f64) = value.deserialize().unwrap();
     assert_eq!(format!("{read:?}"), "(9007199254740993, -9007199254740993, 1000000000000000000, [1, 2, 3], -0.0)");
 }
+
+#[test]
+fn raw_json_and_short_floats_keep_their_digits() {
+    #[derive(Serialize, Deserialize)]
+    struct Order {
+        price: f32,
+        details: Box<serde_json::value::RawValue>,
+    }
+    const JSON: &str = r#"{"price":19.99,"details":{"id":1234567890123456789,"wide":123456789012345678901234567890}}"#;
+    let from_client = wire::decode_plain(JSON.as_bytes(), &Limits::default()).unwrap();
+    let from_node = Packed::new(&serde_json::from_str::<Order>(JSON).unwrap()).unwrap();
+    let orders: [Order; 3] = [
+        from_client.clone().deserialize().unwrap(),
+        Packed::new(&from_client).unwrap().read().unwrap(),
+        from_node.read().unwrap(),
+    ];
+    for order in orders {
+        assert_eq!(serde_json::to_string(&order).unwrap(), JSON);
+        for answer in [Value::from_serialize(&order).unwrap(), Packed::new(&order).unwrap().to_value().unwrap()] {
+            assert_eq!(wire::encode_plain_within(&answer, 1_000).unwrap(), JSON);
+        }
+    }
+}

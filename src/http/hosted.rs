@@ -7,7 +7,7 @@ use std::{
 };
 
 use actix_web::{
-    HttpMessage as _, HttpResponse,
+    HttpMessage as _, HttpRequest, HttpResponse,
     dev::{ServiceFactory, ServiceRequest, ServiceResponse, fn_service},
     http::{Method, StatusCode},
 };
@@ -18,6 +18,7 @@ use chinwag_protocol::{
 };
 
 use super::{
+    kept::Connection,
     link::CALLS,
     pages,
     reading::is_path_of_call,
@@ -162,4 +163,21 @@ fn replaced(node: &NodeAddr) -> String {
         "the application has mounted two nodes at {}, and the last one answers; each node needs a port of its own",
         node.authority()
     )
+}
+
+/// Ends the connection of a request within 30 s after the client's network is gone, so that its response is dropped. Call it in a handler
+/// that streams events or [tracks](crate::Topic::track) its client. The node's own streams do the same.
+///
+/// Returns false if that is not possible: the server lacks [`Node::on_connect`](crate::Node::on_connect), or the system is no Unix. Systems
+/// other than Linux take longer while data is under way.
+///
+/// ```
+/// use actix_web::{HttpRequest, HttpResponse};
+/// async fn events(request: HttpRequest) -> HttpResponse {
+///     chinwag::watch_client(&request);
+///     HttpResponse::Ok().content_type("text/event-stream").finish()
+/// }
+/// ```
+pub fn watch_client(request: &HttpRequest) -> bool {
+    request.conn_data::<Connection>().is_some_and(|connection| connection.watch(request.peer_addr()))
 }

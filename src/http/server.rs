@@ -354,16 +354,20 @@ fn open_link(
     Link::open(request, (node, crossing, state), asking).map_err(NoCall::Refused)
 }
 
-/// Returns the link that a request to the node's own server opens. If it opens none, [`serve`] answers it.
-pub(super) fn link_of(request: Head<'_>, served: &Served) -> Option<(Link, actix_http::Response<()>)> {
+/// Returns the link that a request to the node's own server opens, or its refusal. [`serve`] answers any other request.
+pub(super) fn link_of(
+    request: Head<'_>,
+    served: &Served,
+) -> Result<(Link, actix_http::Response<()>), Option<Box<HttpResponse>>> {
     let (stated, is_link) = (Stated::of(request.headers()), request.method() == Method::GET && request.path() == CALLS);
-    if !is_link
-        || served.state.hosts.origins.of(request).is_some()
-        || refuse_at_once(request, &stated, &served.node, &served.state).is_some()
-    {
-        return None;
+    let is_of_page = served.state.hosts.origins.of(request).is_some();
+    if !is_link || is_of_page || refuse_at_once(request, &stated, &served.node, &served.state).is_some() {
+        return Err(None);
     }
-    open_link(request, &stated, "", served, request.connection().and_then(Connection::begin)).ok()
+    open_link(request, &stated, "", served, request.connection().and_then(Connection::begin)).map_err(|why| match why {
+        NoCall::Refused(response) => Some(response),
+        NoCall::Unauthorized(refused) => Some(Box::new(refused.response(Form::Plain))),
+    })
 }
 
 /// Refuses the method of a request, and names those that its path allows.

@@ -9,6 +9,7 @@ use actix_http::{
     body::{BodySize, MessageBody as _},
     h1::{Codec, Message},
 };
+use actix_web::HttpResponse;
 use futures_util::{FutureExt as _, SinkExt as _, future::LocalBoxFuture};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -23,9 +24,10 @@ pub(super) fn upgrade<T: AsyncRead + AsyncWrite + Unpin + 'static>(
     served: Option<Rc<Served>>,
 ) -> LocalBoxFuture<'static, Result<(), Infallible>> {
     let Some(served) = served else { return Box::pin(async { Ok(()) }) };
-    let Some((link, head)) = link_of(Head::from(&request), &served) else {
+    let (link, head) = match link_of(Head::from(&request), &served) {
+        Ok(opened) => opened,
         // an error means that the client has gone
-        return Box::pin(answer(request, framed, served).map(|_| Ok(())));
+        Err(refusal) => return Box::pin(answer(request, refusal, framed, served).map(|_| Ok(()))),
     };
     // the server keeps the head for another request, and the head would keep the buffer in which it arrived
     request.headers_mut().clear();
@@ -39,10 +41,14 @@ pub(super) fn upgrade<T: AsyncRead + AsyncWrite + Unpin + 'static>(
 
 async fn answer<T: AsyncWrite + Unpin>(
     request: Request,
+    refusal: Option<Box<HttpResponse>>,
     mut framed: Framed<T, Codec>,
     served: Rc<Served>,
 ) -> io::Result<()> {
-    let Ok(mut response) = serve(request, served).await;
+    let Ok(mut response) = match refusal {
+        Some(refusal) => Ok((*refusal).into()),
+        None => serve(request, served).await,
+    };
     response.head_mut().set_connection_type(ConnectionType::Close);
     let (head, body) = response.into_parts();
     framed.send(Message::Item((head, body.size()))).await?;

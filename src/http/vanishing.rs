@@ -7,10 +7,8 @@
 
 use std::{io, net::SocketAddr, time::Duration};
 
-use actix_web::{HttpRequest, rt::net::TcpStream};
+use actix_web::rt::net::TcpStream;
 use socket2::{SockRef, TcpKeepalive};
-
-use super::kept::Connection;
 
 /// After how long a silent client is probed, and the pause between the probes.
 const PROBE_AFTER: Duration = Duration::from_secs(7);
@@ -57,21 +55,4 @@ fn watch(socket: &SockRef<'_>, client: Option<SocketAddr>) -> io::Result<bool> {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED))?;
     Ok(true)
-}
-
-/// Ends the connection of a request within 30 s after the client's network is gone, so that its response is dropped. Call it in a handler
-/// that streams events or [tracks](crate::Topic::track) its client. The node's own streams do the same.
-///
-/// Returns false if that is not possible: the server lacks [`Node::on_connect`](crate::Node::on_connect), or the system is no Unix. Systems
-/// other than Linux take longer while data is under way.
-///
-/// ```
-/// use actix_web::{HttpRequest, HttpResponse};
-/// async fn events(request: HttpRequest) -> HttpResponse {
-///     chinwag::watch_client(&request);
-///     HttpResponse::Ok().content_type("text/event-stream").finish()
-/// }
-/// ```
-pub fn watch_client(request: &HttpRequest) -> bool {
-    request.conn_data::<Connection>().is_some_and(|connection| connection.watch(request.peer_addr()))
 }

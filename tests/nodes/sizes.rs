@@ -207,7 +207,7 @@ mod shipped {
         let caught = node.with_deadline(PATIENCE).call(Gid::local(), "shipped", "call", ()).await.unwrap().into_value();
         let caught = caught.as_str().unwrap().to_owned();
         assert!(caught.starts_with("RangeError: the value cannot be serialized"), "{caught}");
-        assert!(caught.ends_with("longer than 1048576 bytes"), "{caught}");
+        assert!(caught.ends_with("longer than 1048576 bytes (--max-message)"), "{caught}");
         node.stop().await;
     }
 }

@@ -118,7 +118,7 @@ async fn a_node_with_a_secret_answers_only_clients_that_know_it() {
     let answer = raw(one.server().address(), &put("/local/status/get", "[\"sid\"]"));
     assert!(answer.starts_with("HTTP/1.1 401") && answer.contains("www-authenticate: Chinwag"), "{answer}");
     assert_eq!(challenge(&answer), None, "only a client that knows a key gets a challenge");
-    assert_eq!(unauthorized(&one).await, 3);
+    assert_eq!(unauthorized(&one).await, 2 * 2 + 1, "each stranger has asked for a link, and then made a request");
     stop(vec![one, two, open, wrong]).await;
 }
 

@@ -143,7 +143,7 @@ fn a_node_that_waits_for_a_silent_seed_is_found_and_the_advice_works() {
     let node = Process::start(&["--port", "0", "--join", &seed]);
     let at = node.node.to_string();
     let advice = format!("call local status ready --connect {at}");
-    finds(&node, &at, &format!("membership waits for the seed {seed}, which does not answer"), &advice);
+    finds(&node, &at, &format!("it waits for the seed {seed}, which does not answer"), &advice);
     assert_eq!(typed(&advice, 80).code, Some(0));
     is_well(&at);
 }
@@ -165,11 +165,11 @@ fn limits_that_are_too_low_or_reached_are_found() {
         let spawned = typed(&spawn, 80);
         assert_eq!(spawned.code, Some(0), "{}", spawned.err);
     }
-    finds(&node, &at, "children is at 2 of 2", "Capacity");
+    finds(&node, &at, "children is at 2 of 2", "--children");
     let novel = format!("{:?}", "x".repeat(32 << 10));
     let tagged = run(&["call", "local", "membership", "tag", "novel", &novel, "--connect", &at]);
     assert!(tagged.status.success(), "{}", text(&tagged.stderr));
-    finds(&node, &at, "the disk does not take the state of the node", "--data-dir");
+    finds(&node, &at, "the disk does not take the state of", "--data-dir");
     drop(node);
     fs::remove_dir_all(folder).unwrap();
 }

@@ -57,12 +57,12 @@ fn a_stuck_subscriber_fails_no_publish_and_the_doctor_names_it() {
             "POST /chat/topics/publish HTTP/1.1\r\nChinwag-Deadline: 2000",
             json!(["room", "x".repeat(1 << 20)]).to_string(),
         );
-        let mut missed = || {
+        holds("the subscriber is slow", || {
             assert!(send(&node, head, &body).ends_with("[null,null]"));
-            call(&node, "local/status/get", json!(["metrics"]))[1]["slowSubscribers"][0]["subscriber"]["missed"]
-                .as_u64()
-        };
-        holds("the subscriber has missed a message", || missed() > Some(0));
+            let slow = &call(&node, "local/status/get", json!(["metrics"]))[1]["slowSubscribers"][0]["subscriber"];
+            slow["whenSlow"] == "wait" || slow["missed"].as_u64() > Some(0)
+        });
+        assert!(send(&node, head, &body).ends_with("[null,null]"));
         let doctor = || typed(&format!("doctor --json --connect {}", node.node), 80).out;
         let said = doctor();
         assert!(said.contains(finding) && said.contains("(ada)"), "{said}");

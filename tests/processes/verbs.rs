@@ -122,7 +122,7 @@ ok  all members run version VERSION
 ok  other members reach the node at 127.0.0.1:8080, the address that it tells them
 ok  2 of 2 members are alive, and none has failed
 ok  all members see the same nodes in all, town
-ok  the node is far from all of its limits"
+ok  the members that answer are far from all of their limits"
         .replace("VERSION", env!("CARGO_PKG_VERSION"));
     prints("doctor", 120, &well);
     prints("doctor", 60, &well.replace("8080, the address that it tells", "8080, the\naddress that it tells"));

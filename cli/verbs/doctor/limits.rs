@@ -6,7 +6,7 @@ use chinwag::{
     protocol::value::Object,
 };
 
-use super::Findings;
+use super::findings::Findings;
 
 /// The share of a limit from which on it is reported.
 const FULL: f64 = 0.9;

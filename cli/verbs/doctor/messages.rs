@@ -5,7 +5,7 @@ use chinwag::{
     actors::metrics::{Metrics, SlowInTopic},
 };
 
-use super::Findings;
+use super::findings::Findings;
 
 /// Examines the metrics of each member.
 pub(super) fn examine(members: Vec<(String, Value)>, findings: &mut Findings) {

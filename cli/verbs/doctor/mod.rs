@@ -1,5 +1,6 @@
 //! `chinwag doctor`: looks for what commonly goes wrong in a cluster, and says what to do about it.
 
+mod findings;
 mod limits;
 mod messages;
 
@@ -16,6 +17,7 @@ use chinwag::{
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
 
+use self::findings::{Finding, Findings};
 use crate::{
     client::{Client, ConnectArgs, Failure, named, print, print_styled},
     cluster::{self, Member, Outcome, Target},
@@ -56,26 +58,6 @@ The exit code is 1 if there is anything to do.")]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
     connect: ConnectArgs,
-}
-
-/// What was looked at.
-struct Finding {
-    what: String,
-    /// What to do, or `None` if all is well.
-    remedy: Option<String>,
-}
-
-#[derive(Default)]
-struct Findings(Vec<Finding>);
-
-impl Findings {
-    fn well(&mut self, what: impl Into<String>) {
-        self.0.push(Finding { what: what.into(), remedy: None });
-    }
-
-    fn wrong(&mut self, what: impl Into<String>, remedy: impl Into<String>) {
-        self.0.push(Finding { what: what.into(), remedy: Some(remedy.into()) });
-    }
 }
 
 pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {

@@ -22,7 +22,7 @@ mod text;
 
 use std::{sync::Arc, task::Poll};
 
-use actix_web::{HttpResponse, http::Method, web::Bytes};
+use actix_web::{HttpResponse, http::Method};
 use chinwag_actors::handle::{Group, NodeHandle};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Rights},
@@ -31,13 +31,14 @@ use chinwag_protocol::{
     value::{Object, Value},
     wire::{self, Limits},
 };
-use futures_util::{
-    StreamExt as _,
-    stream::{self, LocalBoxStream},
-};
+use futures_util::{StreamExt as _, stream};
 use percent_encoding::percent_decode_str;
 
-use self::{parameters::Parameters, response::Reader, text::text};
+use self::{
+    parameters::Parameters,
+    response::Reader,
+    text::{Events, text},
+};
 use super::{accepted::Asking, gate::Admitted, request::Head, state::ServerState};
 
 pub(super) use self::response::refuse;
@@ -45,9 +46,6 @@ pub(crate) use self::resuming::Resumable;
 
 /// The path of the events of membership.
 pub(crate) const EVENTS: &str = "/local/membership/events";
-
-/// The events of a stream, each as its text.
-type Events = LocalBoxStream<'static, Bytes>;
 
 /// What a path streams.
 #[derive(Clone, Copy)]

@@ -19,7 +19,7 @@ use chinwag_protocol::{
 use futures_util::{StreamExt as _, stream};
 use tokio::time::timeout;
 
-use super::{Events, text::text};
+use super::text::{Events, text};
 use crate::http::{
     accepted::Asking,
     gate::{Credentials, bearer},

@@ -5,6 +5,10 @@ use chinwag_protocol::{
     value::Value,
     wire::{self, Limits},
 };
+use futures_util::stream::LocalBoxStream;
+
+/// The events of a stream, each as its text.
+pub(super) type Events = LocalBoxStream<'static, Bytes>;
 
 /// Returns the text of an event. JSON has no line breaks, so no value can end it.
 pub(super) fn text(event: Value, id: Option<&str>) -> Bytes {
