@@ -41,6 +41,8 @@ pub(super) struct History {
     /// Whether a node has joined another cluster on its old address while one of the two clusters may have had no id.
     /// The two may then be one cluster, or not.
     may_have_joined: bool,
+    /// The nodes that ended within the first five periods, in which they may have told none of their neighbours of the others.
+    ended_at_once: BTreeSet<usize>,
     /// The demands of the scenario.
     pub demands: BTreeSet<Demand>,
     /// The groups that operators put, by group and node. The latest put replaces earlier ones.
@@ -247,6 +249,19 @@ impl History {
         self.may_have_joined || (0..net.len()).any(rejoined)
     }
 
+    /// Whether the overlay may have fallen into parts that have never heard of each other, and that nothing can bring together.
+    pub(super) fn overlay_may_be_cut(&self, net: &Net) -> bool {
+        let is_left = |node: &usize| self.clusters.get(*node) == Some(&0) && !self.ended_at_once.contains(node);
+        let mut apart: BTreeSet<usize> = (0..self.clusters.len()).filter(is_left).collect();
+        let mut reached = Vec::from_iter(apart.pop_first());
+        while let Some(node) = reached.pop().filter(|_| !self.ended_at_once.is_empty()) {
+            reached.extend(
+                net.neighbours().of(node as u32).map(|other| other as usize).filter(|other| apart.remove(other)),
+            );
+        }
+        !self.ended_at_once.is_empty() && !apart.is_empty()
+    }
+
     /// Whether two nodes are certainly in the same cluster.
     pub(super) fn same_cluster(&self, net: &Net, one: usize, other: usize) -> bool {
         let unsure = self.may_be_in_either_cluster(net, one) || self.may_be_in_either_cluster(net, other);
@@ -255,6 +270,7 @@ impl History {
 
     /// Records that the present life of a node ends.
     pub(super) fn end(&mut self, net: &Net, node: usize) {
+        self.ended_at_once.extend((net.now() < self.settled / 8).then_some(node));
         let lately = |merge: &&mut Merge| merge.told_at.is_none_or(|at| net.now() < at);
         let this = (node, net.life(node));
         let its = self.merges.iter_mut().filter(|merge| (merge.on, merge.life) == this || merge.member == this);

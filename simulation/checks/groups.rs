@@ -39,7 +39,7 @@ impl Statuses {
         let knows = |(other, statuses): (&usize, &BTreeMap<Nid, Status>)| {
             history.same_cluster(net, *other, node) && statuses.contains_key(dead) && !pending(statuses)
         };
-        !history.demands.contains(&Demand::Liveness) || !self.0.iter().any(knows)
+        !history.demands.contains(&Demand::Liveness) || history.overlay_may_be_cut(net) || !self.0.iter().any(knows)
     }
 }
 
@@ -204,7 +204,7 @@ pub(super) async fn unknown_groups_after_restart(net: &Net, history: &History) -
 /// node. After a merge, each cluster keeps its own group, and the nodes that joined it are in it.
 pub(super) fn joins<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        if history.clusters_may_have_joined(net) {
+        if history.clusters_may_have_joined(net) || history.overlay_may_be_cut(net) {
             return None;
         }
         let lists = async |node: usize, gid: &str, other: usize| -> bool {

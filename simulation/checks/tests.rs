@@ -141,6 +141,19 @@ fn clusters_are_merged_if_the_merging_node_lived_long_enough() {
 }
 
 #[test]
+fn only_an_early_end_between_other_nodes_may_cut_an_overlay() {
+    let found = Simulation::new(1).nodes(4).overlay(crate::Overlay::Line).run(|net| async move {
+        [(0, 40), (1, 40), (1, 0)].map(|(node, settled)| {
+            let mut history = History::new(4, &[], true, BTreeSet::new());
+            history.settled = Duration::from_secs(settled);
+            history.end(&net, node);
+            history.overlay_may_be_cut(&net)
+        })
+    });
+    assert_eq!(found.unwrap(), [false, true, false]);
+}
+
+#[test]
 fn a_listed_dead_member_is_excused_unless_liveness_is_demanded() {
     let dead = Simulation::new(1).run(|net| async move { net.addr(1).nid() }).unwrap();
     let of = |status| BTreeMap::from([(dead, status)]);
