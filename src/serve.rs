@@ -179,6 +179,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     #[cfg(feature = "dashboard")]
     let gate = gate.with_dashboard(Dashboard::new(config.dashboard, &me, tls.is_some()));
     let state = Arc::new(ServerState::new(hosts, gate, config.limits.clone(), me.sid(), &config.settings));
+    state.is_being_built.store(true, Ordering::Release);
     let (stop, stops) = mpsc::unbounded_channel();
     let (ready, started) = oneshot::channel();
     let (closed, all_closed) = oneshot::channel();

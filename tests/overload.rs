@@ -315,7 +315,7 @@ async fn a_peer_that_answers_without_end_costs_only_its_own_call() {
             HttpTransport::new(Limits::default()).call(&there, call).await.unwrap_err()
         })
         .await;
-    assert_eq!(error.kind, ErrorKind::BadAnswer, "{error}");
+    assert!(error.kind.name() == "LimitExceeded" && error.message.contains("--max-message"), "{error}");
     let bytes = off_thread(move || sent.recv_timeout(PATIENCE).unwrap()).await;
     assert!(bytes < 64 << 20, "{bytes} bytes were taken");
 }
@@ -460,7 +460,7 @@ async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
     let node = with(|_| {}).await;
     let request = patient("/local/counter/read", "[]", 50);
     let answer = raw(node.server().address(), &request[..request.len() - 1]);
-    assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("did not arrive in time"), "{answer}");
+    assert!(answer.starts_with("HTTP/1.1 408") && answer.contains("did not arrive in time"), "{answer}");
     let answer = raw(node.server().address(), &request[..20]);
     assert!(answer.starts_with("HTTP/1.1 408"), "{answer}");
     node.stop().await;

@@ -314,11 +314,11 @@ impl Origin {
         }
     }
 
-    /// How long a call can take that is made now: an eighth less than the time that is left, and at least 10 ms less, so that even a
+    /// How long a call can take that is made now: an eighth less than the time that is left, from 10 to 625 ms less, so that even a
     /// busy machine can report its failure within the deadline.
     pub(crate) fn time_for_a_call(&self) -> Duration {
         let left = self.time_left();
-        left.saturating_sub((left / 8).max(Duration::from_millis(10)))
+        left.saturating_sub((left / 8).clamp(Duration::from_millis(10), chinwag_protocol::call::DEFAULT_DEADLINE / 8))
     }
 
     /// The caller stops waiting at this time.

@@ -130,6 +130,7 @@ pub(crate) struct Queued {
     pub _permit: Permit,
 }
 
+#[expect(clippy::large_enum_variant, reason = "nearly all items are letters, and a box would cost each an allocation")]
 pub(crate) enum Item {
     Letter(Outgoing),
     Call(Box<Queued>),

@@ -10,6 +10,10 @@ use chinwag::{
     Call, CallError, Gid, Limits, Value,
     protocol::{value::Object, wire},
 };
+use chinwag_protocol::{
+    packed::Packed,
+    values::{MOST_KEY_BYTES, MOST_VALUE_BYTES},
+};
 use clap::Args;
 
 use super::writing::Write;
@@ -110,7 +114,17 @@ fn record(line: &str) -> Result<Value, String> {
         _ => false,
     };
     let expected = r#"expected {"map": TEXT, "key": TEXT, "value": JSON} or {"counter": TEXT, "value": INTEGER}"#;
-    is_record.then_some(record).ok_or_else(|| expected.to_owned())
+    if !is_record {
+        return Err(expected.to_owned());
+    }
+    let packed = record.get("value").filter(|_| !is_text("cbor")).and_then(|value| Packed::new(value).ok());
+    let names = ["map", "key", "counter"]
+        .map(|key| (key, record.get(key).and_then(Value::as_str).map_or(0, str::len), MOST_KEY_BYTES));
+    let sizes = names.into_iter().chain(packed.map(|packed| ("value", packed.bytes().len(), MOST_VALUE_BYTES)));
+    match sizes.into_iter().find(|(_, bytes, most)| bytes > most) {
+        Some((what, bytes, most)) => Err(format!("`{what}` has {bytes} bytes, and may have {most}")),
+        None => Ok(record),
+    }
 }
 
 pub(super) async fn import(ImportArgs { gid, file, write, connect }: ImportArgs) -> Result<(), Failure> {
@@ -134,7 +148,7 @@ pub(super) async fn import(ImportArgs { gid, file, write, connect }: ImportArgs)
         let call = Call::new(gid.clone(), "maps", "import", [vec![records.into()], write.options()].concat());
         let failed = |_: &Failure| {
             note(&format!(
-                "the lines before line {first} are imported, and that line is record 1 of the call that has failed"
+                "the lines before line {first} are imported, and perhaps some after it, which is record 1 of the failed call"
             ))
         };
         client.call(call).await.inspect_err(failed)?;

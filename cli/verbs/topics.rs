@@ -1,5 +1,10 @@
 //! `chinwag pub`, `sub` and `topics`: the messages of a topic, and who is present in it.
 
+use std::{
+    borrow::Cow,
+    io::{self, BufRead as _, Read as _},
+};
+
 use chinwag::{Call, Gid, Limits, Value, WhenSlow};
 use clap::Args;
 
@@ -12,7 +17,7 @@ use crate::{
     client::{Client, ConnectArgs, Failure},
     ending::note,
     escape::plain,
-    files, values,
+    values,
 };
 
 #[derive(Debug, Args)]
@@ -91,12 +96,18 @@ pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: Pub
         Some(_) => return Err(Failure::Misuse("--lines reads standard input; leave out the message".to_owned())),
     }
     for number in 1_u64.. {
-        let line = files::line_of_standard_input(Limits::default().bytes as u64);
-        let line = line.map_err(|why| format!("cannot read line {number} of standard input: {why}"))?;
-        if line.is_empty() {
-            break;
+        let (mut bytes, most) = (Vec::new(), Limits::default().bytes);
+        let read = io::stdin().lock().take(most as u64 + 1).read_until(b'\n', &mut bytes);
+        match read.map_err(|why| format!("cannot read line {number} of standard input: {why}"))? {
+            0 => break,
+            length if length > most => return Err(format!("line {number} has more than {most} bytes").into()),
+            _ => {}
         }
-        let published = publish(json_or_text(line.trim_end_matches(['\r', '\n']))).await;
+        let line = String::from_utf8_lossy(&bytes);
+        if let Cow::Owned(_) = line {
+            note(&format!("line {number} is not UTF-8, and is published with U+FFFD in place of the other bytes"));
+        }
+        let published = publish(json_or_text(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']))).await;
         published
             .inspect_err(|_| note(&format!("{} lines are published, and line {number} has failed", number - 1)))?;
     }

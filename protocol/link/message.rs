@@ -138,7 +138,7 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
             let parcel = || {
                 let bad = |why: String| CallError::new(ErrorKind::BadCall, why);
                 if *is_too_long {
-                    return Err(bad("the message is larger than this node reads (--max-message)".to_owned()));
+                    return Err(bad("the message is larger than the called node reads (--max-message)".to_owned()));
                 }
                 let gid =
                     if gid == "local" { Gid::local() } else { Gid::new(gid).map_err(|why| bad(why.to_string()))? };

@@ -197,6 +197,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Sends an own rumor again in a later life, because a peer rejected it and knows the life `known` of this node.
     pub(super) fn refused_as_stale(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, known: u64) {
         let Id::Numbered { incarnation: life, sequence, .. } = *id else { return };
+        if self.started_formerly(id) {
+            // Peers have forgotten its life for later ones, so they would perform it again under a new id. It had all of these lives to spread.
+            return self.store.get_mut(id).into_iter().for_each(|held| held.source = Source::Regained);
+        }
         // it may have been sent again already; without room, it waits until it is next offered
         let Some(size) =
             self.store.get(id).filter(|held| held.source == Source::Own && !held.waiting).map(|held| held.size)

@@ -82,6 +82,7 @@ impl Builder {
             node.stop().await;
             return Err(StartError::Offer(why));
         }
+        node.built();
         if is_alone && !has_parts {
             // it has nothing to catch up with, unless the members of its former process have found it already
             let _ = tokio::time::timeout(ENTRY, node.ready()).await;

@@ -55,7 +55,7 @@ const MOST_SESSIONS: usize = 16_384;
 const MOST: u64 = (1 << 53) - 1;
 
 /// Why an unsigned request is refused.
-const UNSIGNED: &str = "this node takes only signed requests; --secret-file names the secret of its cluster";
+const UNSIGNED: &str = "this node takes only signed requests, and bearer tokens on loopback or over TLS; --secret-file names the secret of its cluster";
 
 /// What a node's owner has said about its callers.
 #[derive(Clone, Debug)]

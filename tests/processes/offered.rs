@@ -4,9 +4,10 @@
 use std::{
     fs,
     io::{BufRead as _, BufReader, Write as _},
-    net::TcpListener,
+    net::{TcpListener, TcpStream},
     os::unix::fs::PermissionsExt as _,
     process::Stdio,
+    time::Instant,
 };
 
 use serde_json::{Value, json};
@@ -14,10 +15,11 @@ use serde_json::{Value, json};
 use crate::{
     sharing::{call, send},
     support::{
+        PATIENCE,
         folder::Folder,
         free,
-        process::{Process, StreamReader, node_command},
-        wait_for,
+        process::{OwnedChild, Process, StreamReader, node_command},
+        put, raw, wait_for,
     },
     verbs::typed,
 };
@@ -125,4 +127,19 @@ fn a_command_answers_when_it_exits_learns_of_its_call_and_ends_with_a_killed_nod
     wait_for(|| (runs() || cfg!(not(target_os = "linux"))).then_some(()).ok_or("the job".into()));
     node.signal("-KILL");
     wait_for(|| (!runs()).then_some(()).ok_or("the end of the job".into()));
+}
+
+#[test]
+fn a_starting_node_does_not_deny_its_own_offer() {
+    for _ in 0..3 {
+        let at = free();
+        let mut command = node_command(&["--port", &at.port().to_string(), "--group", "chat", "--offer", "t.e=cat"]);
+        let _node = OwnedChild::from(command.spawn().unwrap());
+        let (address, began) = (at.to_string().parse().unwrap(), Instant::now());
+        while TcpStream::connect(address).is_err() {
+            assert!(began.elapsed() < PATIENCE);
+        }
+        let answer = raw(address, &put("/chat/t/e", "[1]"));
+        assert!(answer.ends_with("[null,1]") || answer.contains("Busy"), "{answer}");
+    }
 }

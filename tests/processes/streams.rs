@@ -59,7 +59,7 @@ fn a_stuck_subscriber_fails_no_publish_and_the_doctor_names_it() {
         );
         holds("the subscriber is slow", || {
             assert!(send(&node, head, &body).ends_with("[null,null]"));
-            let slow = &call(&node, "local/status/get", json!(["metrics"]))[1]["slowSubscribers"][0]["subscriber"];
+            let slow = &call(&node, "local/status/get", json!(["metrics"]))[1]["slow_subscribers"][0]["subscriber"];
             slow["whenSlow"] == "wait" || slow["missed"].as_u64() > Some(0)
         });
         assert!(send(&node, head, &body).ends_with("[null,null]"));

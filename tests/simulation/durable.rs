@@ -404,6 +404,27 @@ fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends()
 }
 
 #[test]
+fn more_restarts_than_a_node_remembers_lives_repeat_no_rumor() {
+    in_virtual_time(async |network| {
+        let mut cluster = Cluster::of(network, 3).await;
+        for number in 0..24 {
+            let index = number as usize % 3;
+            cluster.stop(index).await;
+            cluster.restart(index);
+            cluster.until_together().await;
+            cluster.send(index, number).await;
+            sleep(Duration::from_millis(500)).await;
+        }
+        sleep(Duration::from_secs(10)).await;
+        for machine in &cluster.machines {
+            let mut performed = machine.performed();
+            performed.sort_unstable();
+            assert_eq!(performed, Vec::from_iter(0..24));
+        }
+    });
+}
+
+#[test]
 fn nodes_at_rest_write_nothing() {
     in_virtual_time(async |network| {
         let cluster = Cluster::of(network, 3).await;
@@ -411,7 +432,8 @@ fn nodes_at_rest_write_nothing() {
         sleep(Duration::from_secs(60)).await;
         let before: Vec<usize> = cluster.machines.iter().map(Machine::writes).collect();
         assert!(before.iter().all(|writes| (1..100).contains(writes)), "{before:?}");
-        sleep(Duration::from_secs(3_600)).await;
+        // twice the time for which rumors are retained
+        sleep(Duration::from_secs(1_200)).await;
         assert_eq!(cluster.machines.iter().map(Machine::writes).collect::<Vec<_>>(), before);
     });
 }

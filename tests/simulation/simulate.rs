@@ -355,7 +355,7 @@ fn a_sweep_prints_each_case_writes_each_run_and_plots_each_protocol() {
     let rows = std::fs::read_to_string(&csv).unwrap();
     assert_eq!(rows.lines().map(|row| row.split(',').count()).collect::<Vec<_>>(), [14; 1 + 2 * 4 * 3]);
     let polygons = || std::fs::read_to_string(&plot).unwrap().matches("<polygon").count();
-    assert_eq!(polygons(), 3 * 4);
+    assert_eq!(polygons(), 4 * 4);
 
     let (_, table, _) = simulate(&compare);
     assert!(table.contains("push-pull") && table.contains("3 of 3") && polygons() == 4, "{table}");

@@ -201,7 +201,7 @@ async function services() {
 async function sharing() {
   const { node } = state;
   // a node of an earlier release has neither
-  const { topics = {}, values = {}, phase = "ready", slowSubscribers = [] } = await status("metrics");
+  const { topics = {}, values = {}, phase = "ready", slow_subscribers: slowSubscribers = [] } = await status("metrics");
   await frame();
   if (node !== state.node) return;
   text($("#phase"), phase === "ready" ? "" : `The phase of this node is "${phase}", so its topics and values may be incomplete.`);
