@@ -212,7 +212,9 @@ async fn run_group(
 
     let began = Instant::now();
     let counter = Remote::new("counter", "count").on(asking.addr().clone());
-    let message = (Vec::<Value>::new(), counter.to_value());
+    // This process has one share of the processors among all its nodes, and can take long to answer while they meet each other.
+    let patience = Value::Object(Object::from_iter([("deadline", RUMOR.as_secs_f64() * 1e3)]));
+    let message = (Vec::<Value>::new(), counter.to_value(), patience);
     let everyone = u64::from(nodes);
     let counting = async {
         // the count below says how far the rumor got

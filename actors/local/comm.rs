@@ -2,7 +2,7 @@
 //!
 //! | method | answers | error |
 //! |---|---|---|
-//! | `send(args, {node, service, method[, gid]})` | the answer of the called method | its error |
+//! | `send(args, {node, service, method[, gid]}[, {deadline}])` | the answer of the called method; a rumor, which has no deadline, can give it more milliseconds than 5,000 | its error |
 //! | `post(letters)` | used between chinwag nodes, see [`posts`](chinwag_protocol::link::posts) | |
 //! | `drain` | used between chinwag nodes, see `node/draining.rs` | |
 //! | `relay`, `deliver` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
@@ -94,8 +94,8 @@ impl Invoke for Comm {
             let receiving = self.posts.clone().receive(request, blob);
             return Response::Later(Box::pin(async move { value(Value::from(receiving.await?)) }));
         }
-        let sent = read_send(&request)
-            .and_then(|(to, call)| Ok(self.lanes.send(&to, call.within(request.origin().nested()?))));
+        let sent = read_send(&request, self.sharing.state.settings.longest_deadline)
+            .map(|(to, call)| self.lanes.send(&to, call));
         sent.map_or_else(|why| Response::Now(Err(why)), Response::Later)
     }
 
@@ -159,9 +159,14 @@ impl Posts {
 }
 
 /// Reads the arguments of `comm.send(args, remote)`.
-fn read_send(request: &Request) -> Result<(NodeAddr, Call), CallError> {
+fn read_send(request: &Request, longest: Duration) -> Result<(NodeAddr, Call), CallError> {
     let (arguments, remote) = message_and_remote("comm.send", &request.call.arguments)?;
     let missing = || CallError::argument("comm.send", 2, "remote", "the remote has no node");
     let node = remote.node.ok_or_else(missing)?;
-    Ok((node, Call::new(remote.gid, remote.service, remote.method, arguments)))
+    let mut context = request.origin().nested()?;
+    let stated = request.call.arguments.get(2).and_then(|options| options.get("deadline")?.as_f64());
+    if let Some(time) = stated.and_then(|milliseconds| Duration::try_from_secs_f64(milliseconds / 1e3).ok()) {
+        context.time_left = time.min(if request.origin().has_deadline() { context.time_left } else { longest });
+    }
+    Ok((node, Call::new(remote.gid, remote.service, remote.method, arguments).within(context)))
 }

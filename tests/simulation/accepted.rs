@@ -349,3 +349,31 @@ fn a_node_that_is_killed_while_its_own_rumors_wait_counts_them_as_skipped() {
     let scenario: chinwag_simulation::scenario::Scenario = serde_json::from_str(text).unwrap();
     assert_eq!(scenario.run(false).unwrap().violations, []);
 }
+
+#[test]
+fn a_call_that_a_rumor_makes_waits_as_long_as_it_says() {
+    let answered = Arc::new(AtomicU32::new(0));
+    let counted = answered.clone();
+    let slow = {
+        Service::new("slow", |_| ()).async_method("count", move |(), _, (number,): (u32,)| {
+            let counted = counted.clone();
+            async move {
+                sleep(8 * SECOND).await;
+                Ok::<_, CallError>(counted.fetch_add(number, Ordering::Relaxed))
+            }
+        })
+    };
+    let run = Simulation::new(1).nodes(2).service(slow).run(|net| async move {
+        let (slow, send) =
+            (Remote::new("slow", "count").on(net.addr(0).clone()).to_value(), Remote::new("comm", "send"));
+        for (number, deadline) in [(1, 20_000), (10, 3_000)] {
+            let options = Value::from_json(serde_json::json!({"deadline": deadline}));
+            drop(net.node(0).group("all").gossip().send(([number], slow.clone(), options), &send).await);
+        }
+        sleep(30 * SECOND).await;
+        let metrics = net.node(1).status().get("metrics").await.unwrap().deserialize::<Metrics>().unwrap();
+        metrics.message_failures.iter().map(|failures| failures.count).sum::<u64>()
+    });
+    assert_eq!(run.unwrap(), 1, "only the call with the short deadline has failed");
+    assert!(answered.load(Ordering::Relaxed) % 10 == 2);
+}
