@@ -38,7 +38,7 @@ use crate::{
 /// The most links of one thread. A guess: as many as a large cluster of processes has members.
 pub const MOST_LINKS: usize = 1_024;
 
-/// How many of them stay open without a call. Each further one closes after [`IDLE`]. Both are guesses: a group of this size has links
+/// How many of them stay open without a call. Each further one closes after 20 s. Both are guesses: a group of this size has links
 /// between all its members, and a thousand nodes on one machine do not fill its memory with sockets.
 pub const KEPT_LINKS: usize = 128;
 const IDLE: Duration = Duration::from_secs(20);

@@ -12,7 +12,7 @@ use crate::value::{ConversionError, shortened};
 ///
 /// let error = encode_within(&Value::from("x".repeat(100)), 64).unwrap_err();
 /// assert_eq!(error, EncodeError::TooLong { limit: 64 });
-/// assert_eq!(error.to_string(), "its text on the wire would be longer than 64 bytes");
+/// assert_eq!(error.to_string(), "its text on the wire would be longer than 64 bytes (--max-message)");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]

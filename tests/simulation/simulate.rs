@@ -367,7 +367,7 @@ fn a_sweep_prints_each_case_writes_each_run_and_plots_each_protocol() {
     let mut picture = png::Decoder::new(std::io::Cursor::new(std::fs::read(pixels).unwrap())).read_info().unwrap();
     let mut colours = vec![0; picture.output_buffer_size().unwrap()];
     assert_eq!(picture.next_frame(&mut colours).unwrap().width, 900);
-    assert!(colours.chunks(3).filter(|colour| colour == &[0, 114, 178]).count() > 900, "the median is drawn");
+    assert!(colours.chunks(3).filter(|colour| colour == &[213, 94, 0]).count() > 900, "the median is drawn");
 
     let (code, _, error) = simulate(&["--sweep", "loss=0.5..1"]);
     assert!(code == Some(2) && error.contains("less than 1"), "{error}");
