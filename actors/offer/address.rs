@@ -5,12 +5,8 @@
 //! this node                  -> the actor's mailbox; nothing is serialized
 //! another node               -> packed once -> a link -> the pipeline there -> the actor's mailbox
 //! ```
-//!
-//! An address that arrives in a message belongs to the node that the message arrived at: calls go out from there. The node says
-//! which it is while it reads the message, for the thread that reads it.
 
 use std::{
-    cell::RefCell,
     fmt,
     sync::{
         Arc, OnceLock,
@@ -21,7 +17,7 @@ use std::{
 
 use actix::{Message, prelude::RecipientRequest};
 use chinwag_protocol::{
-    call::{Call, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed, Remote},
+    call::{Call, CallError, Client, ErrorKind, Performed, Remote},
     identity::{Gid, NodeAddr},
     packed::{Packed, read_result},
     value::{Text, Value},
@@ -29,12 +25,12 @@ use chinwag_protocol::{
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use tokio::{runtime::Handle, time::Instant};
 
-use super::receiver::{LocalAddress, RemoteMessage, Scoped, Sent};
+use super::{
+    reading::{reader, reading_as},
+    receiver::{LocalAddress, RemoteMessage, Scoped, Sent},
+};
 use crate::{
-    cluster::{
-        offered::Offered,
-        providers::{is_unlisted, offer_key},
-    },
+    cluster::offered::Offered,
     handle::NodeHandle,
     limits::limiter::client_of,
     outbound::typed,
@@ -46,13 +42,6 @@ use crate::{
     service::Scope,
     wiring::{caller::Caller, doors::Doors, outboxes::Target},
 };
-
-/// How often a node is asked whether it still has an actor that was not offered under a name. A guess.
-const INQUIRY: Duration = Duration::from_secs(1);
-
-/// After how many such questions in a row without an answer a node that is no member counts as gone. A guess: each takes up to five
-/// seconds, and a node that is only busy answers one of them.
-const MAX_UNANSWERED: u32 = 3;
 
 /// The address of an actor on any node that takes messages of the type `M`.
 ///
@@ -97,7 +86,7 @@ pub(super) struct Destination {
     pub(super) target: Arc<Target>,
     pub(super) method: Text,
     /// Whether the node of the actor has said that the actor is gone, or is gone itself.
-    gone: AtomicBool,
+    pub(super) gone: AtomicBool,
 }
 
 impl fmt::Display for Destination {
@@ -344,134 +333,6 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         let to = self.to.clone();
         Box::pin(async move { to.wait(limit, stopwatch, sent.result(&*to)).await? })
     }
-
-    /// Returns whether the actor runs, as far as this node knows. An actor that was not offered under a name counts as running until
-    /// its node answers a message with the opposite, or [`closed`](RemoteRecipient::closed) has found out.
-    ///
-    /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
-    /// # run(async |node, shop| {
-    /// let total = node.recipient::<Total>(node.addr(), "inventory", "total");
-    /// assert!(total.connected());
-    /// node.withdraw("inventory").await?;
-    /// assert!(!total.connected());
-    /// # Ok(()) });
-    /// ```
-    pub fn connected(&self) -> bool {
-        let Some(caller) = &self.caller else { return false };
-        match self.local(caller) {
-            Some(local) if local.offered.is_withdrawn() => self.anew().connected(),
-            Some(local) => local.offered.is_connected(),
-            None if is_unlisted(self.to.service()) => !self.to.gone.load(Ordering::Relaxed),
-            None => self.is_listed(caller),
-        }
-    }
-
-    /// Returns whether the node of the actor is a member and says that it offers the actor.
-    fn is_listed(&self, caller: &Caller) -> bool {
-        let known = caller.doors().facts.known();
-        let member = known.members.get(&self.to.node().key());
-        member.is_some_and(|member| member.entries.contains_key(offer_key(self.to.service()).as_str()))
-    }
-
-    /// Waits until the actor has stopped or is no longer offered, or its node is gone. The membership decides whether a member is gone;
-    /// any other node is gone once it has left several questions in a row unanswered.
-    ///
-    /// ```
-    /// # use actix::{Actor, ActorContext, Context, Handler, Message};
-    /// # use chinwag_actors::offer::Offer;
-    /// # use serde::{Deserialize, Serialize};
-    /// # #[derive(Message, Serialize, Deserialize)]
-    /// # #[rtype(result = "()")]
-    /// # struct Leave;
-    /// # struct Guest;
-    /// # impl Actor for Guest { type Context = Context<Guest>; }
-    /// # impl Handler<Leave> for Guest {
-    /// #     type Result = ();
-    /// #     fn handle(&mut self, _: Leave, context: &mut Context<Guest>) { context.stop(); }
-    /// # }
-    /// # use chinwag_actors::{environment::Environment, node};
-    /// # actix::System::new().block_on(async {
-    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
-    /// # node.offer(Offer::new("guest", Guest.start()).handles::<Leave>("leave")).await?;
-    /// let guest = node.recipient::<Leave>(node.addr(), "guest", "leave");
-    /// assert!(guest.connected());
-    /// guest.send(Leave).await?;
-    /// guest.closed().await;
-    /// assert!(!guest.connected());
-    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
-    /// ```
-    pub async fn closed(&self) {
-        let Some(caller) = &self.caller else { return };
-        match self.local(caller) {
-            // another actor may have its name by now
-            Some(local) if local.offered.is_withdrawn() => return Box::pin(self.anew().closed()).await,
-            Some(local) => return local.offered.withdrawn().await,
-            None => {}
-        }
-        let doors = caller.doors();
-        let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
-        let (mut was_listed, mut was_member, mut unanswered) = (false, false, 0);
-        loop {
-            facts.mark_unchanged();
-            let (is_listed, is_member) = (self.is_listed(caller), self.is_on_a_member(caller, was_member).await);
-            if doors.offers.is_closed() {
-                return;
-            }
-            if was_listed && !is_listed || was_member && !is_member {
-                return self.to.gone.store(true, Ordering::Relaxed);
-            }
-            (was_listed, was_member) = (is_listed, is_member);
-            // an actor that was not offered under a name, or a node that is no member
-            if !is_listed {
-                unanswered = match self.ask_whether_it_runs(caller).await {
-                    Some(true) => 0,
-                    Some(false) => return,
-                    None => unanswered + 1,
-                };
-                // the membership decides whether a silent member is gone
-                if unanswered >= MAX_UNANSWERED && !is_member {
-                    return self.to.gone.store(true, Ordering::Relaxed);
-                }
-            }
-            // an error means that this node has ended
-            tokio::select! {
-                biased;
-                changed = facts.changed() => if changed.is_err() { return },
-                changed = groups.changed() => if changed.is_err() { return },
-                () = doors.clock.sleep(INQUIRY), if !is_listed => {}
-            }
-        }
-    }
-
-    /// Returns whether the node of the actor is a member, as far as a membership watches it. `before` is the last answer, which
-    /// holds if this node cannot tell now.
-    async fn is_on_a_member(&self, caller: &Caller, before: bool) -> bool {
-        let is_watched = caller.doors().membership.is_some();
-        is_watched && caller.members(&Gid::all()).await.map_or(before, |all| all.contains(&self.to.node().key()))
-    }
-
-    /// Asks the node whether it has the actor. Returns `None` if it does not answer, because it may still have it.
-    async fn ask_whether_it_runs(&self, caller: &Caller) -> Option<bool> {
-        // how long calls of the application may take says nothing of the node
-        let caller = caller.on_its_own().with_deadline(DEFAULT_DEADLINE);
-        let call = Call::new(Gid::local(), "routes", "get", vec![Value::from(self.to.service().as_str())]);
-        let runs = match caller.call_on(self.to.node(), call).await {
-            Err(why) if why.is_refusal() => false,
-            Err(why) => match why.kind {
-                ErrorKind::UnknownService | ErrorKind::Stopping => false,
-                ErrorKind::DeadlineExceeded
-                | ErrorKind::Interrupted
-                | ErrorKind::Unreachable
-                | ErrorKind::BadAnswer => return None,
-                _ => true,
-            },
-            Ok(_) => true,
-        };
-        self.to.gone.store(!runs, Ordering::Relaxed);
-        Some(runs)
-    }
 }
 
 /// A message on its way. All but the most frequent kinds are in boxes, because the future of a message would otherwise have the size of
@@ -553,29 +414,6 @@ impl Destination {
     }
 }
 
-thread_local! {
-    /// The node that reads a message on this thread now.
-    static READING: RefCell<Option<Caller>> = const { RefCell::new(None) };
-}
-
-/// Reads a message that arrived at the node of the caller. The addresses in it make their calls from this node.
-pub(crate) fn reading<T>(caller: &Caller, read: impl FnOnce() -> T) -> T {
-    reading_as(caller.on_its_own(), read)
-}
-
-/// Does the same for a caller that acts on its own.
-pub(super) fn reading_as<T>(caller: Caller, read: impl FnOnce() -> T) -> T {
-    /// Puts back what was there before, even if a type panics while it is read.
-    struct Before(Option<Caller>);
-    impl Drop for Before {
-        fn drop(&mut self) {
-            READING.set(self.0.take());
-        }
-    }
-    let _before = Before(READING.replace(Some(caller)));
-    read()
-}
-
 impl<M: RemoteMessage> Serialize for RemoteRecipient<M> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         Remote::new(self.to.service().clone(), self.to.method.clone())
@@ -590,7 +428,7 @@ impl<'de, M: RemoteMessage> Deserialize<'de> for RemoteRecipient<M> {
         let remote =
             Remote::from_value(&<Value as Deserialize>::deserialize(deserializer)?).map_err(D::Error::custom)?;
         let Some(node) = remote.node else { return Err(D::Error::custom("the address of an actor has no node")) };
-        let caller = READING.with_borrow(Clone::clone);
+        let caller = reader();
         Ok(RemoteRecipient {
             caller,
             to: Destination::new(&node, remote.service, remote.method),

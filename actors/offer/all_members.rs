@@ -15,8 +15,9 @@ use futures_util::{
 };
 
 use super::{
-    address::{RemoteRecipient, reading},
+    address::RemoteRecipient,
     group::{GroupActor, pack},
+    reading::reading,
     receiver::RemoteMessage,
 };
 use crate::{

@@ -17,7 +17,7 @@ use chinwag_protocol::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    address::reading_as,
+    reading::reading_as,
     receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent},
 };
 use crate::{

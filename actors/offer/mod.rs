@@ -31,8 +31,10 @@ mod group;
 mod idempotent;
 mod keeper;
 mod method;
+mod monitor;
 mod one_member;
 mod one_way;
+mod reading;
 mod receiver;
 mod reduce;
 mod singleton;
@@ -61,7 +63,7 @@ pub use self::{
     reduce::Reducible,
     singleton::{Singleton, Term},
 };
-pub(crate) use self::{address::reading, keeper::keep};
+pub(crate) use self::{keeper::keep, reading::reading};
 pub use crate::cluster::providers::Provider;
 use crate::{
     cluster::{offered::Offered, providers::unlisted_name},

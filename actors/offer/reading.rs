@@ -1,0 +1,35 @@
+//! Binds the addresses in a message to the node that reads the message, so that their calls go out from there.
+//!
+//! serde passes no context to a type, so the node says which it is for the thread that reads.
+
+use std::cell::RefCell;
+
+use crate::wiring::caller::Caller;
+
+thread_local! {
+    /// The node that reads a message on this thread now.
+    static READING: RefCell<Option<Caller>> = const { RefCell::new(None) };
+}
+
+/// Reads a message that arrived at the node of the caller. The addresses in it make their calls from this node.
+pub(crate) fn reading<T>(caller: &Caller, read: impl FnOnce() -> T) -> T {
+    reading_as(caller.on_its_own(), read)
+}
+
+/// Does the same for a caller that acts on its own.
+pub(super) fn reading_as<T>(caller: Caller, read: impl FnOnce() -> T) -> T {
+    /// Puts back what was there before, even if a type panics while it is read.
+    struct Before(Option<Caller>);
+    impl Drop for Before {
+        fn drop(&mut self) {
+            READING.set(self.0.take());
+        }
+    }
+    let _before = Before(READING.replace(Some(caller)));
+    read()
+}
+
+/// Returns the caller of the node that reads a message on this thread now.
+pub(super) fn reader() -> Option<Caller> {
+    READING.with_borrow(Clone::clone)
+}
