@@ -8,7 +8,7 @@ use std::{
     fmt,
     sync::{
         Arc, Mutex, PoisonError, RwLock,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
 
@@ -16,7 +16,6 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::Nid,
     packed::Packed,
-    routing::{STEP, mix},
     value::{Object, Text, Value},
 };
 use tokio::sync::watch;
@@ -35,26 +34,14 @@ use crate::{
 pub(crate) const MAX_ABANDONED: usize = 4_096;
 
 /// The actors that a node offers.
+#[derive(Default)]
 pub(crate) struct Offers {
     offered: RwLock<BTreeMap<Text, Arc<Offered>>>,
     /// How many calls of this node each member has under way.
     calls: Mutex<BTreeMap<(Nid, bool), Arc<AtomicUsize>>>,
-    draws: AtomicU64,
-    is_closed: AtomicBool,
 }
 
 impl Offers {
-    /// Returns the registry of a node that offers nothing yet. The seed decides the random choices between members.
-    pub(crate) fn new(seed: &[u8; 32]) -> Offers {
-        let seed = seed.iter().fold(0, |seed: u64, byte| mix(seed ^ u64::from(*byte)).wrapping_add(STEP));
-        Offers {
-            offered: RwLock::default(),
-            calls: Mutex::default(),
-            draws: AtomicU64::new(seed),
-            is_closed: AtomicBool::new(false),
-        }
-    }
-
     /// Returns the actor that is offered under a name.
     pub(crate) fn find(&self, name: &str) -> Option<Arc<Offered>> {
         self.offered.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
@@ -78,15 +65,9 @@ impl Offers {
     }
 
     /// Removes all actors, because the node ends.
-    pub(crate) fn close(&self) {
-        self.is_closed.store(true, Ordering::Relaxed);
+    pub(crate) fn withdraw_all(&self) {
         let removed = std::mem::take(&mut *self.offered.write().unwrap_or_else(PoisonError::into_inner));
         removed.into_values().for_each(|removed| removed.withdraw());
-    }
-
-    /// Whether the node has ended.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.is_closed.load(Ordering::Relaxed)
     }
 
     /// Returns the names of the actors that have stopped.
@@ -111,11 +92,6 @@ impl Offers {
         // members come and go, and their counters with them
         calls.retain(|_, calls| Arc::strong_count(calls) > 1);
         calls.entry(member).or_default().clone()
-    }
-
-    /// Draws a random number.
-    pub(crate) fn draw(&self) -> u64 {
-        mix(self.draws.fetch_add(STEP, Ordering::Relaxed))
     }
 }
 

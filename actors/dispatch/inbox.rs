@@ -483,7 +483,7 @@ impl Inbox {
     }
 
     fn has_ended(&self) -> bool {
-        self.pipeline.caller.doors().offers.is_closed()
+        self.pipeline.caller.doors().has_ended()
     }
 
     /// Notes that a message has ended, and reports it if it has failed.

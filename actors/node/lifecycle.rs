@@ -254,7 +254,7 @@ impl Handler<Close> for Lifecycle {
         }
         self.phases.give(Input::End);
         self.table.borrow_mut().clear();
-        self.node.caller().doors().offers.close();
+        self.node.caller().doors().end();
         // wakes the callers that wait for a change: there will be none
         self.state.groups.changes.report();
         self.state.scripts.close();

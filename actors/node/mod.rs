@@ -76,6 +76,7 @@ use crate::{
     request::{Invoke, Request, Response},
     runtime::{
         clock::Clock,
+        random::SharedRandom,
         supervise::{Deliver as _, StartOnDemand, Supervised},
         thread_bound::ThreadBound,
     },
@@ -165,7 +166,8 @@ pub fn start(environment: Environment) -> NodeHandle {
         lifecycle: Arc::new(lifecycle.clone()),
         facts: Arc::new(Facts::new(&state.me)),
         group_changes: state.groups.changes.clone(),
-        offers: Offers::new(&seed),
+        offers: Offers::default(),
+        random: SharedRandom::new(&seed),
         hubs: Hubs::new(&state.settings, state.incarnation, state.saving.is_some()),
         budgets: state.budgets.clone(),
         reports: Reports::default(),
@@ -176,6 +178,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         phase: watch::Sender::new(Machine::new(Vec::new())),
         stirred: Arc::default(),
         stopping: AtomicBool::new(false),
+        ended: AtomicBool::new(false),
     });
     for (name, value) in tags.iter().chain(&state.settings.membership.tags) {
         if let Err(why) = doors.facts.set(state.nid, &tag_key(name), Some(value.clone())) {

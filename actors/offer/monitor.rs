@@ -93,7 +93,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         loop {
             facts.mark_unchanged();
             let (is_listed, is_member) = (self.is_listed(caller), self.is_on_a_member(caller, was_member).await);
-            if doors.offers.is_closed() {
+            if doors.has_ended() {
                 return;
             }
             if was_listed && !is_listed || was_member && !is_member {

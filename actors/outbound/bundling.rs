@@ -45,7 +45,7 @@ pub(crate) async fn spread(
     let mut context = CallContext::default();
     context.rights = caller.rights();
     let letter = Item::Letter(Outgoing { letter, context, options, outcome: Some(outcome), _permit: permit });
-    if doors.offers.is_closed() {
+    if doors.has_ended() {
         return Err(stopping(&"this message"));
     }
     let outbox = doors.outboxes.of(&Key::of_group(gid, actor.clone()));

@@ -273,7 +273,7 @@ fn choose_among<'a, A, T: Borrow<Offerer<A>>>(doors: &Doors, choice: Choice, mem
     };
     members.get(match choice {
         Choice::Owner(hash) => of_key(hash, members.iter().map(|member| &member.borrow().provider.key)),
-        Choice::Any => least_loaded(members.len(), load, doors.offers.draw()),
+        Choice::Any => least_loaded(members.len(), load, doors.random.draw()),
     }?)
 }
 

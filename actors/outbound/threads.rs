@@ -69,9 +69,7 @@ impl CommHere {
                 let (_, transport) = found.running.as_ref().filter(|(of, _)| *of == runtime)?;
                 return Some(look(found, transport.upgrade()?));
             }
-            here.retain(|here| {
-                here.comm.connected() && here.node.upgrade().is_some_and(|node| !node.offers.is_closed())
-            });
+            here.retain(|here| here.comm.connected() && here.node.upgrade().is_some_and(|node| !node.has_ended()));
             here.push(self.start(doors)?);
             None
         })

@@ -163,7 +163,7 @@ pub(crate) fn post(
     target: &Arc<Target>,
     (outgoing, waits): (Outgoing, bool),
 ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
-    if doors.offers.is_closed() {
+    if doors.has_ended() {
         return Err(stopping(&"this message"));
     }
     let (outbox, here) = (target.outbox(&doors.outboxes)?, Here::of(doors, target));

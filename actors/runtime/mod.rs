@@ -1,8 +1,9 @@
-//! What actors need of their runtime: a clock, time limits, tasks and supervision.
+//! What actors need of their runtime: a clock, random numbers, time limits, tasks and supervision.
 
 pub mod clock;
 pub(crate) mod errors;
 pub(crate) mod hedge;
+pub(crate) mod random;
 pub(crate) mod supervise;
 pub(crate) mod task;
 pub(crate) mod thread_bound;

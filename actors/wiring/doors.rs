@@ -33,6 +33,7 @@ use crate::{
     runtime::{
         clock::{Clock, WallClock},
         errors::{stopping, unknown_method},
+        random::SharedRandom,
         supervise::{Deliver, Delivery},
         thread_bound::ThreadBound,
     },
@@ -122,6 +123,7 @@ pub(crate) struct Doors {
     pub nid: Nid,
     pub clock: Clock,
     pub wall_clock: WallClock,
+    pub random: SharedRandom,
     /// What the fan-out functions of groups may do. Any tool may have put them, on any member.
     pub fanout_rights: Rights,
     /// The largest group whose members the node calls itself.
@@ -166,6 +168,8 @@ pub(crate) struct Doors {
     pub stirred: Arc<tokio::sync::Notify>,
     /// Set when the node refuses calls, and never cleared. Every call reads it, so it needs no lock.
     pub stopping: AtomicBool,
+    /// Set when the node ends, in the same way.
+    pub ended: AtomicBool,
 }
 
 impl Doors {
@@ -218,6 +222,17 @@ impl Doors {
         self.stopping.load(Ordering::Acquire)
     }
 
+    /// Whether the node has ended.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.ended.load(Ordering::Relaxed)
+    }
+
+    /// Notes that the node has ended, and withdraws its offers.
+    pub(crate) fn end(&self) {
+        self.ended.store(true, Ordering::Relaxed);
+        self.offers.withdraw_all();
+    }
+
     /// Whether the node has a member that nobody has heard from.
     pub(crate) fn has_unheard(&self) -> bool {
         self.unheard.load(Ordering::Relaxed)
@@ -246,7 +261,7 @@ impl Doors {
     /// Waits until the node has joined or has ended, and returns whether it has joined.
     pub(crate) async fn until_joined(&self) -> bool {
         let mut changes = self.group_changes.subscribe();
-        while !self.has_joined() && !self.offers.is_closed() && changes.changed().await.is_ok() {}
+        while !self.has_joined() && !self.has_ended() && changes.changed().await.is_ok() {}
         self.has_joined()
     }
 

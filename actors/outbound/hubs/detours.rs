@@ -89,7 +89,7 @@ pub(super) async fn has_witness(doors: &Arc<Doors>, but: &NodeAddr) -> bool {
 /// Draws a few members of the cluster other than this node and that one.
 async fn third_nodes(doors: &Arc<Doors>, but: &NodeAddr) -> Vec<NodeAddr> {
     let all = Caller::new(doors.clone()).members(&Gid::all()).await.unwrap_or_default();
-    let first = doors.offers.draw() as usize % all.len().max(1);
+    let first = doors.random.draw() as usize % all.len().max(1);
     let nodes =
         (0..all.len()).filter_map(|step| all.member((first + step) % all.len())).map(|(_, member)| &member.node);
     nodes

@@ -22,7 +22,7 @@ use crate::{cluster::hub::Hub, wiring::doors::Doors};
 /// Returns the topics of a group, and starts their task unless it runs.
 pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid) -> Arc<Hub<Topics>> {
     let (hub, is_new) = doors.hubs.topics.find_or(gid, || {
-        let topics = Topics::new(doors.me.key(), mix(doors.hubs.epoch) ^ doors.offers.draw(), doors.hubs.config);
+        let topics = Topics::new(doors.me.key(), mix(doors.hubs.epoch) ^ doors.random.draw(), doors.hubs.config);
         Hub::new(gid.clone(), topics.within(&doors.hubs.topic_bytes), doors.clock, doors.started)
     });
     if is_new {

@@ -47,7 +47,7 @@ pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid, saved: Saved) -> Arc<Hub<Values
 
 /// Nodes can be given the same seed, so the draw alone would not do.
 fn new_writer(doors: &Doors) -> u64 {
-    mix(mix(doors.hubs.epoch) ^ doors.offers.draw()) ^ doors.nid.bits()
+    mix(mix(doors.hubs.epoch) ^ doors.random.draw()) ^ doors.nid.bits()
 }
 
 /// Makes a write, which gets the time since the node started and the time of day. Returns once it is on the disk, if the node has one, and
@@ -130,7 +130,7 @@ async fn run(mut view: View<Values>) {
         }
         if let Some(members) = view.members.clone().filter(|_| hub.with(|values| values.member_since.is_some())) {
             while let Some(peer) =
-                hub.with(|values| values.schedule.next(now, &view.me, &members, view.doors.offers.draw()))
+                hub.with(|values| values.schedule.next(now, &view.me, &members, view.doors.random.draw()))
             {
                 let (doors, hub, target) = (view.doors.clone(), hub.clone(), view.target(peer));
                 // a third member passes the values on by its own comparisons
