@@ -213,11 +213,15 @@ impl Pipeline {
         }
     }
 
-    /// Returns the counts of a call's method. Callbacks have names of their own, and count as one.
+    /// Returns the counts of a call's method. Callbacks and addresses have random names, so each kind counts as one.
     fn meter(&self, routed: &Result<Routed, CallError>, call: &Call) -> Rc<Meter> {
         let meters = &self.state.meters;
         let Ok(Routed::Here(route, method)) = routed else { return meters.other(&call.gid) };
-        let service = if matches!(route.kind, Kind::Callback) { "callback" } else { &call.service };
+        let service = match route.kind {
+            Kind::Callback => "callback",
+            Kind::Address => "address",
+            _ => &call.service,
+        };
         route.meters[*method].get_or_init(|| meters.of(&call.gid, service, &call.method)).clone()
     }
 

@@ -16,7 +16,7 @@ use chinwag_protocol::{
 use tokio::{sync::Notify, time::Instant};
 
 use crate::{
-    cluster::offered::Offered,
+    cluster::{offered::Offered, providers::is_unlisted},
     limits::load::Fill,
     request::Invoke,
     scripts::{Change, Directory, ShippedService},
@@ -29,6 +29,9 @@ pub const MAX_CALLBACKS: usize = 65_536;
 
 /// The most services that users can put, and the most functions of one service.
 pub const MAX_SERVICES: usize = 4_096;
+
+/// The most actors that have an address and no name. A guess: one for each connection of a large server.
+const MAX_ADDRESSES: usize = 131_072;
 
 /// A name of the route table.
 pub(crate) struct Route {
@@ -46,6 +49,8 @@ pub(crate) enum Kind {
     Installed,
     /// An actor of the program that this node offers.
     Offered,
+    /// An actor of the program that only those can call who have its address.
+    Address,
     /// An object of functions that a user has put, and the memory that it takes.
     Put {
         service: Rc<ShippedService>,
@@ -75,6 +80,7 @@ pub(crate) struct Table {
     /// The built-in services that a group has unless the application has one of the same name.
     fallbacks: BTreeMap<Gid, BTreeMap<String, Rc<Route>>>,
     callbacks: usize,
+    addresses: usize,
     /// How many services were put for a group, and not for the node itself.
     group_services: usize,
     /// The memory of all services that were put, in bytes.
@@ -110,6 +116,7 @@ impl Table {
             groups: BTreeMap::new(),
             fallbacks: BTreeMap::new(),
             callbacks: 0,
+            addresses: 0,
             group_services: 0,
             service_bytes: 0,
             limits,
@@ -202,23 +209,25 @@ impl Table {
 
     /// Returns how many services the node itself has, and how many were put for groups.
     fn service_count(&self) -> usize {
-        let local = self.groups.get(&Gid::local()).map_or(0, |local| local.len().saturating_sub(self.callbacks));
-        local + self.group_services
+        let local = self.groups.get(&Gid::local()).map_or(0, BTreeMap::len);
+        local.saturating_sub(self.callbacks + self.addresses) + self.group_services
     }
 
     /// Returns how full the table is.
-    pub(crate) fn load(&self) -> [(&'static str, Fill); 3] {
+    pub(crate) fn load(&self) -> [(&'static str, Fill); 4] {
         [
             ("services", Fill::new(self.service_count(), MAX_SERVICES)),
             ("serviceBytes", Fill::new(self.service_bytes, self.limits.total)),
             ("callbacks", Fill::new(self.callbacks, MAX_CALLBACKS)),
+            ("addresses", Fill::new(self.addresses, MAX_ADDRESSES)),
         ]
     }
 
     /// Adds an actor that the node offers.
     ///
     /// # Errors
-    /// [`ErrorKind::Reserved`] if a service of the node has the name, and [`ErrorKind::Busy`] past [`MAX_SERVICES`].
+    /// [`ErrorKind::Reserved`] if a service of the node has the name, and [`ErrorKind::Busy`] past [`MAX_SERVICES`] or
+    /// [`MAX_ADDRESSES`].
     pub(crate) fn offer(&mut self, offered: Arc<Offered>) -> Result<(), CallError> {
         let name = offered.name.clone();
         // an actor that is offered in one group, as `inventory@shop`, is called by its plain name, too
@@ -229,17 +238,22 @@ impl Table {
             let message = format!("this node has a service {name} already, so it offers no actor under that name");
             return Err(CallError::new(ErrorKind::Reserved, message));
         }
-        if self.service_count() >= MAX_SERVICES {
-            return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {MAX_SERVICES} services")));
+        let (kind, held, most, what) = match is_unlisted(&name) {
+            true => (Kind::Address, self.addresses, MAX_ADDRESSES, "addresses of running actors"),
+            false => (Kind::Offered, self.service_count(), MAX_SERVICES, "services"),
+        };
+        if held >= most {
+            return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {most} {what}")));
         }
+        self.addresses += usize::from(matches!(kind, Kind::Address));
         let methods = offered.methods.iter().map(|method| method.name.clone()).collect();
-        self.insert(&Gid::local(), &name, Kind::Offered, methods, Rc::new(offered));
+        self.insert(&Gid::local(), &name, kind, methods, Rc::new(offered));
         Ok(())
     }
 
     /// Removes an actor that the node offers.
     pub(crate) fn withdraw(&mut self, name: &str) {
-        if matches!(self.kind_of(&Gid::local(), name), Some(Kind::Offered)) {
+        if matches!(self.kind_of(&Gid::local(), name), Some(Kind::Offered | Kind::Address)) {
             self.remove(name);
         }
     }
@@ -292,13 +306,13 @@ impl Table {
     pub(crate) fn clear(&mut self) {
         self.groups.clear();
         self.fallbacks.clear();
-        (self.group_services, self.service_bytes) = (0, 0);
+        (self.group_services, self.service_bytes, self.addresses) = (0, 0, 0);
         self.directory.change(Change::Clear);
         // the rumors that wait for a service find that the node has ended
         self.added.notify_waiters();
     }
 
-    /// The services that are neither built in nor callbacks, with their kinds and the names of their methods.
+    /// The services that are not built in, callbacks or addresses, with their kinds and the names of their methods.
     pub(crate) fn own_services(&self) -> impl Iterator<Item = (&Gid, &str, &'static str, Vec<Text>)> {
         self.groups.iter().flat_map(|(gid, services)| {
             services.iter().filter_map(move |(name, route)| {
@@ -306,7 +320,7 @@ impl Table {
                     Kind::Installed => "actor",
                     Kind::Offered => "offered",
                     Kind::Put { .. } => "shipped",
-                    Kind::BuiltIn | Kind::Callback => return None,
+                    Kind::BuiltIn | Kind::Callback | Kind::Address => return None,
                 };
                 Some((gid, name.as_str(), kind, route.methods.clone()))
             })
@@ -351,6 +365,7 @@ impl Table {
     fn note_removed(&mut self, gid: &Gid, removed: Option<&Rc<Route>>) {
         match removed.map(|route| &route.kind) {
             Some(Kind::Callback) => self.callbacks -= 1,
+            Some(Kind::Address) => self.addresses -= 1,
             Some(Kind::Put { bytes, .. }) => {
                 self.service_bytes -= bytes;
                 self.group_services -= usize::from(!gid.is_local());
@@ -362,7 +377,7 @@ impl Table {
     /// Checks that a name is neither that of a built-in service of the group nor that of an offered actor.
     pub(crate) fn check_free(&self, gid: &Gid, name: &str) -> Result<(), CallError> {
         self.check_not_built_in(gid, name)?;
-        if let Some(Kind::Offered) = self.kind_of(gid, name) {
+        if let Some(Kind::Offered | Kind::Address) = self.kind_of(gid, name) {
             let message = format!("this node offers an actor {name}, which has to be withdrawn first");
             return Err(CallError::new(ErrorKind::Reserved, message));
         }

@@ -8,6 +8,7 @@
 //! | `store.values`, `store.fileBytes` | the values in files, from the first call on `store` | 65,536 and 1 GiB |
 //! | `children` | nodes that this node has spawned and that run | [`Settings`](crate::settings::Settings) |
 //! | `services`, `callbacks` | services that were put, and functions that others may call | `MAX_SERVICES`, `MAX_CALLBACKS` of [`routes`](crate::local::routes) |
+//! | `addresses` | running actors that `address_of` has given an address | 131,072 |
 //! | `serviceBytes` | the memory of the services that were put | [`Settings`](crate::settings::Settings) |
 //! | `groups` | groups that the node knows | [`MAX_GROUPS`](chinwag_protocol::group::MAX_GROUPS) |
 //! | `groupMembers` | the members of all groups but `all` | [`MAX_TOTAL_MEMBERS`](chinwag_protocol::group::MAX_TOTAL_MEMBERS) |

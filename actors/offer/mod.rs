@@ -142,7 +142,7 @@ impl NodeHandle {
     /// the actor stops, so one address per actor is enough.
     ///
     /// # Errors
-    /// [`ErrorKind::Busy`] if the node has too many offers and addresses, and [`ErrorKind::Stopping`].
+    /// [`ErrorKind::Busy`] if the node has 131,072 such addresses, and [`ErrorKind::Stopping`].
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;

@@ -59,6 +59,9 @@ fn remedy(limit: &str) -> &'static str {
         "scriptBytes" => "Remove services and timers that shipped code has left, or raise --script-memory.",
         "services" | "serviceBytes" => "Remove services with `chinwag routes rem`. --max-services raises their memory.",
         "callbacks" => "Functions that were lent to other nodes stay. Lend one function and use it again.",
+        "addresses" => {
+            "An address stays until its actor stops. Call `address_of` once for each actor, and clone the address."
+        }
         "children" => "Stop nodes that it has spawned, or raise --children.",
         "groups" | "groupMembers" | "groupOptionBytes" => {
             "Delete groups that are not needed; `chinwag groups ls` lists them."
