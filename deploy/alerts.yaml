@@ -21,7 +21,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Nodes disagree for two minutes on how many of them are alive"
-          description: "The cluster may have split. The operating guide says how to join its parts."
+          description: "The cluster may have split. docs/troubleshooting.md says how to join its parts."
       - alert: ChinwagNotReady
         expr: max by (instance) (chinwag_phase{phase=~"starting|catching up"}) == 1
         for: 2m
@@ -35,7 +35,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.part }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
-          description: "At 100%, the node refuses more. The operating guide says what each part is."
+          description: "At 100%, the node refuses more. docs/limits.md says what each part is."
       - alert: ChinwagRumorsMissed
         expr: sum by (instance) (increase(chinwag_message_failures_total{reason="gap"}[5m])) > 0
         labels: { severity: critical }

@@ -4,7 +4,7 @@
 #     kubectl create secret generic chinwag --from-file=secret --from-file=readers
 #     kubectl apply -f kubernetes.yaml
 #
-# With the Prometheus Operator, also apply podmonitor.yaml. The operating guide says how to change the secret.
+# With the Prometheus Operator, also apply podmonitor.yaml. docs/secrets.md says how to change the secret.
 apiVersion: v1
 kind: Service
 metadata:

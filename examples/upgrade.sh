@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Upgrades a cluster without losing a call. Three nodes have a secret and a data directory, and offer a function. Two of them are
-# restarted, one after the other, while a client calls the function. `docs/operating.md` explains each step.
+# restarted, one after the other, while a client calls the function. `docs/upgrading.md` explains each step.
 #
 #     CHINWAG=target/release/chinwag examples/upgrade.sh
 set -euo pipefail

@@ -71,7 +71,7 @@ fn every_test_that_a_document_names_exists() {
             }
         }
     }
-    for document in ["SECURITY.md", "docs/semantics.md"] {
+    for document in ["SECURITY.md", "docs/semantics.md", "docs/limits.md"] {
         let text = read(document);
         // between backticks, with or without the file in front
         let named = text.split('`').skip(1).step_by(2);
@@ -105,10 +105,19 @@ fn the_rust_of_the_book_is_that_of_the_examples() {
     }
 }
 
+/// The pages of the operating guide, in the order of the book. Their examples share one cluster.
+const OPERATING: &str = "operating settings deploying monitoring upgrading secrets limits troubleshooting chaos";
+
+/// Returns the text of a page, or of all its pages for the operating guide.
+fn text_of(page: &str) -> String {
+    let pages = if page == "operating" { OPERATING } else { page };
+    pages.split(' ').map(|page| read(&format!("docs/{page}.md"))).collect()
+}
+
 /// Runs the test of a page, unless a program is missing that this page needs.
 #[track_caller]
 fn check(page: &str) {
-    let text = read(&format!("docs/{page}.md"));
+    let text = text_of(page);
     let consoles = blocks(&text).into_iter().filter(|block| block.kind == "console");
     let typed: Vec<String> = consoles.flat_map(|block| commands(block.text)).map(|(command, _)| command).collect();
     assert!(!typed.is_empty(), "docs/{page}.md has no command in a block of the kind `console`");
@@ -182,7 +191,7 @@ fn run(page: &str) {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("book-{page}"));
     let _ = fs::remove_dir_all(&folder);
     fs::create_dir_all(&folder).unwrap();
-    let text = read(&format!("docs/{page}.md"));
+    let text = text_of(page);
     let blocks = blocks(&text);
     let mut shell = Session::open(&["bash", "--norc"], &folder);
     let mut prompt = None;

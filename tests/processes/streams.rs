@@ -167,7 +167,7 @@ fn a_page_follows_a_topic_through_the_nginx_of_the_guide_across_a_restart() {
     let Some(browser) = browser().filter(|_| has_programs(&["nginx"])) else { return };
     let (folder, [proxy, inner, page]) = (Folder::new("nginx"), [(); 3].map(|()| free()));
     let recipe =
-        include_str!("../../docs/operating.md").split("```nginx\n").nth(1).unwrap().split("```").next().unwrap();
+        include_str!("../../docs/deploying.md").split("```nginx\n").nth(1).unwrap().split("```").next().unwrap();
     let paths =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path .;")).concat();
     let server = format!("server {{ listen {proxy}; {} }}", recipe.replace("10.0.0.1:8080", &inner.to_string()));

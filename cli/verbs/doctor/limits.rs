@@ -74,6 +74,6 @@ fn remedy(limit: &str) -> &'static str {
         _ if limit.starts_with("gossip.") => {
             "Rumors come faster than members perform them. Send fewer or smaller ones. Every member gets all of them, so more nodes do not help."
         }
-        _ => "The operating guide says under \"Capacity\" what each limit means.",
+        _ => "The operating guide says under \"Limits\" what each limit means.",
     }
 }
