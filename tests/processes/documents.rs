@@ -145,6 +145,21 @@ fn the_commands_of_the_cookbook_print_what_it_shows() {
 }
 
 #[test]
+fn the_commands_of_the_page_on_topics_print_what_it_shows() {
+    check("topics");
+}
+
+#[test]
+fn the_commands_of_the_page_on_values_print_what_it_shows() {
+    check("values");
+}
+
+#[test]
+fn the_commands_of_the_page_on_http_print_what_it_shows() {
+    check("http");
+}
+
+#[test]
 #[ignore = "another test starts it in a network of its own"]
 fn tutorial() {
     run("tutorial");
@@ -160,6 +175,24 @@ fn operating() {
 #[ignore = "another test starts it in a network of its own"]
 fn cookbook() {
     run("cookbook");
+}
+
+#[test]
+#[ignore = "another test starts it in a network of its own"]
+fn topics() {
+    run("topics");
+}
+
+#[test]
+#[ignore = "another test starts it in a network of its own"]
+fn values() {
+    run("values");
+}
+
+#[test]
+#[ignore = "another test starts it in a network of its own"]
+fn http() {
+    run("http");
 }
 
 /// A block of code: ```` ```KIND ````, and whether `again` follows.
