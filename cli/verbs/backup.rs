@@ -57,6 +57,10 @@ pub(crate) struct ImportArgs {
     connect: ConnectArgs,
 }
 
+fn counted(records: usize) -> String {
+    format!("{records} record{}", if records == 1 { "" } else { "s" })
+}
+
 /// Returns the records of one map or of all values that follow a record. There are none after the last.
 pub(super) async fn page(
     client: &Client,
@@ -92,7 +96,7 @@ pub(super) async fn export(ExportArgs { gid, connect }: ExportArgs) -> Result<()
         count += records.len();
         last = records.pop();
         if last.is_none() {
-            note(&format!("exported {count} records of {gid}"));
+            note(&format!("exported {} of {gid}", counted(count)));
             return Ok(());
         }
     }
@@ -153,6 +157,6 @@ pub(super) async fn import(ImportArgs { gid, file, write, connect }: ImportArgs)
         };
         client.call(call).await.inspect_err(failed)?;
     }
-    note(&format!("imported {count} records into {gid}"));
+    note(&format!("imported {} into {gid}", counted(count)));
     Ok(())
 }
