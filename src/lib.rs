@@ -32,7 +32,22 @@
 //! # }
 //! ```
 //!
-//! [`Node`] is a running node, [`NodeHandle`] the part of it that makes calls, and [`Builder`] configures and starts one.
+//! # By task
+//!
+//! | to | begin with | then |
+//! |---|---|---|
+//! | start a node | [`Node::builder`], [`Builder`] | [`Node`], [`Config`], [`Settings`] |
+//! | run it in your own server | [`WorkerNode`] | [`ServerHandle`] |
+//! | call other nodes | [`NodeHandle`], [`Group`] | [`Remote`], [`GroupReply`], [`CallError`], [`Performed`] |
+//! | offer an actor | [`Named`], [`Offer`] | [`Singleton`], [`Scoped`] |
+//! | send to an actor | [`GroupActor`] | [`OneMember`], [`AllMembers`], [`RemoteRecipient`] |
+//! | write a service without an actor | [`Service`] | [`Scope`] |
+//! | publish and subscribe | [`Topic`] | [`Subscription`], [`WhenSlow`], [`Tracked`] |
+//! | share values | [`Map`], [`Counter`] | [`MapChanges`] |
+//! | watch the members | [`Events`] | [`Member`], [`Tags`], [`Health`] |
+//! | take part in readiness and draining | [`Part`] | [`Phase`], [`Progress`] |
+//!
+//! # Crates and features
 //!
 //! The crate `chinwag-protocol` decides: it has pure state machines and values. `chinwag-actors` translates: it has one actor for
 //! each service. This crate adds HTTP and child processes. Two more crates build on these: `chinwag-simulation` runs many nodes in one process,
