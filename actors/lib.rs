@@ -29,6 +29,7 @@
 //! sharing/       Topic, Map, Counter: what the members of a group share
 //! group/         the services of each group, written with Service
 //! node/          starts a node and the supervisors of its groups, drives its lifecycle, and ends them
+//! example.rs     what the examples in the documentation have in common
 //! ```
 //!
 //! # Which actor sends which message to which
@@ -68,6 +69,9 @@
 
 mod cluster;
 mod dispatch;
+#[cfg(feature = "example")]
+#[doc(hidden)]
+pub mod example;
 mod group;
 pub mod handle;
 pub mod lifecycle;

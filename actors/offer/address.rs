@@ -131,8 +131,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// The node that the actor is on.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = node.recipient::<Total>(node.addr(), "inventory", "total");
     /// assert!(total.node().is_same_node(node.addr()));
@@ -174,8 +173,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     ///
     /// ```
     /// use std::time::Duration;
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = node.recipient::<Total>(node.addr(), "inventory", "total");
     /// assert_eq!(total.with_deadline(Duration::from_millis(500)).send(Total).await?, 3);
@@ -236,8 +234,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
     /// use chinwag::{ErrorKind, Performed};
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = node.recipient::<Total>(node.addr(), "inventory", "total");
     /// assert_eq!(total.send(Total).await?, 3);

@@ -35,8 +35,7 @@ const MOST_RELAYED: usize = 4 << 20;
 /// All members that offer an actor. Returned by [`GroupActor::all`].
 ///
 /// ```
-/// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-/// # use example::*;
+/// # use chinwag_actors::example::*;
 /// # run(async |node, shop| {
 /// let restock = shop.actor::<Restock>("inventory", "restock").all();
 /// let restocked = restock.send(Restock { count: 2 }).await?;
@@ -50,8 +49,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// All members that offer the actor.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventory", "total");
     /// let totals = total.all().send(Total).await?;
@@ -74,8 +72,7 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// has no form on the wire.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventory", "total");
     /// let totals = total.all().send(Total).await?;
@@ -139,8 +136,7 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// As [`send`](AllMembers::send). The errors of members are among the results.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventory", "total");
     /// let quickest = total.all().ask(Total).await?.first(1).await;

@@ -20,8 +20,7 @@ impl Group {
     /// [`ErrorKind::UnknownGroup`].
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let offering = shop.offers("inventory").await?;
     /// assert_eq!((&offering[0].node, offering[0].methods[0].as_str()), (node.addr(), "total"));
@@ -38,8 +37,7 @@ impl Group {
     /// [`ErrorKind::BadArgument`] if the group's name is not valid.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let mut changes = shop.offer_changes("inventory")?;
     /// assert_eq!(changes.next().await.map(|offering| offering.len()), Some(1));
@@ -56,8 +54,7 @@ impl Group {
 /// Who offers an actor, whenever that changes. Returned by [`Group::offer_changes`].
 ///
 /// ```
-/// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-/// # use example::*;
+/// # use chinwag_actors::example::*;
 /// # run(async |node, shop| {
 /// let mut changes = shop.offer_changes("inventory")?;
 /// while let Some(offering) = changes.next().await {
@@ -86,8 +83,7 @@ impl OfferChanges {
     /// that follow each other quickly can be reported as one. Returns `None` once the node has ended.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let mut changes = shop.offer_changes("inventory")?;
     /// assert_eq!(changes.next().await.map(|offering| offering.len()), Some(1));

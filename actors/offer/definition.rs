@@ -105,8 +105,7 @@ impl<I: Instance> Offer<I> {
     /// # use chinwag_actors::prelude as chinwag;
     /// use actix::Actor as _;
     /// use chinwag::Offer;
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// // the node learns how to send this one message, and nothing else of the actor
     /// let total = Inventory(5).start().recipient::<Total>();
@@ -134,8 +133,7 @@ impl<I: Instance> Offer<I> {
     /// # use chinwag_actors::prelude as chinwag;
     /// use actix::Actor as _;
     /// use chinwag::Offer;
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let stock = Offer::new("stock", Inventory(5).start()).handles::<Total>("total");
     /// node.offer(stock.only_in("shop".parse()?)).await?;
@@ -162,8 +160,7 @@ impl<I: Instance> Offer<I> {
     /// # use chinwag_actors::prelude as chinwag;
     /// use actix::Actor as _;
     /// use chinwag::Offer;
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let stock = Offer::new("stock", Inventory(5).start());
     /// node.offer(stock.handles::<Total>("total").handles::<Restock>("restock")).await?;
@@ -235,7 +232,7 @@ impl<I: Instance> Offer<I> {
     /// use actix::{Actor, Context, Handler, Message};
     /// use chinwag::{Offer, Scoped};
     /// # use serde::{Deserialize, Serialize};
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
+    /// # use chinwag_actors::example;
     /// # #[derive(Message, Serialize, Deserialize)]
     /// # #[rtype(result = "String")]
     /// # struct Greet;
@@ -360,8 +357,7 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let stock = chinwag::Offer::supervised("stock", |_| Inventory(5)).on_own_thread();
     /// node.offer(stock.handles::<Total>("total")).await?;
@@ -380,8 +376,7 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
 /// # use chinwag_actors::prelude as chinwag;
 /// use actix::Actor as _;
 /// use chinwag::{AnyOffer, Offer};
-/// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-/// # use example::*;
+/// # use chinwag_actors::example::*;
 /// # run(async |node, shop| {
 /// let offers: [AnyOffer; 2] = [
 ///     Offer::new("stock", Inventory(5).start()).handles::<Total>("total").into(),
@@ -430,8 +425,7 @@ impl AnyOffer {
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
     /// use chinwag::{AnyOffer, Offer};
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let stock = AnyOffer::from(Offer::supervised("stock", |_| Inventory(5)).handles::<Total>("total"));
     /// assert_eq!(stock.name(), "stock");

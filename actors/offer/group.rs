@@ -155,8 +155,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// Returns the same address, for members whose tag `name` has this value.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// node.tags().set("zone", "b").await?;
     /// let total = shop.actor::<Total>("inventory", "total");
@@ -184,8 +183,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// The actor of a certain member.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventory", "total");
     /// for provider in total.providers().await? {
@@ -217,8 +215,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// first members refuse it, for example because they cannot read it.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// // every member gets two more
     /// shop.actor::<Restock>("inventory", "restock").gossip(Restock { count: 2 }).await?;
@@ -266,8 +263,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// [`ErrorKind::UnknownGroup`].
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let providers = shop.actor::<Total>("inventory", "total").providers().await?;
     /// assert_eq!((&providers[0].node, providers.len()), (node.addr(), 1));
@@ -283,8 +279,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// [`ErrorKind::NoOffer`] if nobody does in time, and [`ErrorKind::UnknownGroup`].
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventory", "total");
     /// // the member that offers it may have yet to start
@@ -332,8 +327,7 @@ impl Group {
     /// An actor that members of the group offer, for messages of the type `M`. See [`GroupActor`].
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventory", "total");
     /// assert_eq!(total.any().send(Total).await?, 3);

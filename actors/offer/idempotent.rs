@@ -10,8 +10,7 @@ use crate::outbound::choice::{Offerer, Retry};
 /// One member for each message, or another one if that fails. Returned by [`OneMember::idempotent`].
 ///
 /// ```
-/// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-/// # use example::*;
+/// # use chinwag_actors::example::*;
 /// # run(async |node, shop| {
 /// let total = shop.actor::<Total>("inventory", "total").by_key("Ann").idempotent();
 /// assert_eq!(total.send(Total).await?, 3);
@@ -25,8 +24,7 @@ impl<M: RemoteMessage> OneMember<M> {
     /// there is time, and to three at the most.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventory", "total");
     /// // it does no harm if two members count their nuts
@@ -52,8 +50,7 @@ impl<M: RemoteMessage + Clone> Idempotent<M> {
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
     /// use chinwag::ErrorKind;
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventry", "total").any().idempotent();
     /// assert_eq!(total.send(Total).await.unwrap_err().kind, ErrorKind::NoOffer);

@@ -191,8 +191,7 @@ impl NodeHandle {
     /// The address of an actor that a node offers under this name. See [`RemoteRecipient`].
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = node.recipient::<Total>(node.addr(), "inventory", "total");
     /// assert_eq!(total.send(Total).await?, 3);

@@ -26,8 +26,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// its node answers a message with the opposite, or [`closed`](RemoteRecipient::closed) has found out.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = node.recipient::<Total>(node.addr(), "inventory", "total");
     /// assert!(total.connected());

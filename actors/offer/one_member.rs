@@ -29,8 +29,7 @@ use crate::{
 /// One member for each message. Returned by [`GroupActor::any`] and [`GroupActor::by_key`].
 ///
 /// ```
-/// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-/// # use example::*;
+/// # use chinwag_actors::example::*;
 /// # run(async |node, shop| {
 /// let owner = shop.actor::<Total>("inventory", "total").by_key("Ann");
 /// assert_eq!(owner.send(Total).await?, 3);
@@ -58,8 +57,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// One member, for each message: the less loaded of two random ones that have the method.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventory", "total");
     /// assert_eq!(total.any().send(Total).await?, 3);
@@ -75,8 +73,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// not change. A key has one owner for all methods of the actor, and a message fails if the owner lacks its method.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let total = shop.actor::<Total>("inventory", "total");
     /// // all messages about one customer reach the same member
@@ -121,8 +118,7 @@ impl<M: RemoteMessage> OneMember<M> {
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
     /// use chinwag::Performed;
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let restock = shop.actor::<Restock>("inventory", "restock");
     /// match restock.any().send(Restock { count: 2 }).await {

@@ -50,8 +50,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// this node that has stopped, and [`ErrorKind::Stopping`]. The message was not performed.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// node.recipient::<Restock>(node.addr(), "inventory", "restock").do_send(Restock { count: 2 })?;
     /// # Ok(()) });
@@ -69,8 +68,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// As [`do_send`](Self::do_send).
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let restock = node.recipient::<Restock>(node.addr(), "inventory", "restock");
     /// for count in 0..1_000 {

@@ -131,8 +131,7 @@ impl<M: Message> Message for Scoped<M> {
 /// # use chinwag_actors::prelude as chinwag;
 /// use actix::Actor as _;
 /// use chinwag::{AnyOffer, Offer, actors::offer::Accepts};
-/// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-/// # use example::*;
+/// # use chinwag_actors::example::*;
 /// # run(async |node, shop| {
 /// fn stock(address: impl Accepts<Total>) -> AnyOffer {
 ///     Offer::new("stock", address).handles::<Total>("total").into()

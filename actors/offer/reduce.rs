@@ -57,8 +57,7 @@ impl<M: Reducible> AllMembers<M> {
     /// membership calls all members.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// use chinwag_actors::offer::Reducible;
     ///
     /// impl Reducible for Total {

@@ -46,8 +46,7 @@ use crate::{
 /// ```
 /// # use chinwag_actors::prelude as chinwag;
 /// use chinwag::Term;
-/// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-/// # use example::*;
+/// # use chinwag_actors::example::*;
 /// # run(async |node, shop| {
 /// // a table that refuses what an instance of an earlier term writes
 /// let mut latest: Option<Term> = None;
@@ -71,8 +70,7 @@ const JOINING: Duration = Duration::from_secs(30);
 /// An actor of which a group has one instance. Returned by [`Group::singleton`].
 ///
 /// ```
-/// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-/// # use example::*;
+/// # use chinwag_actors::example::*;
 /// # run(async |node, shop| {
 /// let scheduler = shop.singleton("scheduler", Scheduler).handles::<Plan>("plan");
 /// scheduler.start().await?;
@@ -157,8 +155,7 @@ impl Group {
     /// [`ErrorKind::NoOffer`] if this node has not called [`Singleton::start`].
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// shop.singleton("scheduler", Scheduler).handles::<Plan>("plan").start().await?;
     /// // before maintenance, for example
@@ -188,8 +185,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// Adds a type of message, which the members can send to the instance by this name. See [`Group::actor`].
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// shop.singleton("scheduler", Scheduler).handles::<Plan>("plan").start().await?;
     /// let plan = shop.actor::<Plan>("scheduler", "plan");
@@ -216,8 +212,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// Runs the actor on a thread of its own. See [`Offer::on_own_thread`]. A handler that runs when the instance ends is not interrupted.
     ///
     /// ```
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let stock = shop.singleton("stock", |_| Inventory(5)).handles::<Total>("total");
     /// stock.on_own_thread().start().await?;
@@ -238,8 +233,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
     /// use chinwag::ErrorKind;
-    /// # mod example { include!(concat!(env!("CARGO_MANIFEST_DIR"), "/offer/example.rs")); }
-    /// # use example::*;
+    /// # use chinwag_actors::example::*;
     /// # run(async |node, shop| {
     /// let scheduler = || shop.singleton("scheduler", Scheduler).handles::<Plan>("plan");
     /// scheduler().start().await?;

@@ -1,16 +1,15 @@
-// The actors and the node that the examples in the documentation of this folder have in common. The examples include this file, so that
-// they show only what they are about.
+//! The actors and the node that the examples in the documentation have in common, so that these show only what they are about.
 
 use std::error::Error;
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag_actors::{
-    environment::Environment,
+use serde::{Deserialize, Serialize};
+
+use crate::{
     handle::{Group, NodeHandle},
-    node,
+    node::{self, environment::Environment},
     offer::{Offer, Term},
 };
-use serde::{Deserialize, Serialize};
 
 /// Asks how many nuts there are.
 #[derive(Clone, Message, Serialize, Deserialize)]
@@ -66,6 +65,7 @@ impl Handler<Plan> for Scheduler {
 }
 
 /// Runs an example on a node of the group `shop`, which offers an inventory of three.
+#[allow(clippy::unwrap_used, reason = "an example fails by a panic")]
 pub fn run(example: impl AsyncFnOnce(NodeHandle, Group) -> Result<(), Box<dyn Error>>) {
     let run = async {
         let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
