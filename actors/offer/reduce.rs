@@ -58,7 +58,15 @@ impl<M: Reducible> AllMembers<M> {
     ///
     /// ```
     /// # use chinwag_actors::example::*;
-    /// use chinwag_actors::offer::Reducible;
+    /// # use actix::{Actor, Context, Handler, Message};
+    /// use chinwag_actors::offer::{Offer, Reducible};
+    /// # #[derive(Message, serde::Serialize, serde::Deserialize)]
+    /// # #[rtype(result = "u32")]
+    /// # struct Total;
+    /// # impl Handler<Total> for Inventory {
+    /// #     type Result = u32;
+    /// #     fn handle(&mut self, _: Total, _: &mut Context<Inventory>) -> u32 { self.0 }
+    /// # }
     ///
     /// impl Reducible for Total {
     ///     fn reduce(one: u32, other: u32) -> u32 {
@@ -67,7 +75,8 @@ impl<M: Reducible> AllMembers<M> {
     /// }
     ///
     /// # run(async |node, shop| {
-    /// let total = shop.actor::<Total>("inventory", "total").all().reduce(Total).await?;
+    /// node.offer(Offer::new("stock", Inventory(3).start()).handles::<Total>("total")).await?;
+    /// let total = shop.actor::<Total>("stock", "total").all().reduce(Total).await?;
     /// assert!(total.errors.is_empty() && total.value.is_some());
     /// # Ok(()) });
     /// ```
