@@ -318,7 +318,9 @@ impl Cluster {
 
     /// Returns how many payloads the members have received.
     async fn copies(&self) -> f64 {
-        let metrics = self.driver.group("work").status().get("metrics").await.unwrap().into_value();
+        // this is not timed, and after a burst the members can be busy for seconds
+        let group = self.driver.with_deadline(Duration::from_secs(60)).group("work");
+        let metrics = group.status().get("metrics").await.unwrap().into_value();
         let traffic = metrics.as_object().unwrap().values().map(|metrics| metrics.get("gossip").unwrap());
         traffic
             .flat_map(|traffic| {
