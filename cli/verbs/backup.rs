@@ -16,7 +16,7 @@ use chinwag_protocol::{
 };
 use clap::Args;
 
-use super::writing::Write;
+use super::{plural::counted, writing::Write};
 use crate::{
     call::written,
     client::{Client, ConnectArgs, Failure},
@@ -57,10 +57,6 @@ pub(crate) struct ImportArgs {
     connect: ConnectArgs,
 }
 
-fn counted(records: usize) -> String {
-    format!("{records} record{}", if records == 1 { "" } else { "s" })
-}
-
 /// Returns the records of one map or of all values that follow a record. There are none after the last.
 pub(super) async fn page(
     client: &Client,
@@ -96,7 +92,7 @@ pub(super) async fn export(ExportArgs { gid, connect }: ExportArgs) -> Result<()
         count += records.len();
         last = records.pop();
         if last.is_none() {
-            note(&format!("exported {} of {gid}", counted(count)));
+            note(&format!("exported {} of {gid}", counted(count as u64, "record")));
             return Ok(());
         }
     }
@@ -157,6 +153,6 @@ pub(super) async fn import(ImportArgs { gid, file, write, connect }: ImportArgs)
         };
         client.call(call).await.inspect_err(failed)?;
     }
-    note(&format!("imported {} into {gid}", counted(count)));
+    note(&format!("imported {} into {gid}", counted(count as u64, "record")));
     Ok(())
 }

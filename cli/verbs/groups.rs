@@ -15,7 +15,7 @@ use chinwag::{
 use clap::{Args, Subcommand};
 use futures_util::stream;
 
-use super::names;
+use super::{names, plural::counted};
 use crate::{
     client::{Client, ConnectArgs, Failure, print},
     cluster::{self, Outcome, Target},
@@ -280,7 +280,6 @@ async fn held(client: &Client, gid: &Gid) -> Result<Held, Failure> {
 }
 
 fn described([(_, maps), (_, keys), (_, counters), (_, bytes), (_, topics)]: Held) -> String {
-    let counted = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let (maps, keys, counters) = (counted(maps, "map"), counted(keys, "key"), counted(counters, "counter"));
     format!(
         "{maps} with {keys} and {counters} ({}), and the subscriptions to {}",

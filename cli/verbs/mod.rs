@@ -19,6 +19,7 @@ mod members;
 mod names;
 mod offers;
 mod ping;
+mod plural;
 mod query;
 mod routes;
 mod stop;
