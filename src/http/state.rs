@@ -17,7 +17,7 @@ use chinwag_protocol::{
 };
 use tokio::sync::watch;
 
-use super::{gate::Gate, hosts::Hosts, slow::SlowClients, streams::Resumable};
+use super::{gate::Gate, hosts::Hosts, slow::SlowClients, streams::resuming::Resumable};
 
 #[cfg(doc)]
 use chinwag_actors::handle::NodeHandle;

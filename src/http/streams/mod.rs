@@ -17,7 +17,7 @@
 
 mod parameters;
 mod response;
-mod resuming;
+pub(super) mod resuming;
 mod text;
 
 use std::{sync::Arc, task::Poll};
@@ -42,7 +42,6 @@ use self::{
 use super::{accepted::Asking, gate::Admitted, request::Head, state::ServerState};
 
 pub(super) use self::response::refuse;
-pub(crate) use self::resuming::Resumable;
 
 /// The path of the events of membership.
 pub(crate) const EVENTS: &str = "/local/membership/events";
