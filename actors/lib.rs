@@ -9,14 +9,14 @@
 //!
 //! ```text
 //! runtime/       the node's clock, time limits, tasks, supervision, and the errors that they cause
-//! settings/      the settings of a node, and the table of defaults; those of shipped code are in scripts/settings.rs
+//! settings/      the settings of a node, and the table of defaults
 //! lifecycle/     Part: how whatever holds state takes part in the start and the end of a node
 //! limits/        Limiter and Permit; the limiters of calls and of messages; how full they are
 //! platform/      what the program gives a node: Transport, Storage, Launcher
 //! telemetry/     counts of calls, metrics, and reports of messages that have failed
 //! request/       Request, Response, and Invoke: the interface of every service; the arguments of `send`
 //! link/          both ends of the links between nodes, over any socket
-//! scripts/       shipped functions: code of other nodes, in a sandbox
+//! scripts/       Interpreter: the trait behind which shipped code runs, and what the node holds for it
 //! cluster/       what a node knows of the members: events, facts, offered actors, topics and values
 //! persistence/   saves the state that outlives a process
 //! wiring/        the messages between the actors, their addresses, and the state that they share

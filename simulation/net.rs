@@ -176,6 +176,8 @@ impl Net {
         let record = if life == 0 { self.0.record.clone() } else { self.0.recorder.service(life) };
         let seed = seed_of(self.0.seed, index as u64, life);
         let mut environment = Environment::new(address(index), transport, seed);
+        #[cfg(feature = "scripts")]
+        environment.interpreter.replace(chinwag_scripts::interpreter);
         environment.incarnation = incarnation;
         // a restarted node is new in the group
         environment.founding = life == 0 && !is_seeded;

@@ -150,6 +150,8 @@ impl Testbed {
         let inner = NodeTransport { network: self.network.clone(), index, life, clock, links: None };
         let transport = Rc::new(TestbedTransport { testbed: self.clone(), inner });
         let mut environment = Environment::new(at.clone(), transport, seed_of(self.seed, index as u64, life));
+        #[cfg(feature = "scripts")]
+        environment.interpreter.replace(chinwag_scripts::interpreter);
         let (state, addr) = (self.state.clone(), at.clone());
         environment.on_stop = Box::new(move || state.borrow_mut().stopped.push(addr));
         environment.incarnation = incarnation;

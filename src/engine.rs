@@ -13,9 +13,19 @@ use std::{
     process::Stdio,
     rc::Rc,
     sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
 };
 
-use chinwag_actors::launcher::{EngineProcess, EngineStarter, LONGEST_FRAME};
+use chinwag_actors::{
+    launcher::{EngineProcess, EngineStarter, LONGEST_FRAME},
+    scripts::{self, MakeInterpreter, ScriptSettings, Setup},
+    transport::Transport,
+};
+use chinwag_protocol::{
+    call::Reply,
+    identity::NodeAddr,
+    value::{Function, Value},
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, BufReader},
     process::{Child, ChildStdin, ChildStdout, Command},
@@ -23,6 +33,12 @@ use tokio::{
 };
 
 use crate::keys::SECRET_FILE;
+
+/// What runs shipped code, if that is built in.
+#[cfg(feature = "scripts")]
+pub(crate) const INTERPRETER: Option<MakeInterpreter> = Some(chinwag_scripts::interpreter);
+#[cfg(not(feature = "scripts"))]
+pub(crate) const INTERPRETER: Option<MakeInterpreter> = None;
 
 /// The environment variable that makes [`init`] run an engine.
 const ENGINE: &str = "CHINWAG_ENGINE";
@@ -54,7 +70,7 @@ pub fn init() {
         return CAN_BE_AN_ENGINE.store(true, Ordering::Relaxed);
     }
     #[cfg(feature = "scripts")]
-    let ran = unbuffered().and_then(|output| chinwag_actors::scripts::run_engine(io::stdin(), output, || {}));
+    let ran = unbuffered().and_then(|output| chinwag_scripts::run_engine(io::stdin(), output, || {}));
     #[cfg(not(feature = "scripts"))]
     let ran: io::Result<()> = Err(io::Error::other("this program was built without scripts"));
     let code = match ran {
@@ -80,6 +96,25 @@ fn unbuffered() -> io::Result<std::fs::File> {
     #[cfg(windows)]
     let output = io::stdout().as_handle().try_clone_to_owned()?;
     Ok(output.into())
+}
+
+/// Runs one function while there is no node, so that a node that could not start can tell its parent. All that the
+/// function can call is `distribution.local.comm.send`, which goes straight to the transport. Returns when no timer or
+/// call of the function is pending, or at the deadline.
+///
+/// # Errors
+/// The error that the function answers with, or that it did not catch. `Unsupported` if scripts are disabled or were not built in.
+pub async fn run_without_node(
+    me: &NodeAddr,
+    transport: Rc<dyn Transport>,
+    settings: ScriptSettings,
+    starter: Option<Rc<dyn EngineStarter>>,
+    function: &Function,
+    arguments: Vec<Value>,
+    deadline: Duration,
+) -> Reply {
+    let setup = Setup { starter, ..Setup::new(me.clone(), settings) };
+    scripts::run_without_node(INTERPRETER, setup, transport, function, arguments, deadline).await
 }
 
 /// Returns what starts engines for a node, or `None` if they run on threads or not at all.

@@ -131,8 +131,17 @@ mod tls;
 /// The types of the actors that applications meet. The actors themselves are in the crate `chinwag-actors`.
 pub mod actors {
     pub use chinwag_actors::{
-        handle, lifecycle, load, meters, metrics, offer, scripts, service, settings, sharing, stub, transport,
+        handle, lifecycle, load, meters, metrics, offer, service, settings, sharing, stub, transport,
     };
+
+    /// Shipped functions: their settings, and what a program needs that runs them itself.
+    pub mod scripts {
+        pub use chinwag_actors::scripts::{Console, ConsoleLevel, ScriptSettings};
+        #[cfg(feature = "scripts")]
+        pub use chinwag_scripts::{is_unfinished, run_engine};
+
+        pub use crate::engine::run_without_node;
+    }
 
     #[allow(deprecated, reason = "programs still use it")]
     #[doc(hidden)]

@@ -83,6 +83,7 @@ impl Plan {
         let mut environment = Environment::new(me, transport(), seed);
         environment.transports = Some(Arc::new(move || transport()));
         environment.launcher = children.launcher(settings.grandchildren());
+        environment.interpreter = engine::INTERPRETER;
         environment.engines = engine::starter(settings.scripts.enabled);
         environment.time_of_day = Some(Arc::new(microseconds));
         environment.heap = heap;

@@ -435,10 +435,10 @@ impl NodeHandle {
     /// ```
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
-    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
-    /// # if cfg!(feature = "scripts") {
+    /// # let mut environment = Environment::isolated("127.0.0.1:8080".parse()?);
+    /// # environment.interpreter = Some(chinwag_scripts::interpreter);
+    /// # let node = node::start(environment);
     /// assert_eq!(node.evaluate("[1, 2].length").await?, "2");
-    /// # }
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn evaluate(&self, script: impl Into<Script>) -> Result<String, CallError> {
@@ -456,11 +456,11 @@ impl NodeHandle {
     /// ```
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
-    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
-    /// # if cfg!(feature = "scripts") {
+    /// # let mut environment = Environment::isolated("127.0.0.1:8080".parse()?);
+    /// # environment.interpreter = Some(chinwag_scripts::interpreter);
+    /// # let node = node::start(environment);
     /// let ended = tokio::join!(node.evaluate("await new Promise(() => {})"), node.interrupt_scripts());
     /// assert!(ended.0.is_err());
-    /// # }
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn interrupt_scripts(&self) -> Result<(), CallError> {

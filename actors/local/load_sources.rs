@@ -41,7 +41,8 @@ impl LoadSources {
         let (under_way, waiting) = self.lanes.fullest();
         put("peer.calls", Fill::new(under_way, state.settings.calls_to_a_peer));
         put("peer.waitingCalls", Fill::new(waiting, state.settings.calls_waiting_for_a_peer));
-        if let Some(fill) = state.scripts.load() {
+        if let Some(interpreter) = &state.scripts.interpreter {
+            let fill = Fill::new(interpreter.memory(), state.settings.scripts.memory);
             put("scriptBytes", fill);
         }
         put("children", Fill::new(state.admission.children(), state.settings.children));

@@ -59,7 +59,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         refusing: sources.doors.reports.refusing(),
         members,
         changes,
-        scripts: state.scripts.counts(),
+        scripts: state.scripts.interpreter.as_ref().map(|interpreter| interpreter.counts()).unwrap_or_default(),
         load: sources.read(state),
         heap_total: heap.map(|heap| heap.total),
         heap_used: heap.map(|heap| heap.used),

@@ -20,6 +20,7 @@ use crate::{
         transport::{MakeTransport, NoNetwork, Transport},
     },
     runtime::clock::{Clock, TimeOfDay},
+    scripts::MakeInterpreter,
     service::AnyService,
     settings::Settings,
 };
@@ -49,6 +50,8 @@ pub struct Environment {
     pub transports: Option<MakeTransport>,
     /// Starts other nodes; `None` on a node that starts none.
     pub launcher: Option<Rc<dyn Launcher>>,
+    /// Creates what runs shipped code; `None` on a node that runs none.
+    pub interpreter: Option<MakeInterpreter>,
     /// Starts processes for script engines; `None` if the node's engine runs on a thread.
     pub engines: Option<Rc<dyn EngineStarter>>,
     /// The figures of the allocator, or `None` if the platform does not say.
@@ -134,6 +137,7 @@ impl Environment {
             transport,
             transports: None,
             launcher: None,
+            interpreter: None,
             engines: None,
             heap: || None,
             about: Object::new,

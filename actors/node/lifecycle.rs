@@ -121,7 +121,7 @@ impl Handler<Reconcile> for Lifecycle {
         // the map decides as it is now, because messages can overtake each other
         let config = self.state.groups.borrow().entry(&gid).ok().map(|entry| entry.config.clone());
         if let Some(config) = config {
-            self.state.scripts.directory().configure(&config);
+            self.state.scripts.directory.configure(&config);
             let ready = self.open(&gid).deliver(Ready);
             return Box::pin(async move {
                 // an answer means that the services run; on an error, the supervisor panicked and is replaced

@@ -113,6 +113,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let given = Given {
         transport: environment.transport,
         launcher: environment.launcher,
+        interpreter: environment.interpreter,
         engines: environment.engines,
         heap: environment.heap,
         about: environment.about,
@@ -129,7 +130,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         group_services: group_services.names,
     };
     let state = Rc::new(NodeState::new(me, settings, seed, clock, given));
-    let table = Rc::new(RefCell::new(Table::new(state.scripts.directory().clone(), (&state.settings).into())));
+    let table = Rc::new(RefCell::new(Table::new(state.scripts.directory.clone(), (&state.settings).into())));
     table.borrow_mut().open_group(&Gid::local());
     let (membership_state, gossip_state) =
         (membership::create_state(&state), Rc::new(GossipState::new(former, epoch, &state.settings)));
@@ -187,17 +188,17 @@ pub fn start(environment: Environment) -> NodeHandle {
     }
     let (caller, node) = (Caller::new(doors.clone()), NodeHandle::new(doors.clone()));
 
-    let scripts = state.scripts.clone();
+    let interpreter = state.scripts.interpreter.clone();
     let pipeline = Rc::new(Pipeline::new(
         state.clone(),
         caller.clone(),
         table.clone(),
-        Box::new(move |name| scripts.take_lost(name)),
+        Box::new(move |name| interpreter.as_ref()?.take_lost(name)),
     ));
     let inbox = Rc::new(Inbox::new(pipeline.clone()));
     let lanes = Rc::new(Lanes::new(state.transport.clone(), caller.clone()));
     let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
-    state.scripts.attach(Rc::new(functions.clone()));
+    state.scripts.interpreter.iter().for_each(|interpreter| interpreter.attach(Rc::new(functions.clone())));
     let sources = LoadSources {
         table: table.clone(),
         gossip: gossip_state.clone(),

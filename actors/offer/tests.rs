@@ -416,38 +416,6 @@ async fn an_actor_can_be_offered_in_one_group() {
 }
 
 #[actix::test]
-#[cfg(feature = "scripts")]
-async fn shipped_code_calls_an_actor_as_a_service_of_its_group() {
-    let node = start();
-    node.caller().doors().set_fact("tag/zone", Some("a".into())).await.unwrap();
-    let run = async |code: &str| node.evaluate(code).await;
-    let reserve_in = |zone: &str, count: u32| {
-        format!(
-            "await new Promise((done) => distribution.all.inventory.reserve({{item: 'nut', count: {count}}}, {{with: {{{zone}}}}},
-             (error, left) => done(error ? error.cause?.left ?? error.name : left)))"
-        )
-    };
-    let reserve = |count: u32| reserve_in("", count);
-    assert!(run(&reserve(1)).await.is_err());
-    let offer = Offer::new("inventory", Inventory { stock: 3 }.start()).handles::<Reserve>("reserve");
-    node.offer(offer).await.unwrap();
-    assert_eq!(run(&reserve(1)).await.unwrap(), "2");
-    assert_eq!(run(&reserve(9)).await.unwrap(), "2");
-    assert_eq!(run(&reserve_in("zone: 'b'", 1)).await.unwrap(), "'NoOffer'");
-    assert_eq!(run(&reserve_in("zone: 'a'", 1)).await.unwrap(), "1");
-    assert_eq!(run("Object.keys(distribution.all.inventory).join()").await.unwrap(), "'reserve'");
-    assert_eq!(run("Object.keys(distribution.local.inventory).join()").await.unwrap(), "'reserve'");
-
-    // what a group's service looks like to other nodes
-    let named = Value::from_json(json!({"service": "inventory", "gid": "all"}));
-    let shown = node.call(Gid::local(), "routes", "get", vec![named]).await.unwrap().into_value();
-    assert_eq!(shown.as_object().unwrap().keys().collect::<Vec<_>>(), ["reserve"]);
-
-    node.withdraw("inventory").await.unwrap();
-    assert_eq!(run("typeof distribution.all.inventory").await.unwrap(), "'undefined'");
-}
-
-#[actix::test]
 async fn members_are_filtered_by_tags_in_every_way_of_calling_them() {
     let node = start();
     node.caller().doors().set_fact("tag/zone", Some("a".into())).await.unwrap();

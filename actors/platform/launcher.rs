@@ -46,7 +46,7 @@ impl fmt::Debug for Launched {
 /// limits of its own.
 pub const LONGEST_FRAME: usize = 128 << 20;
 
-/// Starts processes for script engines. Each must call `chinwag_actors::scripts::run_engine` with its pipes.
+/// Starts processes for script engines. Each must call `chinwag_scripts::run_engine` with its pipes.
 pub trait EngineStarter {
     /// Starts a process.
     ///

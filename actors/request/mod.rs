@@ -59,7 +59,7 @@ impl Message for Request {
 }
 
 /// A reply that is not there yet.
-pub(crate) type ReplyFuture = ResponseFuture<Reply>;
+pub type ReplyFuture = ResponseFuture<Reply>;
 
 /// A request of a peer's gossip or membership, on its way to the actor that answers it.
 #[derive(Debug)]
@@ -232,11 +232,12 @@ impl<F: Fn(Request) -> Response> Invoke for F {
 
 /// The client that asked for a call, and for what is done after its answer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sender {
+pub struct Sender {
     /// The address that the call came from, if it came over the network.
     pub peer: Option<SocketAddr>,
     /// Who it is, if it has proved that.
     pub identity: Option<Client>,
+    /// What it may do.
     pub rights: Rights,
 }
 
@@ -249,7 +250,7 @@ impl Default for Sender {
 
 /// The call on whose behalf other calls are made. They inherit its id, its depth, and the time that it has left.
 #[derive(Clone, Debug)]
-pub(crate) struct Origin {
+pub struct Origin {
     context: CallContext,
     /// `None` for a one-way message. Each call that it makes has the whole time of the context.
     deadline: Option<Instant>,
@@ -258,7 +259,7 @@ pub(crate) struct Origin {
 
 impl Origin {
     /// The origin of calls that are made on behalf of no other call.
-    pub(crate) fn starting(time_left: Duration, clock: Clock) -> Origin {
+    pub fn starting(time_left: Duration, clock: Clock) -> Origin {
         Origin::within(CallContext::new(time_left), clock)
     }
 
@@ -274,30 +275,29 @@ impl Origin {
     }
 
     /// Whether a caller waits for the answer, and gives up at some time.
-    pub(crate) const fn has_deadline(&self) -> bool {
+    pub const fn has_deadline(&self) -> bool {
         self.deadline.is_some()
     }
 
     /// The same origin, for what this sender asked for.
-    #[cfg(feature = "scripts")]
-    pub(crate) fn of(mut self, sender: Sender) -> Origin {
+    pub fn of(mut self, sender: Sender) -> Origin {
         (self.context.peer, self.context.identity, self.context.rights) = (sender.peer, sender.identity, sender.rights);
         self
     }
 
     /// The same origin, with these rights at the most.
-    pub(crate) fn limited_to(mut self, rights: Rights) -> Origin {
+    pub fn limited_to(mut self, rights: Rights) -> Origin {
         self.context.rights = self.context.rights.and(rights);
         self
     }
 
     /// The client that asked for the call.
-    pub(crate) fn sender(&self) -> Sender {
+    pub fn sender(&self) -> Sender {
         Sender { peer: self.context.peer, identity: self.context.identity, rights: self.context.rights }
     }
 
     /// The context of the call.
-    pub(crate) fn context(&self) -> &CallContext {
+    pub fn context(&self) -> &CallContext {
         &self.context
     }
 
@@ -322,18 +322,18 @@ impl Origin {
     }
 
     /// The caller stops waiting at this time.
-    pub(crate) fn deadline(&self) -> Instant {
+    pub fn deadline(&self) -> Instant {
         self.deadline.unwrap_or_else(|| self.clock.after(self.context.time_left))
     }
 
     /// The time that is left, by the node's clock.
-    pub(crate) fn time_left(&self) -> Duration {
+    pub fn time_left(&self) -> Duration {
         self.deadline.map_or(self.context.time_left, |deadline| self.clock.until(deadline))
     }
 }
 
 /// A reply that is there at once.
-pub(crate) fn ready(reply: Reply) -> ReplyFuture {
+pub fn ready(reply: Reply) -> ReplyFuture {
     Box::pin(std::future::ready(reply))
 }
 

@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Script {
-    pub(crate) source: String,
+    source: String,
     /// The name of the file in the places of errors.
-    pub(crate) name: String,
+    name: String,
     /// Whether this is a line of a prompt.
-    pub(crate) is_line: bool,
+    is_line: bool,
 }
 
 impl Script {
@@ -46,6 +46,12 @@ impl Script {
     /// ```
     pub fn line(number: u64, source: impl Into<String>) -> Script {
         Script { source: source.into(), name: format!("REPL{number}"), is_line: true }
+    }
+
+    /// Returns the text, the name, and whether this is a line of a prompt.
+    #[doc(hidden)]
+    pub fn parts(&self) -> (&str, &str, bool) {
+        (&self.source, &self.name, self.is_line)
     }
 }
 

@@ -70,17 +70,17 @@ impl Clock {
     }
 
     /// The instant at which the clock will have advanced by this much.
-    pub(crate) fn after(self, local: Duration) -> Instant {
+    pub fn after(self, local: Duration) -> Instant {
         Instant::now() + self.to_real(local)
     }
 
     /// How far the clock advances from now until an instant.
-    pub(crate) fn until(self, then: Instant) -> Duration {
+    pub fn until(self, then: Instant) -> Duration {
         self.to_local(then.saturating_duration_since(Instant::now()))
     }
 
     /// How far the clock has advanced since an instant.
-    pub(crate) fn since(self, then: Instant) -> Duration {
+    pub fn since(self, then: Instant) -> Duration {
         self.to_local(then.elapsed())
     }
 

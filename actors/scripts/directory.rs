@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 /// An engine in another process has a copy, to which it applies each [`Change`]. A node that runs no shipped code keeps
 /// the directory empty.
 #[derive(Clone, Debug)]
-pub(crate) struct Directory {
+pub struct Directory {
     enabled: bool,
     state: Arc<RwLock<State>>,
 }
@@ -27,27 +27,24 @@ struct State {
     version: u64,
     /// The groups whose configurations an engine in another process lacks. `log` would hold each configuration that a group
     /// ever had, and they can be large.
-    #[cfg(feature = "scripts")]
     unsent: std::collections::BTreeSet<String>,
 }
 
 /// The configuration that a group was last put with.
 #[derive(Clone, Debug)]
-pub(super) struct Configured {
+pub struct Configured {
     /// Each put has another one.
-    #[cfg_attr(not(feature = "scripts"), allow(dead_code))]
     pub version: u64,
+    /// The configuration.
     pub config: Arc<GroupConfig>,
 }
 
 /// Maps each group to its services, and each service to its methods.
-pub(super) type Names = BTreeMap<String, BTreeMap<String, Vec<String>>>;
+pub type Names = BTreeMap<String, BTreeMap<String, Vec<String>>>;
 
 /// The number of changes that wait for an engine, beyond those that state all names. A guess.
-#[cfg(feature = "scripts")]
 const MAX_CHANGES: usize = 1_024;
 
-#[cfg(feature = "scripts")]
 impl State {
     /// Replaces the recorded changes by the present names once they are longer. No code may run for a long time, while services
     /// are put and removed.
@@ -62,7 +59,6 @@ impl State {
 }
 
 /// Returns the changes that add these names to an empty directory.
-#[cfg(feature = "scripts")]
 fn additions(names: &Names) -> impl Iterator<Item = Change> {
     names.iter().flat_map(|(gid, services)| {
         let set = |(service, methods): (&String, &Vec<String>)| Change::SetService {
@@ -76,20 +72,28 @@ fn additions(names: &Names) -> impl Iterator<Item = Change> {
 
 /// A change to the names.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Change {
+pub enum Change {
     /// Adds a group without services, unless it is there.
     AddGroup(String),
     /// Sets the methods of a service, and adds the group and the service if they are not there.
     SetService {
+        /// The group.
         gid: String,
+        /// The name of the service.
         service: String,
+        /// The names of its methods.
         methods: Vec<String>,
     },
+    /// Removes a service.
     RemoveService {
+        /// The group.
         gid: String,
+        /// The name of the service.
         service: String,
     },
+    /// Removes a group with its services.
     RemoveGroup(String),
+    /// Removes all groups.
     Clear,
 }
 
@@ -110,21 +114,23 @@ impl Change {
 }
 
 impl Directory {
-    pub(crate) fn new(enabled: bool) -> Directory {
+    /// Creates an empty directory. One that is not `enabled` stays empty.
+    pub fn new(enabled: bool) -> Directory {
         Directory { enabled, state: Arc::default() }
     }
 
-    pub(super) fn names(&self) -> Ref<'_> {
+    /// Returns the names.
+    pub fn names(&self) -> Ref<'_> {
         Ref(self.state.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Returns whether the group need not be added: it is present, or the directory is disabled.
-    pub(crate) fn knows(&self, gid: &str) -> bool {
+    pub fn knows(&self, gid: &str) -> bool {
         !self.enabled || self.names().contains_key(gid)
     }
 
     /// Changes the names, unless the directory is disabled.
-    pub(crate) fn change(&self, change: Change) {
+    pub fn change(&self, change: Change) {
         if !self.enabled {
             return;
         }
@@ -138,12 +144,11 @@ impl Directory {
             _ => {}
         }
         change.apply(&mut state.names);
-        #[cfg(feature = "scripts")]
         state.shorten_log();
     }
 
     /// Sets the configuration of a group, unless it is the one that the group has or the directory is disabled.
-    pub(crate) fn configure(&self, config: &Arc<GroupConfig>) {
+    pub fn configure(&self, config: &Arc<GroupConfig>) {
         if !self.enabled {
             return;
         }
@@ -155,22 +160,19 @@ impl Directory {
         state.version += 1;
         let configured = Configured { version: state.version, config: config.clone() };
         state.configs.insert(gid.to_owned(), configured);
-        #[cfg(feature = "scripts")]
         if state.log.is_some() {
             state.unsent.insert(gid.to_owned());
         }
     }
 
     /// Returns the configuration of a group.
-    #[cfg(feature = "scripts")]
-    pub(super) fn configured(&self, gid: &str) -> Option<Configured> {
+    pub fn configured(&self, gid: &str) -> Option<Configured> {
         self.state.read().unwrap_or_else(PoisonError::into_inner).configs.get(gid).cloned()
     }
 
     /// Starts recording changes. Returns the changes that turn an empty directory into the present one, except for the
     /// configurations, which [`take_configs`](Directory::take_configs) returns next.
-    #[cfg(feature = "scripts")]
-    pub(super) fn record(&self) -> Vec<Change> {
+    pub fn record(&self) -> Vec<Change> {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         state.log = Some(Vec::new());
         state.unsent = state.configs.keys().cloned().collect();
@@ -178,16 +180,14 @@ impl Directory {
     }
 
     /// Stops recording changes.
-    #[cfg(feature = "scripts")]
-    pub(super) fn forget(&self) {
+    pub fn forget(&self) {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         state.log = None;
         state.unsent.clear();
     }
 
     /// Returns the configurations of the groups that were configured since this was last called.
-    #[cfg(feature = "scripts")]
-    pub(super) fn take_configs(&self) -> Vec<Arc<GroupConfig>> {
+    pub fn take_configs(&self) -> Vec<Arc<GroupConfig>> {
         if self.state.read().unwrap_or_else(PoisonError::into_inner).unsent.is_empty() {
             return Vec::new();
         }
@@ -198,8 +198,7 @@ impl Directory {
     }
 
     /// Returns the changes since this was last called.
-    #[cfg(feature = "scripts")]
-    pub(super) fn take_changes(&self) -> Vec<Change> {
+    pub fn take_changes(&self) -> Vec<Change> {
         if self.state.read().unwrap_or_else(PoisonError::into_inner).log.as_ref().is_none_or(Vec::is_empty) {
             return Vec::new();
         }
@@ -209,7 +208,8 @@ impl Directory {
 }
 
 /// The names, which cannot change while this is held.
-pub(super) struct Ref<'a>(RwLockReadGuard<'a, State>);
+#[derive(Debug)]
+pub struct Ref<'a>(RwLockReadGuard<'a, State>);
 
 impl std::ops::Deref for Ref<'_> {
     type Target = Names;
@@ -219,7 +219,7 @@ impl std::ops::Deref for Ref<'_> {
     }
 }
 
-#[cfg(all(test, feature = "scripts"))]
+#[cfg(test)]
 mod tests {
     use std::sync::Arc;
 

@@ -4,12 +4,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// The numbers of what the node no longer holds, which the engine has not been told yet.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Ended(Arc<Mutex<Vec<u64>>>);
+pub struct Ended(Arc<Mutex<Vec<u64>>>);
 
 impl Ended {
     /// Takes the numbers that have been reported.
-    #[cfg(feature = "scripts")]
-    pub(super) fn take(&self) -> Vec<u64> {
+    pub fn take(&self) -> Vec<u64> {
         std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

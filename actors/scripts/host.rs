@@ -1,18 +1,16 @@
 //! What the host of an engine, which is usually a node, does for shipped code.
 
-use chinwag_protocol::call::{Call, CallError, Reply, Rights};
-use futures_util::future::LocalBoxFuture;
+use chinwag_protocol::call::{Call, CallError, Rights};
 
-use crate::request::Origin;
+use crate::request::{Origin, ReplyFuture};
 
 /// What the host of an engine, which is usually a node, does for shipped code.
-#[cfg_attr(not(feature = "scripts"), allow(dead_code))]
-pub(crate) trait Host {
+pub trait Host {
     /// Makes a call on behalf of `origin`.
-    fn call(&self, origin: Origin, call: Call) -> LocalBoxFuture<'static, Reply>;
+    fn call(&self, origin: Origin, call: Call) -> ReplyFuture;
 
     /// Makes a function that code registered with `createRPC` callable by its name. Calls on the name go to
-    /// `Scripts::call_registered`, with these rights at the most.
+    /// the interpreter as `Job::Registered`, with these rights at the most.
     ///
     /// # Errors
     /// If too many functions are registered, or the host takes no calls.

@@ -17,7 +17,7 @@ use super::ended::{Ended, Numbered};
 
 /// Stands for a function of an engine.
 #[derive(Debug)]
-pub(super) struct Original {
+pub struct Original {
     number: u64,
     /// Reports that the node no longer holds the function; `None` inside an engine.
     _held: Option<Numbered>,
@@ -27,7 +27,7 @@ pub(super) struct Original {
 
 /// Where the variables are that a function uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Variables {
+pub enum Variables {
     /// With the function, in the engine.
     Kept,
     /// Where the function was written, because it arrived as text.
@@ -37,21 +37,23 @@ pub(super) enum Variables {
 }
 
 impl Original {
-    pub(super) fn new(number: u64) -> Original {
+    /// Stands for the function with this number, inside its engine.
+    pub fn new(number: u64) -> Original {
         Original { number, _held: None, told: AtomicBool::new(false) }
     }
 
     /// The same function, held by the node.
-    pub(super) fn held(number: u64, ended: &Ended) -> Original {
+    pub fn held(number: u64, ended: &Ended) -> Original {
         Original { number, _held: Some(Numbered { number, ended: ended.clone() }), told: AtomicBool::new(false) }
     }
 
-    pub(super) fn number(&self) -> u64 {
+    /// Returns the number by which the engine finds the function.
+    pub fn number(&self) -> u64 {
         self.number
     }
 
     /// Notes that a caller is told that the function is gone. Returns whether it is the first.
-    pub(super) fn tell(&self) -> bool {
+    pub fn tell(&self) -> bool {
         !self.told.swap(true, Ordering::AcqRel)
     }
 }

@@ -4,41 +4,41 @@ use std::{rc::Rc, time::Duration};
 
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, Rights},
-    identity::NodeAddr,
     value::{Function, Value},
 };
 use futures_util::future::LocalBoxFuture;
 
-use super::{directory::Change, entry::Scripts, host::Host, settings::ScriptSettings};
+use super::{
+    directory::Change,
+    entry::Scripts,
+    host::Host,
+    interpreter::{Job, MakeInterpreter, Setup},
+};
 use crate::{
-    platform::{launcher::EngineStarter, transport::Transport},
+    platform::transport::Transport,
     request::{Origin, arguments::message_and_remote},
-    runtime::clock::Clock,
 };
 
-/// Runs one function while there is no node, so that a node that could not start can tell its parent. All that the
-/// function can call is `distribution.local.comm.send`, which goes straight to the transport. Returns when no timer or
-/// call of the function is pending, or at the deadline.
+/// Runs one function with a host that only sends to other nodes. Returns when no timer or call of the function is pending, or at the
+/// deadline.
 ///
 /// # Errors
 /// The error that the function answers with, or that it did not catch. [`ErrorKind::Unsupported`] if scripts are
 /// disabled or were not built in.
 pub async fn run_without_node(
-    me: &NodeAddr,
+    make: Option<MakeInterpreter>,
+    setup: Setup,
     transport: Rc<dyn Transport>,
-    settings: ScriptSettings,
-    starter: Option<Rc<dyn EngineStarter>>,
     function: &Function,
     arguments: Vec<Value>,
     deadline: Duration,
 ) -> Reply {
-    let clock = Clock::default();
-    let scripts = Scripts::new(me.clone(), settings, [0; 32], clock, 0, starter);
-    scripts.attach(Rc::new(TransportOnly(transport)));
+    let (clock, scripts) = (setup.clock, Scripts::new(make, setup));
+    scripts.interpreter.iter().for_each(|interpreter| interpreter.attach(Rc::new(TransportOnly(transport.clone()))));
     let (gid, service, methods) = ("local".to_owned(), "comm".to_owned(), vec!["send".to_owned()]);
-    scripts.directory().change(Change::SetService { gid, service, methods });
+    scripts.directory.change(Change::SetService { gid, service, methods });
     let run = async {
-        let reply = scripts.call_function(function, arguments, Origin::starting(deadline, clock)).await;
+        let reply = scripts.run(Job::Function(function.clone()), arguments, Origin::starting(deadline, clock)).await;
         match scripts.idle().await {
             Some(error) => Err(error),
             None => reply,
@@ -51,7 +51,6 @@ pub async fn run_without_node(
 }
 
 /// A host that sends to other nodes, and offers nothing else.
-#[cfg_attr(not(feature = "scripts"), allow(dead_code))]
 struct TransportOnly(Rc<dyn Transport>);
 
 impl Host for TransportOnly {

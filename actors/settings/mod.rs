@@ -2,6 +2,7 @@
 
 pub(crate) mod defaults;
 mod membership;
+pub(crate) mod scripts;
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use chinwag_protocol::{
     values,
 };
 
-use crate::scripts::ScriptSettings;
+use self::scripts::ScriptSettings;
 
 pub use self::membership::{MembershipSettings, Seed};
 

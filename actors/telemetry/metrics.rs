@@ -135,3 +135,10 @@ pub struct ScriptCounts {
     /// How many script engines were started. More than one means that engines ended, or had to be ended.
     pub engines: u64,
 }
+
+impl ScriptCounts {
+    /// Creates the counts from the fields with these names.
+    pub fn new(micros: u64, engines: u64) -> ScriptCounts {
+        ScriptCounts { micros, engines }
+    }
+}

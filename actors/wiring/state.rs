@@ -35,7 +35,7 @@ use crate::{
     },
     request::ReplyFuture,
     runtime::clock::{Clock, TimeOfDay, WallClock},
-    scripts::Scripts,
+    scripts::{MakeInterpreter, Scripts, Setup},
     settings::Settings,
     telemetry::meters::Meters,
     wiring::doors::GroupChanges,
@@ -104,8 +104,9 @@ impl NodeState {
         let wall_clock =
             given.time_of_day.map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given);
         let time_of_start = wall_clock.read() / 1_000;
+        let setup = Setup::new(me.clone(), settings.scripts.clone());
         NodeState {
-            scripts: Scripts::new(me.clone(), settings.scripts.clone(), seed, clock, time_of_start, engines),
+            scripts: Scripts::new(given.interpreter, Setup { seed, clock, time_of_start, starter: engines, ..setup }),
             nid: me.key(),
             groups: GroupMap { map: RefCell::new(groups), changes: Arc::default() },
             me,
@@ -279,6 +280,7 @@ pub(crate) struct Returning {
 pub(crate) struct Given {
     pub transport: Rc<dyn Transport>,
     pub launcher: Option<Rc<dyn Launcher>>,
+    pub interpreter: Option<MakeInterpreter>,
     pub engines: Option<Rc<dyn EngineStarter>>,
     pub heap: fn() -> Option<Heap>,
     pub about: fn() -> Object,

@@ -6,6 +6,6 @@ use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(source) = std::str::from_utf8(bytes) {
-        chinwag_actors::scripts::scan(source);
+        chinwag_scripts::scan(source);
     }
 });

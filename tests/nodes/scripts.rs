@@ -494,3 +494,61 @@ async fn the_subset_function_of_a_group_decides_the_number_of_first_peers() {
         node.stop().await;
     }
 }
+
+#[derive(actix::Message, serde::Serialize, serde::Deserialize)]
+#[rtype(result = "Result<u32, OutOfStock>")]
+struct Reserve {
+    count: u32,
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct OutOfStock {
+    left: u32,
+}
+
+struct Inventory(u32);
+
+impl actix::Actor for Inventory {
+    type Context = actix::Context<Inventory>;
+}
+
+impl actix::Handler<Reserve> for Inventory {
+    type Result = Result<u32, OutOfStock>;
+
+    fn handle(&mut self, Reserve { count }: Reserve, _: &mut Self::Context) -> Self::Result {
+        self.0 = self.0.checked_sub(count).ok_or(OutOfStock { left: self.0 })?;
+        Ok(self.0)
+    }
+}
+
+#[actix::test]
+async fn shipped_code_calls_an_actor_as_a_service_of_its_group() {
+    let node = node().await;
+    node.tags().set("zone", "a").await.unwrap();
+    let run = async |code: &str| node.evaluate(code).await;
+    let reserve_in = |zone: &str, count: u32| {
+        format!(
+            "await new Promise((done) => distribution.all.inventory.reserve({{item: 'nut', count: {count}}}, {{with: {{{zone}}}}},
+             (error, left) => done(error ? error.cause?.left ?? error.name : left)))"
+        )
+    };
+    let reserve = |count: u32| reserve_in("", count);
+    assert!(run(&reserve(1)).await.is_err());
+    let offer = chinwag::Offer::new("inventory", actix::Actor::start(Inventory(3))).handles::<Reserve>("reserve");
+    node.offer(offer).await.unwrap();
+    assert_eq!(run(&reserve(1)).await.unwrap(), "2");
+    assert_eq!(run(&reserve(9)).await.unwrap(), "2");
+    assert_eq!(run(&reserve_in("zone: 'b'", 1)).await.unwrap(), "'NoOffer'");
+    assert_eq!(run(&reserve_in("zone: 'a'", 1)).await.unwrap(), "1");
+    assert_eq!(run("Object.keys(distribution.all.inventory).join()").await.unwrap(), "'reserve'");
+    assert_eq!(run("Object.keys(distribution.local.inventory).join()").await.unwrap(), "'reserve'");
+
+    // what a group's service looks like to other nodes
+    let named = Value::from_json(serde_json::json!({"service": "inventory", "gid": "all"}));
+    let shown = node.call(Gid::local(), "routes", "get", vec![named]).await.unwrap().into_value();
+    assert_eq!(shown.as_object().unwrap().keys().collect::<Vec<_>>(), ["reserve"]);
+
+    node.withdraw("inventory").await.unwrap();
+    assert_eq!(run("typeof distribution.all.inventory").await.unwrap(), "'undefined'");
+    node.stop().await;
+}

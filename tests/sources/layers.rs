@@ -19,8 +19,14 @@ use syn::{
 };
 
 /// The folders of the crates, each with its root file.
-const CRATES: [(&str, &str); 5] =
-    [("protocol", "lib.rs"), ("actors", "lib.rs"), ("src", "lib.rs"), ("simulation", "lib.rs"), ("cli", "main.rs")];
+const CRATES: [(&str, &str); 6] = [
+    ("protocol", "lib.rs"),
+    ("actors", "lib.rs"),
+    ("scripts", "lib.rs"),
+    ("src", "lib.rs"),
+    ("simulation", "lib.rs"),
+    ("cli", "main.rs"),
+];
 
 /// The path from the root of a crate to a module or an item.
 type Names = Vec<String>;
@@ -287,10 +293,7 @@ fn the_files_of_actors_build_only_on_those_that_its_documentation_lists_above_th
     let mut found = String::new();
     for (from, to) in read.edges().iter().filter(|(from, _)| !from.ends_with("lib.rs")) {
         for to in to.iter().filter(|to| place(to) > place(from)) {
-            // the settings of shipped code are listed with the settings
-            if !to.ends_with("scripts/settings.rs") {
-                found.push_str(&format!("{} imports {}\n", shown(root, from), shown(root, to)));
-            }
+            found.push_str(&format!("{} imports {}\n", shown(root, from), shown(root, to)));
         }
     }
     assert!(found.is_empty(), "upward imports:\n{found}");

@@ -15,7 +15,7 @@ use crate::{
     dispatch::table::Table,
     outbound::choice::check_tags,
     request::{Invoke, Origin, ReplyFuture, Request, Response, ready, stub},
-    scripts::{Change, Host, ShippedService},
+    scripts::{Change, Host, Job, ShippedService},
     wiring::{caller::Caller, state::NodeState},
 };
 
@@ -47,7 +47,11 @@ impl Functions {
                 }
                 _ => {
                     functions.publish_groups();
-                    functions.state.scripts.call_method(service.clone(), &call.method, call.arguments, origin)
+                    functions.state.scripts.run(
+                        Job::Method(service.clone(), call.method.to_string()),
+                        call.arguments,
+                        origin,
+                    )
                 }
             })
         })
@@ -64,7 +68,7 @@ impl Functions {
 
     fn publish_unstarted_groups(&self) {
         let groups = self.state.groups.borrow();
-        let directory = self.state.scripts.directory();
+        let directory = &self.state.scripts.directory;
         // Groups with running services are in the directory already. Checking first keeps this cheap for each shipped call.
         let unknown: Vec<&Gid> = groups.names().filter(|gid| !directory.knows(gid.as_str())).collect();
         if unknown.is_empty() {
@@ -85,7 +89,7 @@ impl Functions {
     pub(super) fn apply(&self, function: &Function, arguments: Vec<Value>, origin: Origin) -> ReplyFuture {
         let Some(remote) = stub::remote(function) else {
             self.publish_groups();
-            return self.state.scripts.call_function(function, arguments, origin);
+            return self.state.scripts.run(Job::Function(function.clone()), arguments, origin);
         };
         let Some(to) = remote.node else {
             return ready(Err(CallError::new(ErrorKind::BadArgument, "the stub names no node")));
@@ -127,7 +131,11 @@ impl Host for Rc<Functions> {
         let callback = move |request: Request| {
             let (origin, call) = (request.origin().limited_to(rights), request.call);
             functions.publish_groups();
-            Response::Later(functions.state.scripts.call_registered(&call.service, call.arguments, origin))
+            Response::Later(functions.state.scripts.run(
+                Job::Registered(call.service.to_string()),
+                call.arguments,
+                origin,
+            ))
         };
         self.table.borrow_mut().add_callback(name, Rc::new(callback), None)
     }

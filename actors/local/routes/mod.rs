@@ -37,6 +37,7 @@ pub use crate::dispatch::table::{MAX_CALLBACKS, MAX_SERVICES};
 use crate::{
     request::{ReplyFuture, Request, Response, Source, answer_while_awaited},
     runtime::thread_bound::ThreadBound,
+    scripts::Job,
     wiring::{
         doors::Ingress as _,
         messages::{
@@ -187,7 +188,7 @@ impl Handler<Evaluate> for Routes {
 
     fn handle(&mut self, Evaluate { script, origin }: Evaluate, _: &mut Context<Routes>) -> ReplyFuture {
         self.routes.functions.publish_groups();
-        self.routes.state.scripts.evaluate(script, origin)
+        self.routes.state.scripts.run(Job::Source(script), Vec::new(), origin)
     }
 }
 
@@ -195,7 +196,9 @@ impl Handler<InterruptScripts> for Routes {
     type Result = ();
 
     fn handle(&mut self, _: InterruptScripts, _: &mut Context<Routes>) {
-        self.routes.state.scripts.interrupt();
+        if let Some(interpreter) = self.routes.state.scripts.interpreter.clone() {
+            interpreter.interrupt();
+        }
     }
 }
 

@@ -50,7 +50,7 @@ impl Published {
                 }
             }
         }
-        let directory = state.scripts.directory();
+        let directory = &state.scripts.directory;
         for (gid, service) in self.shown.keys().filter(|name| !offered.contains_key(name)) {
             hide(directory, table, gid, service);
         }
