@@ -27,9 +27,9 @@ use chinwag_protocol::{
 };
 use tokio::sync::watch;
 
-use crate::limits::load::Fill;
+use crate::{limits::load::Fill, runtime::owner::Owner};
 
-/// The facts of all members, shared by the node's actors and its handles.
+/// The facts of all members. The membership owns them, and any thread can [set](Facts::set) one of this node.
 pub(crate) struct Facts {
     store: Mutex<FactStore>,
     known: watch::Sender<Arc<KnownFacts>>,
@@ -67,6 +67,13 @@ pub(crate) fn tag_key(name: &str) -> String {
     format!("{TAG}{name}")
 }
 
+impl Owner<Facts> {
+    /// Works on the facts of all members. The closure also returns the members whose facts have changed.
+    pub(crate) fn update<T>(&self, work: impl FnOnce(&mut FactStore) -> (T, Vec<Nid>)) -> T {
+        self.change(work)
+    }
+}
+
 impl Facts {
     /// The facts of a node that has none and knows nobody.
     pub(crate) fn new(me: &NodeAddr) -> Facts {
@@ -83,7 +90,6 @@ impl Facts {
     }
 
     /// Reports each change from now on. Changes that follow each other quickly can be reported as one.
-    #[allow(dead_code)]
     pub(crate) fn changes(&self) -> watch::Receiver<Arc<KnownFacts>> {
         self.known.subscribe()
     }
@@ -92,8 +98,7 @@ impl Facts {
         self.store.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Works on the facts of all members. The closure also returns the members whose facts have changed.
-    pub(crate) fn update<T>(&self, work: impl FnOnce(&mut FactStore) -> (T, Vec<Nid>)) -> T {
+    fn change<T>(&self, work: impl FnOnce(&mut FactStore) -> (T, Vec<Nid>)) -> T {
         // the lock is held until the change is reported, so that changes are reported in order
         let mut store = self.store();
         let (result, changed) = work(&mut store);
@@ -137,7 +142,7 @@ impl Facts {
     /// [`ErrorKind::BadArgument`] if the fact is too large.
     pub(crate) fn set(&self, me: Nid, key: &str, value: Option<Value>) -> Result<bool, CallError> {
         let refused = |why: chinwag_protocol::facts::FactError| CallError::new(ErrorKind::BadArgument, why.to_string());
-        self.update(|store| {
+        self.change(|store| {
             let set = store.set(key, value).map_err(refused);
             let changed = if set == Ok(true) { vec![me] } else { Vec::new() };
             (set, changed)

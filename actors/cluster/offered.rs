@@ -26,14 +26,14 @@ use crate::{
         form::{Form, Values},
         span::Span,
     },
-    runtime::errors::unknown_method,
+    runtime::{errors::unknown_method, owner::Owner},
 };
 
 /// The most messages in a row that an actor can leave unanswered until their callers give up. Then it gets one message at a time,
 /// so that its mailbox takes no more memory. A guess: more than a node admits at a time by default.
 pub(crate) const MAX_ABANDONED: usize = 4_096;
 
-/// The actors that a node offers.
+/// The actors that a node offers. `node/lifecycle.rs` owns them.
 #[derive(Default)]
 pub(crate) struct Offers {
     offered: RwLock<BTreeMap<Text, Arc<Offered>>>,
@@ -41,12 +41,7 @@ pub(crate) struct Offers {
     calls: Mutex<BTreeMap<(Nid, bool), Arc<AtomicUsize>>>,
 }
 
-impl Offers {
-    /// Returns the actor that is offered under a name.
-    pub(crate) fn find(&self, name: &str) -> Option<Arc<Offered>> {
-        self.offered.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
-    }
-
+impl Owner<Offers> {
     /// Adds an actor, in place of one that had its name.
     pub(crate) fn add(&self, offered: Arc<Offered>) {
         let replaced =
@@ -68,6 +63,13 @@ impl Offers {
     pub(crate) fn withdraw_all(&self) {
         let removed = std::mem::take(&mut *self.offered.write().unwrap_or_else(PoisonError::into_inner));
         removed.into_values().for_each(|removed| removed.withdraw());
+    }
+}
+
+impl Offers {
+    /// Returns the actor that is offered under a name.
+    pub(crate) fn find(&self, name: &str) -> Option<Arc<Offered>> {
+        self.offered.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
     }
 
     /// Returns the names of the actors that have stopped.

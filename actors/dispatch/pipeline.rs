@@ -87,7 +87,7 @@ impl Pipeline {
             Ok(permit) => permit,
             Err(why) => return refuse(why),
         };
-        self.state.counts.set(self.state.counts.get() + 1);
+        self.state.meters.count_served();
         if let Some(id) = &request.call.context.request {
             log::debug!(target: "chinwag::routes", request:% = id; "{id}: {}", request.call);
         }

@@ -103,7 +103,7 @@ impl NodeHandle {
         let calls = load.iter().flat_map(|load| [load.get("calls"), load.get("relayedCalls")]);
         Health {
             alive: load.is_some(),
-            joined: doors.has_joined(),
+            joined: doors.standing.has_joined(),
             phase,
             stopping: doors.is_stopping() || phase == Phase::Draining,
             fullness: calls.flatten().map(|fill: &Fill| fill.share()).fold(0.0, f64::max),

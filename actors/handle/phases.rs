@@ -47,12 +47,12 @@ impl NodeHandle {
 
     /// Returns the parts that keep the node in its phase, each with what it waits for. A node that is ready has none.
     pub fn waits_for(&self) -> BTreeMap<String, String> {
-        self.doors().phase.borrow().waits_for().map(|(part, what)| (part.to_owned(), what.to_owned())).collect()
+        self.doors().stage.borrow().waits_for().map(|(part, what)| (part.to_owned(), what.to_owned())).collect()
     }
 
     /// Returns what the node could not hand over when it drained, stopped or left, by part. It is empty after a clean end.
     pub fn not_handed_over(&self) -> BTreeMap<String, String> {
-        self.doors().phase.borrow().kept().clone()
+        self.doors().stage.borrow().kept().clone()
     }
 
     /// Waits until the node has left its cluster and has handed over.
@@ -64,7 +64,7 @@ impl NodeHandle {
     /// How much is left of the time of a drain, or all of it if none has begun.
     #[doc(hidden)]
     pub fn time_to_drain(&self) -> Duration {
-        self.doors().phase.borrow().time_left(self.doors().clock.since(self.doors().started))
+        self.doors().stage.borrow().time_left(self.doors().clock.since(self.doors().started))
     }
 
     /// Declares the node ready although it has not caught up, because the seeds or members that it waits for are gone. Reads then take what

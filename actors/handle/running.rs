@@ -112,7 +112,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn refuse_calls(&self) {
-        self.doors().refuse_calls();
+        self.doors().stage.refuse_calls();
     }
 
     /// Checks whether a call that arrives now is admitted.

@@ -51,7 +51,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         phase: Some(sources.doors.phase()),
         calls: state.meters.read(),
         gossip: sources.gossip.heard.borrow().traffic(),
-        requests: state.requests.borrow().iter().map(|(method, count)| ((*method).to_owned(), *count)).collect(),
+        requests: state.meters.requests(),
         message_failures: sources.doors.reports.failures(),
         topics: sources.doors.hubs.topic_figures(),
         values: sources.doors.hubs.value_figures(),

@@ -83,7 +83,7 @@ impl Status {
             Some("sid") => value(state.me.sid().as_str()),
             Some("ip") => value(state.me.ip()),
             Some("port") => value(state.me.port()),
-            Some("counts") => value(state.counts.get()),
+            Some("counts") => value(state.meters.served()),
             Some("about") => value((state.about)()),
             Some("lifecycle") => value(self.lifecycle()),
             Some("load") => value(self.load_sources.to_value(state)),
@@ -117,7 +117,7 @@ impl Status {
     }
 
     fn lifecycle(&self) -> Object {
-        let machine = self.caller.doors().phase.borrow();
+        let machine = self.caller.doors().stage.borrow();
         let waits_for: Object = machine.waits_for().collect();
         Object::from_iter([("phase", Value::from(machine.phase().to_string())), ("waitsFor", waits_for.into())])
     }
@@ -262,7 +262,7 @@ impl Handler<Request> for Status {
                     doors.lifecycle.deliver(Advance(Input::Drain)).await?;
                     doors.until(Lifecycle::has_departed).await;
                     let kept: Object =
-                        doors.phase.borrow().kept().iter().map(|(part, what)| (part.as_str(), what.as_str())).collect();
+                        doors.stage.borrow().kept().iter().map(|(part, what)| (part.as_str(), what.as_str())).collect();
                     value(Object::from_iter([("notHandedOver", kept)]))
                 }))
             }

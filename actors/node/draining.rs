@@ -64,7 +64,7 @@ pub(super) async fn announce(state: &NodeState, doors: &Arc<Doors>, acknowledged
 
 /// Refuses further calls, and waits for those under way and for the one-way messages that have yet to leave.
 pub(super) async fn finish_calls(state: &NodeState, doors: &Doors, acknowledged: &Acknowledged, progress: &Progress) {
-    doors.refuse_calls();
+    doors.stage.refuse_calls();
     ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, progress, |_| {}).await;
     progress.waits_for("calls under way, and one-way messages to other nodes");
     while state.admission.under_way() != (0, 0) || state.budgets.posted.held() > 0 {

@@ -7,6 +7,7 @@ use actix::{Actor, Context, Handler, ResponseFuture};
 use chinwag_protocol::{call::CallError, identity::Gid, lifecycle::Input};
 
 use crate::{
+    cluster::offered::Offers,
     dispatch::table::{Kind, Table},
     handle::NodeHandle,
     lifecycle::part::AnyPart,
@@ -15,7 +16,10 @@ use crate::{
         supervisor::{Ready, Supervisor},
     },
     offer::keep,
-    runtime::supervise::{Deliver, Supervised},
+    runtime::{
+        owner::Owner,
+        supervise::{Deliver, Supervised},
+    },
     service::{AnyService, Scope},
     wiring::{
         messages::{
@@ -34,6 +38,7 @@ pub(crate) struct Lifecycle {
     services: [Arc<[AnyService]>; 2],
     running: Rc<RefCell<Running>>,
     phases: Rc<Phases>,
+    offers: Rc<Owner<Offers>>,
 }
 
 /// What runs. It is kept outside the actor, so that a panic loses none of it.
@@ -73,8 +78,9 @@ impl Lifecycle {
         services: [Arc<[AnyService]>; 2],
         running: Rc<RefCell<Running>>,
         phases: Rc<Phases>,
+        offers: Rc<Owner<Offers>>,
     ) -> Lifecycle {
-        Lifecycle { state, node, table, services, running, phases }
+        Lifecycle { state, node, table, services, running, phases, offers }
     }
 
     /// Returns the supervisor of a group, and starts it unless it runs.
@@ -160,7 +166,7 @@ impl Handler<AddOffer> for Lifecycle {
             return Err(refused);
         }
         self.running.borrow_mut().services.insert(offered.name.to_string(), close);
-        self.node.caller().doors().offers.add(offered);
+        self.offers.add(offered);
         Ok(())
     }
 }
@@ -179,7 +185,7 @@ impl Handler<RemoveOffer> for Lifecycle {
 
     fn handle(&mut self, RemoveOffer(name): RemoveOffer, _: &mut Context<Lifecycle>) {
         self.table.borrow_mut().withdraw(&name);
-        self.node.caller().doors().offers.remove(&name);
+        self.offers.remove(&name);
         let close = self.running.borrow_mut().services.remove(name.as_str());
         if let Some(close) = close {
             close();
@@ -252,11 +258,11 @@ impl Handler<Close> for Lifecycle {
         if loses && self.node.is_stopping() {
             log::warn!(target: "chinwag::messages", "this node ends while rumors or one-way messages wait, which are not performed");
         }
-        self.phases.give(Input::End);
+        self.phases.end();
         self.table.borrow_mut().clear();
-        self.node.caller().doors().end();
+        self.offers.withdraw_all();
         // wakes the callers that wait for a change: there will be none
-        self.state.groups.changes.report();
+        self.node.caller().doors().group_changes.report();
         self.state.scripts.close();
         let Running { groups, services, closers, .. } = std::mem::take(&mut *self.running.borrow_mut());
         groups.into_values().for_each(|supervisor| supervisor.close());

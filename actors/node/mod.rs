@@ -12,30 +12,24 @@ mod draining;
 pub mod environment;
 pub(crate) mod lifecycle;
 mod phases;
+mod remembering;
 pub(crate) mod supervisor;
 
 use std::{
     cell::RefCell,
-    collections::BTreeMap,
     future::pending,
     rc::Rc,
-    sync::{Arc, OnceLock, atomic::AtomicBool},
+    sync::{Arc, OnceLock},
     thread,
 };
 
 use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
     call::Rights,
-    durable::{self, Recorder},
     group::{Group, GroupConfig, Groups, Sharing},
     identity::{Gid, NodeAddr},
-    lifecycle::{Input, Lifecycle as Machine},
-    peer::MAX_GROUPS,
-    value::{Object, Value},
-    values::Saved,
+    lifecycle::Input,
 };
-use futures_util::future::OptionFuture;
-use tokio::sync::{Notify, watch};
 
 use crate::{
     cluster::{
@@ -51,10 +45,10 @@ use crate::{
     handle::NodeHandle,
     local::{
         comm,
-        gossip::{self, FormerGossip, Gossip, GossipPart, GossipState},
-        groups,
+        gossip::{self, Gossip, GossipPart, GossipState},
+        groups::{self, map::GroupMap},
         load_sources::LoadSources,
-        membership::{self, LivenessObserver, Membership, MembershipPart, SharedMembership},
+        membership::{self, LivenessObserver, Membership, MembershipPart, Owned},
         routes::{self, Functions, RouteMethods, Routes, Starters},
         status::{self, Status},
     },
@@ -62,6 +56,7 @@ use crate::{
         environment::{Environment, NewPart, OnLost},
         lifecycle::{Lifecycle, Running},
         phases::Phases,
+        remembering::{Restored, keep_saving, put_again, restore},
     },
     outbound::{
         hubs::{
@@ -71,11 +66,9 @@ use crate::{
         lanes::{Comm, Lanes},
         threads::CommHere,
     },
-    persistence::saving::Saving,
-    platform::durable::Durable,
     request::{Invoke, Request, Response},
     runtime::{
-        clock::Clock,
+        owner::{Owner, Published},
         random::SharedRandom,
         supervise::{Deliver as _, StartOnDemand, Supervised},
         thread_bound::ThreadBound,
@@ -84,10 +77,13 @@ use crate::{
     telemetry::reports::Reports,
     wiring::{
         caller::Caller,
-        doors::{Doors, MembershipDoor, RoutesDoor, Threads},
+        doors::{Doors, MembershipDoor, PostQueue, RoutesDoor, Threads},
+        group_changes::GroupChanges,
         messages::StartService,
         outboxes::Outboxes,
-        state::{Given, NodeState, Returning},
+        stage::Stage,
+        standing::Standing,
+        state::{Given, NodeState},
     },
 };
 
@@ -110,6 +106,14 @@ pub fn start(environment: Environment) -> NodeHandle {
         None => Restored::default(),
     };
     let (own_services, permanent): (Vec<_>, Vec<_>) = permanent.into_iter().partition(|service| service.gid.is_local());
+    // Each of these goes to its owner below. All others get what the owner publishes.
+    let group_changes = Arc::<GroupChanges>::default();
+    let group_map = Rc::new(GroupMap::new(known, me.key(), group_changes.clone()));
+    let has_joined = !settings.membership.on || settings.membership.seeds.is_empty();
+    let standing = Owner::new(Standing::new(environment.incarnation, has_joined, group_changes.clone()));
+    let (facts, founded) = (Owner::new(Facts::new(&me)), Published::owned(founded));
+    let (offers, stage) = (Rc::new(Owner::new(Offers::default())), Owner::new(Stage::new()));
+
     let given = Given {
         transport: environment.transport,
         launcher: environment.launcher,
@@ -122,18 +126,19 @@ pub fn start(environment: Environment) -> NodeHandle {
         time_of_day: environment.time_of_day,
         acquainted: environment.acquainted,
         returning,
-        permanent: own_services,
+        standing: standing.publish(),
         saving,
         reachable: environment.reachable,
-        groups: known,
-        founded,
+        groups: group_map.publish(),
+        founded: founded.publish(),
         group_services: group_services.names,
     };
     let state = Rc::new(NodeState::new(me, settings, seed, clock, given));
     let table = Rc::new(RefCell::new(Table::new(state.scripts.directory.clone(), (&state.settings).into())));
     table.borrow_mut().open_group(&Gid::local());
-    let (membership_state, gossip_state) =
-        (membership::create_state(&state), Rc::new(GossipState::new(former, epoch, &state.settings)));
+    let known_facts = facts.publish();
+    let membership_state = membership::create_state(&state, Owned { standing, facts, groups: group_map.clone() });
+    let gossip_state = Rc::new(GossipState::new(former, epoch, &state.settings, founded));
 
     // the addresses exist before the actors, because the actors have each other's addresses
     let routes = Supervised::new("routes");
@@ -165,21 +170,18 @@ pub fn start(environment: Environment) -> NodeHandle {
 
         membership: members.clone().map(|members| Arc::new(members) as Arc<dyn MembershipDoor>),
         lifecycle: Arc::new(lifecycle.clone()),
-        facts: Arc::new(Facts::new(&state.me)),
-        group_changes: state.groups.changes.clone(),
-        offers: Offers::default(),
+        facts: known_facts,
+        group_changes,
+        offers: offers.publish(),
         random: SharedRandom::new(&seed),
         hubs: Hubs::new(&state.settings, state.incarnation, state.saving.is_some()),
         budgets: state.budgets.clone(),
         reports: Reports::default(),
         has_threads: environment.threads,
-        posted: OnceLock::new(),
-        unheard: state.unheard.clone(),
-        joined: state.joined.clone(),
-        phase: watch::Sender::new(Machine::new(Vec::new())),
+        posted: PostQueue::default(),
+        standing: state.standing.clone(),
+        stage: stage.publish(),
         stirred: Arc::default(),
-        stopping: AtomicBool::new(false),
-        ended: AtomicBool::new(false),
     });
     for (name, value) in tags.iter().chain(&state.settings.membership.tags) {
         if let Err(why) = doors.facts.set(state.nid, &tag_key(name), Some(value.clone())) {
@@ -207,7 +209,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         lanes: lanes.clone(),
     };
     let (s, c) = (state.clone(), caller.clone());
-    let start_groups = starter(&groups, move || groups::Groups::new(s.clone(), c.clone()));
+    let start_groups = starter(&groups, move || groups::Groups::new(s.clone(), group_map.clone(), c.clone()));
     let (s, c) = (state.clone(), caller.clone());
     let start_status = starter(&status, move || Status::new(s.clone(), c.clone(), sources.clone()));
     let of_comm = lanes.clone();
@@ -232,6 +234,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let phases = Phases::new(
         state.clone(),
         doors.clone(),
+        stage,
         Rc::new(MembershipPart { state: state.clone(), doors: doors.clone(), membership: membership_state.clone() }),
         vec![
             (
@@ -248,8 +251,8 @@ pub fn start(environment: Environment) -> NodeHandle {
         ],
     );
 
-    let owner = TableOwner(methods);
-    routes.start(move || Routes::new(owner.methods(), starters.clone()));
+    let (owner, own_services) = (TableOwner(methods), RefCell::new(own_services));
+    routes.start(move || Routes::new(owner.methods(), starters.clone(), own_services.take()));
     let keeping = keep_saving(&state, &gossip_state, &membership_state, &caller);
     let (s, c, r, liveness) =
         (state.clone(), caller.clone(), gossip_state.clone(), LivenessObserver::new(membership_state.clone(), doors));
@@ -266,7 +269,9 @@ pub fn start(environment: Environment) -> NodeHandle {
     let (s, n, t, r) = (state.clone(), node.clone(), table.clone(), running.clone());
     let definitions = [group_services.definitions, group_services.fallbacks];
     let p = phases.clone();
-    let make = move || Lifecycle::new(s.clone(), n.clone(), t.clone(), definitions.clone(), r.clone(), p.clone());
+    let make = move || {
+        Lifecycle::new(s.clone(), n.clone(), t.clone(), definitions.clone(), r.clone(), p.clone(), offers.clone())
+    };
     let installer = make();
     let closers: [Box<dyn Fn()>; 7] = [
         Box::new(move || routes.close()),
@@ -324,121 +329,6 @@ pub fn start(environment: Environment) -> NodeHandle {
     }
     phases.give(Input::Start);
     node
-}
-
-/// What a node continues with after a restart. A node that does not remember begins with nothing.
-#[derive(Default)]
-struct Restored {
-    saving: Option<Rc<Saving>>,
-    returning: Option<Returning>,
-    former: FormerGossip,
-    epoch: i64,
-    tags: BTreeMap<String, Value>,
-    permanent: Vec<durable::Service>,
-    values: BTreeMap<Gid, Saved>,
-}
-
-/// Continues with what the former process of a node has left: its groups, and the groups that it is in from the start.
-fn restore(
-    me: &NodeAddr,
-    clock: Clock,
-    Durable { memory, values, epoch, storage }: Durable,
-    known: &mut Groups,
-) -> Restored {
-    let recorder = Recorder::new(&memory, epoch);
-    if memory.performing > 0 {
-        log::warn!(
-            target: "chinwag::data",
-            "{me} ended while it performed {} messages of gossip, which it may not have performed to the end; it does not perform \
-             them again",
-            memory.performing
-        );
-    }
-    let own_groups: Vec<Gid> = memory.groups_of(&me.key()).take(MAX_GROUPS).cloned().collect();
-    for (config, members) in memory.groups {
-        let gid = config.gid.clone();
-        if let Err(why) = known.put(config, members) {
-            log::error!(target: "chinwag::data", cause:% = why; "{me} continues without the group {gid}: {why}");
-        }
-    }
-    let all = known.get(&Gid::all()).unwrap_or_default();
-    let members = all.iter().map(|(_, member)| member.node.clone()).filter(|node| !node.is_same_node(me)).collect();
-    let groups = own_groups.iter().filter_map(|gid| Some(known.entry(gid).ok()?.config.clone())).collect();
-    let saving = Saving::new(storage, clock, recorder, memory.performing);
-    let returning = Returning { lives: memory.lives, cluster: memory.cluster, members, groups, left: memory.left };
-    Restored {
-        saving: Some(Rc::new(saving)),
-        // a node that starts for the first time does not join members again
-        returning: memory.node.is_some().then_some(returning),
-        former: FormerGossip { life: memory.former_life, groups: memory.gossip },
-        epoch,
-        tags: memory.tags,
-        permanent: memory.services,
-        values,
-    }
-}
-
-/// Saves the node's state from now on, if it remembers it. Returns what ends that.
-fn keep_saving(
-    state: &Rc<NodeState>,
-    gossip: &Rc<GossipState>,
-    membership: &Option<SharedMembership>,
-    caller: &Caller,
-) -> Option<Box<dyn Fn()>> {
-    let saving = state.saving.clone()?;
-    let (doors, gossip, membership) = (caller.doors().clone(), gossip.clone(), membership.clone());
-    let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
-    // the state owns what saves it
-    let weak = Rc::downgrade(state);
-    saving.collect_with(move |recorder, is_frozen| {
-        for hub in doors.hubs.values.all() {
-            hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
-        }
-        let Some(state) = weak.upgrade().filter(|_| !is_frozen) else { return };
-        recorder.life(state.life.get());
-        let membership = membership.as_ref().map(|membership| membership.borrow());
-        for gid in recorder.groups(&state.groups.borrow(), membership.as_ref().map(|membership| &membership.list)) {
-            log::error!(target: "chinwag::data", "the group {gid} is too large to be saved");
-        }
-        if let Some(membership) = membership {
-            recorder.members(&membership.swim);
-        }
-        if let Some(own) = doors.facts.known().members.get(&state.nid) {
-            recorder.tags(own, &state.settings.membership.tags);
-        }
-        gossip.record(recorder, state.now());
-    });
-    let (ending, saver, doors) = (saving.clone(), saving.clone(), caller.doors().clone());
-    let running = crate::runtime::task::spawn(async move {
-        let noticed = async || {
-            tokio::select! {
-                biased;
-                Ok(()) = facts.changed() => {}
-                Ok(()) = groups.changed() => {}
-                Some(()) = OptionFuture::from(doors.hubs.unsaved.as_ref().map(Notify::notified)) => {}
-                else => pending().await,
-            }
-        };
-        saver.run(noticed).await;
-    });
-    Some(Box::new(move || {
-        running.abort();
-        ending.close();
-    }))
-}
-
-/// Puts the services of groups again that were put permanently.
-async fn put_again(caller: Caller, services: Vec<durable::Service>) {
-    for durable::Service { gid, name, service, rights, .. } in services {
-        let place = [("service", Value::from(name.as_str())), ("gid", gid.as_str().into()), ("permanent", true.into())];
-        let place: Object = place.into_iter().collect();
-        if let Err(why) = caller.limited_to(rights).call_local("routes", "put", vec![service, place.into()]).await {
-            log::error!(
-                target: "chinwag::data", cause:% = why;
-                "the permanent service {name} of {gid} cannot be put again: {why}"
-            );
-        }
-    }
 }
 
 /// Empties the route table when the task of its actor ends, also if the node was never closed. The table, its services and the script
@@ -534,7 +424,7 @@ where
 
 /// Passes each change of the groups or the phase on to the hubs, until the node has ended.
 fn stir(doors: &Doors) -> impl Future<Output = ()> + use<> {
-    let (mut groups, mut phases) = (doors.group_changes.subscribe(), doors.phase.subscribe());
+    let (mut groups, mut phases) = (doors.group_changes.subscribe(), doors.stage.subscribe());
     let stirred = doors.stirred.clone();
     async move {
         loop {

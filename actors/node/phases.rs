@@ -20,14 +20,15 @@ use super::draining::{self, Acknowledged};
 use crate::{
     lifecycle::{Progress, part::AnyPart},
     request::{Invoke, Request, Response},
-    runtime::{errors::stopping, task::spawn},
-    wiring::{doors::Doors, messages::Stop, state::NodeState},
+    runtime::{errors::stopping, owner::Owner, task::spawn},
+    wiring::{doors::Doors, messages::Stop, stage::Stage, state::NodeState},
 };
 
 /// Drives the lifecycle of one node. It outlives a panic of any actor.
 pub(crate) struct Phases {
     state: Rc<NodeState>,
     doors: Arc<Doors>,
+    stage: Owner<Stage>,
     membership: Rc<dyn AnyPart>,
     parts: RefCell<Vec<(Text, Rc<dyn AnyPart>)>>,
     acknowledged: Acknowledged,
@@ -47,7 +48,7 @@ impl Drop for Running {
 impl Drop for Phases {
     /// The node's thread can end without closing the node, and nobody may wait for it then.
     fn drop(&mut self) {
-        self.doors.phase.send_modify(|machine| drop(machine.handle(self.state.now(), Input::End)));
+        self.stage.change(|machine| drop(machine.handle(self.state.now(), Input::End)));
     }
 }
 
@@ -56,12 +57,13 @@ impl Phases {
     pub(crate) fn new(
         state: Rc<NodeState>,
         doors: Arc<Doors>,
+        stage: Owner<Stage>,
         membership: Rc<dyn AnyPart>,
         parts: Vec<(Text, Rc<dyn AnyPart>)>,
     ) -> Rc<Phases> {
-        doors.phase.send_replace(Lifecycle::new(parts.iter().map(|(name, _)| name.clone()).collect()));
+        stage.change(|machine| *machine = Lifecycle::new(parts.iter().map(|(name, _)| name.clone()).collect()));
         let (acknowledged, tasks) = Default::default();
-        Rc::new(Phases { state, doors, membership, parts: RefCell::new(parts), acknowledged, tasks })
+        Rc::new(Phases { state, doors, stage, membership, parts: RefCell::new(parts), acknowledged, tasks })
     }
 
     /// Adds a part.
@@ -69,7 +71,7 @@ impl Phases {
     /// # Errors
     /// [`ErrorKind::Reserved`] if another part has the name.
     pub(crate) fn add(self: &Rc<Phases>, name: Text, part: Rc<dyn AnyPart>) -> Result<(), CallError> {
-        if self.doors.phase.borrow().has_part(&name) {
+        if self.doors.stage.borrow().has_part(&name) {
             return Err(CallError::new(ErrorKind::Reserved, format!("this node already has a part named {name:?}")));
         }
         self.parts.borrow_mut().push((name.clone(), part));
@@ -105,10 +107,16 @@ impl Phases {
         })
     }
 
+    /// Notes that the node's actors are being closed.
+    pub(crate) fn end(self: &Rc<Phases>) {
+        self.give(Input::End);
+        self.stage.end();
+    }
+
     /// Gives the machine an input, and carries out what it says.
     pub(crate) fn give(self: &Rc<Phases>, input: Input) {
         let (mut outputs, former) = (Vec::new(), self.doors.phase());
-        self.doors.phase.send_modify(|machine| outputs = machine.handle(self.state.now(), input));
+        self.stage.change(|machine| outputs = machine.handle(self.state.now(), input));
         if self.doors.phase() != former {
             log::debug!(target: "chinwag::node", "{} is {}", self.state.me, self.doors.phase());
         }
@@ -180,7 +188,7 @@ impl Phases {
 
     fn departed(&self) {
         self.forget(None);
-        for (part, kept) in self.doors.phase.borrow().kept() {
+        for (part, kept) in self.doors.stage.borrow().kept() {
             log::warn!(target: "chinwag::node", "this node goes without having handed over everything; {part}: {kept}");
         }
         self.doors.hubs.note_absence();

@@ -310,7 +310,7 @@ impl Candidate {
     /// Does what there is to do now. Returns when to look again.
     async fn follow(&mut self) -> Result<Duration, CallError> {
         let now = self.doors.clock.since(self.began);
-        if !self.doors.has_joined() && now < JOINING {
+        if !self.doors.standing.has_joined() && now < JOINING {
             return Ok(LOOK);
         }
         let service = self.offer.service();

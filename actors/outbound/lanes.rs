@@ -121,7 +121,7 @@ impl Lanes {
 
 /// Tells the membership of an answer, which is a sign of life of a node that no member has heard from yet.
 pub(super) async fn note_answer<T>(doors: &Doors, from: &NodeAddr, reply: &Result<T, CallError>) {
-    if doors.has_unheard() && reply.as_ref().err().is_none_or(CallError::is_answer) {
+    if doors.standing.has_unheard() && reply.as_ref().err().is_none_or(CallError::is_answer) {
         // A node with membership off returns an error, which is ignored.
         let _ = Box::pin(doors.ask_membership(Inputs::of([Input::Answered(from.key())]))).await;
     }

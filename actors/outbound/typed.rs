@@ -84,7 +84,7 @@ pub(crate) fn send(doors: &Arc<Doors>, target: &Arc<Target>, call: Call, message
         Ok(outbox) => enqueue_call((doors, target, outbox), Typed { call, message, lane: target.lane }, replier),
         Err(why) => replier.reply(Err(why)),
     }
-    if !doors.has_unheard() {
+    if !doors.standing.has_unheard() {
         return Answering::Awaited(answer);
     }
     let (doors, target) = (doors.clone(), target.clone());

@@ -3,6 +3,7 @@
 pub mod clock;
 pub(crate) mod errors;
 pub(crate) mod hedge;
+pub(crate) mod owner;
 pub(crate) mod random;
 pub(crate) mod supervise;
 pub(crate) mod task;

@@ -195,7 +195,7 @@ impl<M> Topic<M> {
     pub async fn caught_up(&self) -> Result<(), CallError> {
         let (caller, hub) = (&self.0.caller, self.0.hub()?);
         let end = hub.now() + caller.doors().clock.until(caller.time_limit().instant());
-        hub.until(|_, now| match caller.doors().phase.borrow().knows_members() {
+        hub.until(|_, now| match caller.doors().stage.borrow().knows_members() {
             false if now >= end => Err(catching_up(caller, &format_args!("who is in {}", self.0), "the members")),
             knows_members => Ok(knows_members.then_some(())),
         })

@@ -67,14 +67,37 @@ impl Meter {
     }
 }
 
-/// The counts of all methods of a node, by whether the service is one of a group, its name and the method.
+/// The counts of a node's calls. Anybody can add to them.
 #[derive(Debug, Default)]
-pub(crate) struct Meters(RefCell<BTreeMap<(bool, Text, Text), Rc<Meter>>>);
+pub(crate) struct Meters {
+    served: Cell<u64>,
+    /// By whether the service is one of a group, its name and the method.
+    methods: RefCell<BTreeMap<(bool, Text, Text), Rc<Meter>>>,
+    /// The requests of gossip and membership that the node has made, by method.
+    requests: RefCell<BTreeMap<&'static str, u64>>,
+}
 
 impl Meters {
+    pub(crate) fn count_served(&self) {
+        add(&self.served, 1);
+    }
+
+    /// Returns the number of calls that the node has served.
+    pub(crate) fn served(&self) -> u64 {
+        self.served.get()
+    }
+
+    pub(crate) fn count_request(&self, method: &'static str) {
+        *self.requests.borrow_mut().entry(method).or_default() += 1;
+    }
+
+    pub(crate) fn requests(&self) -> BTreeMap<String, u64> {
+        self.requests.borrow().iter().map(|(method, count)| ((*method).to_owned(), *count)).collect()
+    }
+
     /// The counts of a method, which must exist.
     pub(crate) fn of(&self, gid: &Gid, service: &str, method: &str) -> Rc<Meter> {
-        let (mut meters, mut key) = (self.0.borrow_mut(), (!gid.is_local(), service.into(), method.into()));
+        let (mut meters, mut key) = (self.methods.borrow_mut(), (!gid.is_local(), service.into(), method.into()));
         if meters.len() >= MOST_METHODS && !meters.contains_key(&key) {
             (key.1, key.2) = (OTHER.into(), OTHER.into());
         }
@@ -93,7 +116,7 @@ impl Meters {
             let (service, method, errors) = (service.to_string(), method.to_string(), meter.errors.get());
             MeteredMethod { service, method, group: *group, calls: classes.iter().sum(), errors, micros, classes }
         };
-        Metered { bounds: BOUNDS.to_vec(), methods: self.0.borrow().iter().map(read).collect() }
+        Metered { bounds: BOUNDS.to_vec(), methods: self.methods.borrow().iter().map(read).collect() }
     }
 }
 

@@ -1,12 +1,6 @@
 //! Calls on one node, made by the program or on behalf of another call.
 
-use std::{
-    collections::BTreeSet,
-    future::Future,
-    pin::pin,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{collections::BTreeSet, future::Future, pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{
@@ -188,7 +182,7 @@ impl Caller {
 
     /// The members that have never answered anybody, although they were asked.
     pub(crate) async fn unreachable(&self) -> BTreeSet<Nid> {
-        match self.doors.unheard.load(Ordering::Relaxed) {
+        match self.doors.standing.has_unheard() {
             true => self.doors.ask_membership(Unreachable).await.unwrap_or_default(),
             false => BTreeSet::new(),
         }

@@ -4,10 +4,7 @@
 
 use std::{
     rc::Rc,
-    sync::{
-        Arc, Mutex, OnceLock,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, OnceLock},
 };
 
 use actix::{Message, Recipient};
@@ -19,10 +16,7 @@ use chinwag_protocol::{
     peer,
     value::Value,
 };
-use tokio::{
-    sync::{mpsc, watch},
-    time::Instant,
-};
+use tokio::{sync::mpsc, time::Instant};
 
 use super::messages::Dispatch;
 use crate::{
@@ -39,6 +33,7 @@ use crate::{
     },
     telemetry::reports::Reports,
     wiring::{
+        group_changes::GroupChanges,
         messages::{
             AddCallback, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs,
             DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts,
@@ -46,6 +41,8 @@ use crate::{
             SendCall, SetFanout, StartService, Stop, Subscribe, Unreachable,
         },
         outboxes::Outboxes,
+        stage::Stage,
+        standing::Standing,
     },
 };
 
@@ -101,23 +98,11 @@ pub(crate) trait Threads: Send + Sync {
     fn transport(&self, doors: &Arc<Doors>) -> Option<Rc<dyn Transport>>;
 }
 
-/// Reports that the map of groups may have changed. It takes no memory until somebody subscribes.
+/// The queue of the task that sends one-way messages. Most nodes never need that task.
 #[derive(Default)]
-pub(crate) struct GroupChanges(OnceLock<watch::Sender<()>>);
+pub(crate) struct PostQueue(OnceLock<(mpsc::UnboundedSender<Posted>, Mutex<Delivery<()>>)>);
 
-impl GroupChanges {
-    pub(crate) fn report(&self) {
-        if let Some(sender) = self.0.get() {
-            sender.send_replace(());
-        }
-    }
-
-    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
-        self.0.get_or_init(watch::Sender::default).subscribe()
-    }
-}
-
-/// A node's doors, and what does not change while it lives.
+/// What all threads have of a node: its settings, the addresses of its actors, and what the owners of its state publish.
 pub(crate) struct Doors {
     pub me: NodeAddr,
     pub nid: Nid,
@@ -149,27 +134,19 @@ pub(crate) struct Doors {
     /// Reports that the map of groups may have changed.
     pub group_changes: Arc<GroupChanges>,
     /// The actors that this node offers.
-    pub offers: Offers,
+    pub offers: Arc<Offers>,
     /// The topics and the shared values of the groups.
     pub hubs: Hubs,
     pub budgets: Arc<Budgets>,
     pub reports: Reports,
     /// Whether actors can have threads of their own. They cannot in a simulation.
     pub has_threads: bool,
-    /// Messages that the program sends without waiting for their results. Most nodes never need the task that sends them.
-    pub posted: OnceLock<(mpsc::UnboundedSender<Posted>, Mutex<Delivery<()>>)>,
-    /// Whether there are members that no member has heard from.
-    pub unheard: Arc<AtomicBool>,
-    /// Whether the node has joined, or has no seeds to join through.
-    pub joined: Arc<AtomicBool>,
-    /// Where the node is in its life. Only `node/phases.rs` changes it.
-    pub phase: watch::Sender<Lifecycle>,
+    /// Messages that the program sends without waiting for their results.
+    pub posted: PostQueue,
+    pub standing: Arc<Standing>,
+    pub stage: Arc<Stage>,
     /// Wakes the hubs after a change of the groups or the phase. A `watch` would wake them in a random order, which no seed repeats.
     pub stirred: Arc<tokio::sync::Notify>,
-    /// Set when the node refuses calls, and never cleared. Every call reads it, so it needs no lock.
-    pub stopping: AtomicBool,
-    /// Set when the node ends, in the same way.
-    pub ended: AtomicBool,
 }
 
 impl Doors {
@@ -204,7 +181,7 @@ impl Doors {
     /// # Errors
     /// [`ErrorKind::Stopping`] if the node has ended.
     pub(crate) fn post(&self, delivering: Posted) -> Result<(), CallError> {
-        let (posted, _) = self.posted.get_or_init(|| {
+        let (posted, _) = self.posted.0.get_or_init(|| {
             let (post, posted) = mpsc::unbounded_channel();
             // keep the future: dropping it would cancel the message
             (post, Mutex::new(self.lifecycle.deliver(Keep(posted))))
@@ -219,23 +196,12 @@ impl Doors {
 
     /// Whether the node has been told to stop.
     pub(crate) fn is_stopping(&self) -> bool {
-        self.stopping.load(Ordering::Acquire)
+        self.stage.refuses_calls()
     }
 
     /// Whether the node has ended.
     pub(crate) fn has_ended(&self) -> bool {
-        self.ended.load(Ordering::Relaxed)
-    }
-
-    /// Notes that the node has ended, and withdraws its offers.
-    pub(crate) fn end(&self) {
-        self.ended.store(true, Ordering::Relaxed);
-        self.offers.withdraw_all();
-    }
-
-    /// Whether the node has a member that nobody has heard from.
-    pub(crate) fn has_unheard(&self) -> bool {
-        self.unheard.load(Ordering::Relaxed)
+        self.stage.has_ended()
     }
 
     /// The time of day as it is now, in microseconds since 1970.
@@ -244,30 +210,20 @@ impl Doors {
     }
 
     pub(crate) fn phase(&self) -> Phase {
-        self.phase.borrow().phase()
+        self.stage.borrow().phase()
     }
 
     /// Waits until something holds of the node's lifecycle.
     pub(crate) async fn until(&self, holds: impl FnMut(&Lifecycle) -> bool) {
         // this cannot fail, because `self` has the sender
-        let _ = self.phase.subscribe().wait_for(holds).await;
-    }
-
-    /// Whether the node has joined through a seed or a member, or has no seeds.
-    pub(crate) fn has_joined(&self) -> bool {
-        self.joined.load(Ordering::Acquire)
+        let _ = self.stage.subscribe().wait_for(holds).await;
     }
 
     /// Waits until the node has joined or has ended, and returns whether it has joined.
     pub(crate) async fn until_joined(&self) -> bool {
         let mut changes = self.group_changes.subscribe();
-        while !self.has_joined() && !self.has_ended() && changes.changed().await.is_ok() {}
-        self.has_joined()
-    }
-
-    /// Makes the node refuse every further call.
-    pub(crate) fn refuse_calls(&self) {
-        self.stopping.store(true, Ordering::Release);
+        while !self.standing.has_joined() && !self.has_ended() && changes.changed().await.is_ok() {}
+        self.standing.has_joined()
     }
 
     /// Sets a fact of this node, or removes it. This node reads it from then on, and the other members soon after. Without

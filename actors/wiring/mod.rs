@@ -2,6 +2,9 @@
 
 pub(crate) mod caller;
 pub(crate) mod doors;
+pub(crate) mod group_changes;
 pub(crate) mod messages;
 pub(crate) mod outboxes;
+pub(crate) mod stage;
+pub(crate) mod standing;
 pub(crate) mod state;

@@ -1,20 +1,10 @@
-//! The state that the actors of one node share.
+//! [`NodeState`]: what the actors on the thread of a node have in common.
 
-use std::{
-    cell::{Cell, Ref, RefCell, RefMut},
-    collections::BTreeMap,
-    rc::Rc,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     Chance,
     call::{Call, CallContext},
-    durable::Service,
     group::{Group, GroupConfig, Groups, Member},
     identity::{Gid, Nid, NodeAddr},
     peer::{self, MAX_GROUPS, Outgoing},
@@ -34,14 +24,17 @@ use crate::{
         transport::Transport,
     },
     request::ReplyFuture,
-    runtime::clock::{Clock, TimeOfDay, WallClock},
+    runtime::{
+        clock::{Clock, TimeOfDay, WallClock},
+        owner::Published,
+    },
     scripts::{MakeInterpreter, Scripts, Setup},
     settings::Settings,
     telemetry::meters::Meters,
-    wiring::doors::GroupChanges,
+    wiring::standing::Standing,
 };
 
-/// The state that the actors of one node share. They run on one thread.
+/// What is fixed at the start of a node, and what the owners of its state publish on its thread.
 pub(crate) struct NodeState {
     pub me: NodeAddr,
     /// The [`key`](NodeAddr::key) of the node, by which the protocols know it. Users see the NID of `me` instead.
@@ -60,36 +53,23 @@ pub(crate) struct NodeState {
     pub acquainted: Option<u64>,
     /// What the node knew of the other members before it was restarted.
     pub returning: Option<Returning>,
-    /// The node's own services that the former process was given permanently, until the route table has them.
-    pub permanent: RefCell<Vec<Service>>,
     /// Saves the node's state, if it is to remember it after a restart.
     pub saving: Option<Rc<Saving>>,
-    /// The life that the node states. It is raised when a peer knows a life that is not earlier.
-    pub life: Cell<u64>,
-    /// The groups that the node has been in since their beginning.
-    pub founded: RefCell<Vec<Gid>>,
+    pub standing: Arc<Standing>,
+    /// The groups that the node has been in since their beginning. Gossip owns them.
+    pub founded: Arc<Published<Vec<Gid>>>,
     pub clock: Clock,
     pub wall_clock: WallClock,
     /// The time of day at the start, in milliseconds since 1970. The life can be later, if a former process had a fast clock.
     pub time_of_start: u64,
     /// The real time at which the node started.
     pub started: Instant,
-    /// The number of calls served.
-    pub counts: Cell<u64>,
-    /// The same calls by method.
     pub meters: Meters,
-    /// The number of requests of gossip and membership that the node has made, by method.
-    pub requests: RefCell<BTreeMap<&'static str, u64>>,
     pub admission: Admission,
     pub budgets: Arc<Budgets>,
     pub scripts: Scripts,
-    /// The map of groups, which outlives the actors that work on it.
-    pub groups: GroupMap,
-    /// Whether there are members that no member has heard from. An answer of such a member is news, and group calls give it
-    /// little time.
-    pub unheard: Arc<AtomicBool>,
-    /// Whether the node has joined through a seed or a member, or has no seeds, and has not left.
-    pub joined: Arc<AtomicBool>,
+    /// The map of groups. `local/groups/` owns it.
+    pub groups: Arc<Published<Groups>>,
     /// Whether other nodes can reach this node. `None` if they can from the start.
     reachable: Option<watch::Receiver<bool>>,
     chance: RefCell<Chance>,
@@ -100,7 +80,7 @@ impl NodeState {
     pub(crate) fn new(me: NodeAddr, settings: Settings, seed: [u8; 32], clock: Clock, given: Given) -> NodeState {
         let Given { transport, launcher, engines, heap, about, load, incarnation, reachable, groups, .. } = given;
         let (founded, group_services) = (given.founded, given.group_services);
-        let (returning, saving, permanent) = (given.returning, given.saving, RefCell::new(given.permanent));
+        let (returning, saving, standing) = (given.returning, given.saving, given.standing);
         let wall_clock =
             given.time_of_day.map_or(WallClock::Steady(incarnation, Instant::now(), clock), WallClock::Given);
         let time_of_start = wall_clock.read() / 1_000;
@@ -108,7 +88,7 @@ impl NodeState {
         NodeState {
             scripts: Scripts::new(given.interpreter, Setup { seed, clock, time_of_start, starter: engines, ..setup }),
             nid: me.key(),
-            groups: GroupMap { map: RefCell::new(groups), changes: Arc::default() },
+            groups,
             me,
             transport,
             launcher,
@@ -118,18 +98,13 @@ impl NodeState {
             admission: Admission::new(&settings, clock),
             budgets: Arc::new(Budgets::new(&settings)),
             group_services,
-            counts: Cell::new(0),
             meters: Meters::default(),
-            requests: RefCell::default(),
-            unheard: Arc::default(),
-            joined: Arc::new(AtomicBool::new(!settings.membership.on || settings.membership.seeds.is_empty())),
+            standing,
             incarnation,
             acquainted: given.acquainted,
             returning,
-            permanent,
             saving,
-            life: Cell::new(incarnation),
-            founded: RefCell::new(founded),
+            founded,
             clock,
             wall_clock,
             time_of_start,
@@ -145,13 +120,6 @@ impl NodeState {
         if let Some(reachable) = &self.reachable {
             // an error means that nobody will serve the node any more
             let _ = reachable.clone().wait_for(|reachable| *reachable).await;
-        }
-    }
-
-    /// Notes whether the node has joined. Those who wait for it look whenever the groups change.
-    pub(crate) fn set_joined(&self, has_joined: bool) {
-        if self.joined.swap(has_joined, Ordering::AcqRel) != has_joined {
-            self.groups.changes.report();
         }
     }
 
@@ -198,7 +166,7 @@ impl NodeState {
         request: Outgoing,
         time_left: Duration,
     ) -> LocalBoxFuture<'static, peer::Reply> {
-        *self.requests.borrow_mut().entry(request.request().method().name()).or_default() += 1;
+        self.meters.count_request(request.request().method().name());
         self.transport.ask(to, request, time_left)
     }
 
@@ -209,7 +177,7 @@ impl NodeState {
         request: Outgoing,
         time_left: Duration,
     ) -> LocalBoxFuture<'static, Option<peer::Reply>> {
-        *self.requests.borrow_mut().entry(request.request().method().name()).or_default() += 1;
+        self.meters.count_request(request.request().method().name());
         self.transport.notify(to, request, time_left)
     }
 
@@ -226,39 +194,6 @@ impl NodeState {
     /// Draws a unique name.
     pub(crate) fn uuid(&self) -> Uuid {
         uuid::Builder::from_random_bytes(self.chance(|chance| chance.random())).into_uuid()
-    }
-}
-
-/// The map of groups. Code that keeps a copy of a part of it can find out whether it may have changed.
-pub(crate) struct GroupMap {
-    map: RefCell<Groups>,
-    pub changes: Arc<GroupChanges>,
-}
-
-impl GroupMap {
-    pub(crate) fn borrow(&self) -> Ref<'_, Groups> {
-        self.map.borrow()
-    }
-
-    /// Borrows the map, unless it is being changed.
-    pub(crate) fn try_borrow(&self) -> Option<Ref<'_, Groups>> {
-        self.map.try_borrow().ok()
-    }
-
-    /// Borrows the map to change it. The change is reported first. This is safe because only this thread reads the map: code that
-    /// reads it because of the report sees the change.
-    pub(crate) fn borrow_mut(&self) -> RefMut<'_, Groups> {
-        self.changes.report();
-        self.map.borrow_mut()
-    }
-
-    /// Changes the map, and reports it only if `change` says that it has changed anything. Returns whether it has.
-    pub(crate) fn change_if(&self, change: impl FnOnce(&mut Groups) -> bool) -> bool {
-        let changed = change(&mut self.map.borrow_mut());
-        if changed {
-            self.changes.report();
-        }
-        changed
     }
 }
 
@@ -289,10 +224,10 @@ pub(crate) struct Given {
     pub time_of_day: Option<TimeOfDay>,
     pub acquainted: Option<u64>,
     pub returning: Option<Returning>,
-    pub permanent: Vec<Service>,
+    pub standing: Arc<Standing>,
     pub saving: Option<Rc<Saving>>,
     pub reachable: Option<watch::Receiver<bool>>,
-    pub groups: Groups,
-    pub founded: Vec<Gid>,
+    pub groups: Arc<Published<Groups>>,
+    pub founded: Arc<Published<Vec<Gid>>>,
     pub group_services: Arc<[(String, Vec<String>)]>,
 }

@@ -119,7 +119,7 @@ impl Gossip {
         }
         for gid in gids {
             // A group that is put again under this name is another group, which this node did not found.
-            self.state.founded.borrow_mut().retain(|founded| founded != gid);
+            self.shared.founded.borrow_mut().retain(|founded| founded != gid);
             if let Some(group) = self.shared.groups.borrow_mut().get_mut(gid) {
                 self.release_all(gid, group);
             }

@@ -217,18 +217,18 @@ impl GroupGossip {
     /// Makes the machine and the node both continue in the later of their two lives. Returns whether the node's is later than
     /// before. If the node has given up a life that was far ahead, the machine follows it.
     pub(super) fn adopt_later_life(&mut self, state: &NodeState) -> bool {
-        if state.life.get() < self.life {
-            self.machine.lower(state.now(), state.life.get());
+        if state.standing.life() < self.life {
+            self.machine.lower(state.now(), state.standing.life());
         }
-        self.machine.raise(state.now(), state.life.get());
+        self.machine.raise(state.now(), state.standing.life());
         let life = self.machine.incarnation();
         self.life = life;
-        if life > state.life.get() {
+        if life > state.standing.life() {
             log::warn!(
                 target: "chinwag::gossip",
                 "peers know this life of the node or a later one, perhaps because its clock was set back: it continues as life {life}"
             );
-            state.life.set(life);
+            state.standing.hear_of_life(life);
             return true;
         }
         false

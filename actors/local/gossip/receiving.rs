@@ -110,7 +110,7 @@ impl Handler<FromPeer> for Gossip {
     type Result = Response<peer::Answer>;
 
     fn handle(&mut self, request: FromPeer, context: &mut Context<Gossip>) -> Response<peer::Answer> {
-        self.state.counts.set(self.state.counts.get() + 1);
+        self.state.meters.count_served();
         self.receive(request, context).unwrap_or_else(|error| Response::Now(Err(error)))
     }
 }

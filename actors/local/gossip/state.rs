@@ -20,7 +20,11 @@ use super::{
     pending::PendingRequest,
 };
 use crate::{
-    limits::load::Fill, local::membership::KnownLives, persistence::backlog::Backlog, wiring::state::NodeState,
+    limits::load::Fill,
+    local::membership::KnownLives,
+    persistence::backlog::Backlog,
+    runtime::owner::{Owner, Published},
+    wiring::state::NodeState,
 };
 
 /// The most requests that go on after their group was deleted. They are still delivered, because one of them may carry
@@ -37,6 +41,8 @@ const MAX_RETAINED_BYTES: usize = 256 << 20;
 
 /// The gossip state of one node. It outlives the actor, so that a panic loses nothing.
 pub(crate) struct GossipState {
+    /// The groups that the node has been in since their beginning.
+    pub(super) founded: Owner<Published<Vec<Gid>>>,
     pub groups: RefCell<BTreeMap<Gid, Box<GroupGossip>>>,
     /// The requests to peers that have not been answered yet.
     pub requests: RefCell<FuturesUnordered<PendingRequest>>,
@@ -70,8 +76,14 @@ pub(crate) struct FormerGossip {
 impl GossipState {
     /// Creates the state of a node that has not started.  `former` is what
     /// a former process has left, and `epoch` when this one started, in microseconds since 1970.
-    pub(crate) fn new(former: FormerGossip, epoch: i64, settings: &crate::settings::Settings) -> GossipState {
+    pub(crate) fn new(
+        former: FormerGossip,
+        epoch: i64,
+        settings: &crate::settings::Settings,
+        founded: Owner<Published<Vec<Gid>>>,
+    ) -> GossipState {
         GossipState {
+            founded,
             groups: RefCell::default(),
             requests: RefCell::default(),
 
@@ -97,7 +109,7 @@ impl GossipState {
         lives: KnownLives,
     ) -> Box<GroupGossip> {
         self.last_instance.set(self.last_instance.get() + 1);
-        let (me, life, config) = (state.nid, state.life.get(), options.config.clone());
+        let (me, life, config) = (state.nid, state.standing.life(), options.config.clone());
         let founded = state.founded.borrow().contains(gid);
         let mut former = self.former.borrow_mut();
         let machine = match former.groups.remove(gid) {

@@ -1,6 +1,6 @@
 //! The actor that drives the membership protocol.
 
-use std::{cell::RefCell, rc::Rc, sync::atomic::Ordering, time::Duration};
+use std::{cell::RefCell, rc::Rc, time::Duration};
 
 use actix::{Actor, AsyncContext, Context, Handler, Message, ResponseFuture, SpawnHandle};
 use chinwag_protocol::{
@@ -16,7 +16,7 @@ use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
 use super::{
-    state::{MembershipState, SharedMembership},
+    state::{MembershipState, Owned, SharedMembership},
     wire,
 };
 use crate::{
@@ -86,7 +86,7 @@ impl ActorHandle {
 }
 
 /// Creates the state that outlives the actor, or `None` if membership is off.
-pub(crate) fn create_state(state: &NodeState) -> Option<SharedMembership> {
+pub(crate) fn create_state(state: &NodeState, owned: Owned) -> Option<SharedMembership> {
     let settings = &state.settings.membership;
     if !settings.on {
         return None;
@@ -96,7 +96,7 @@ pub(crate) fn create_state(state: &NodeState) -> Option<SharedMembership> {
             if let Some(returning) = &state.returning {
                 swim.return_to_cluster(&returning.cluster);
             }
-            Some(Rc::new(RefCell::new(MembershipState::new(swim, state))))
+            Some(Rc::new(RefCell::new(MembershipState::new(swim, state, owned))))
         }
         Err(why) => {
             log::error!(target: "chinwag::membership", cause:% = why; "membership does not start: {why}");
@@ -161,7 +161,7 @@ impl Membership {
                 target: "chinwag::membership",
                 "this node was started with a clock that was {} s ahead: it continues as life {life}", (before - life) / 1_000
             );
-            self.state.life.set(life);
+            membership.owned.standing.lower_life(life);
             self.state.touch();
         }
         self.carry_out_all(membership, outputs);
@@ -176,7 +176,7 @@ impl Membership {
     /// Adopts the later of the lives that gossip and membership state. Peers may know a later life of this node from an
     /// earlier run.
     fn adopt_later_life(&self, membership: &mut MembershipState) {
-        let life = self.state.life.get();
+        let life = self.state.standing.life();
         if life > membership.swim.incarnation().life {
             let outputs = membership.swim.adopt(self.state.now(), life);
             self.carry_out_all(membership, outputs);
@@ -187,12 +187,12 @@ impl Membership {
     pub(super) fn finish(&mut self, membership: &mut MembershipState, context: &mut Context<Membership>) {
         let MembershipState { list, swim, .. } = &mut *membership;
         for returning in list.settle(swim) {
-            if membership.admit(&returning, &mut self.state.groups.borrow_mut()).is_some() {
+            if membership.admit(&returning).is_some() {
                 // its welcome did not name these groups, and it may have ended before it stored them
                 membership.swim.welcome_again(&returning);
             }
         }
-        self.state.life.set(self.state.life.get().max(membership.swim.incarnation().life));
+        self.state.standing.hear_of_life(membership.swim.incarnation().life);
         let seen = (membership.swim.view_hash(), membership.swim.cluster());
         if std::mem::replace(&mut membership.saved, seen) != seen {
             self.state.touch();
@@ -202,7 +202,7 @@ impl Membership {
         if is_full && !std::mem::replace(&mut membership.warned_full, true) {
             log::warn!(target: "chinwag::membership", "the member list is full: this node adds no member beyond {most}");
         }
-        self.state.unheard.store(membership.swim.has_unheard(), Ordering::Relaxed);
+        membership.owned.standing.set_unheard(membership.swim.has_unheard());
         membership.notice_lost_seeds(self.state.now());
         self.tend_facts(membership);
         self.publish(membership);
@@ -432,8 +432,8 @@ impl Membership {
             return;
         }
         let mut membership = self.membership.borrow_mut();
-        let MembershipState { list, swim, .. } = &mut *membership;
-        let changed = list.enroll(new_groups, &self.state.nid, &mut self.state.groups.borrow_mut(), swim);
+        let MembershipState { list, swim, owned, .. } = &mut *membership;
+        let changed = owned.groups.enroll(list, swim, new_groups);
         for gid in changed {
             membership.notify(Event::GroupChanged { gid });
         }

@@ -43,8 +43,9 @@ pub(super) struct Sender {
 impl Membership {
     /// Adopts the spelling that a peer uses for its own address.
     pub(super) fn note_spelling(&self, from: &NodeAddr) {
-        if self.state.groups.change_if(|groups| groups.stated(from)) {
-            self.membership.borrow().notify(Event::GroupChanged { gid: Gid::all() });
+        let membership = self.membership.borrow();
+        if membership.owned.groups.respell(from) {
+            membership.notify(Event::GroupChanged { gid: Gid::all() });
         }
     }
 
@@ -70,7 +71,7 @@ impl Membership {
                 return Err(wire::address_taken(why));
             }
         }
-        let merge = wire::asks_to_merge(merge, self.state.life.get());
+        let merge = wire::asks_to_merge(merge, self.state.standing.life());
         // A seed dials back before it answers, so its members may contact this node before it has the answer.
         let mut membership = self.membership.borrow_mut();
         let merge = merge || membership.swim.expects_to_join() && membership.seed == Some(member.nid);
@@ -256,7 +257,9 @@ impl Membership {
             return Err(CallError::new(ErrorKind::Unreachable, why));
         }
         // A node that returns to its own cluster finds this one at the address of a former member.
-        if membership.swim.relation(stated, wire::asks_to_merge(merge, self.state.life.get())) == Relation::Stranger {
+        if membership.swim.relation(stated, wire::asks_to_merge(merge, self.state.standing.life()))
+            == Relation::Stranger
+        {
             return Err(wire::other_cluster(&self.state.me));
         }
         let limits = membership.swim.life_limits(self.state.now());

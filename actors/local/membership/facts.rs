@@ -7,7 +7,7 @@
 //! the members change     -> the facts of the new ones are shown, and those of the others no longer
 //! ```
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::time::Duration;
 
 use actix::{Context, Handler, Message};
 use chinwag_protocol::{
@@ -44,7 +44,7 @@ impl Membership {
         let life_of = |nid: &Nid| Some(swim.incarnation_of(nid).filter(|_| is_member(nid))?.life);
         let latest_life = swim.life_limits(self.state.now()).claimed;
         let view = View { life_of: &life_of, members: swim.size(), hash: swim.view_hash(), latest_life };
-        self.handle.caller.doors().facts.update(|store| work(store, view))
+        membership.owned.facts.update(|store| work(store, view))
     }
 
     /// Shows the facts of the present members, and sends the changes of this node's own that are due.
@@ -56,7 +56,7 @@ impl Membership {
         // The members have known a restarted node, so no news may introduce it.
         let is_known =
             membership.join.is_welcomed() || self.state.returning.is_some() || self.state.acquainted.is_some();
-        let is_arriving = membership.swim.is_forming() || !self.state.joined.load(Ordering::Acquire);
+        let is_arriving = membership.swim.is_forming() || !self.state.standing.has_joined();
         let (due, changes) = self.update_facts(membership, |store, members| {
             store.live(life, latest);
             store.expire(now);

@@ -49,7 +49,7 @@ impl Membership {
     /// Continues where joining was when the node left.
     pub(super) fn resume_joining(&self) {
         let has_joined = self.membership.borrow().join.has_joined();
-        self.state.set_joined(has_joined);
+        self.membership.borrow().owned.standing.set_joined(has_joined);
         self.membership.borrow_mut().joined_through = None;
         self.spawn_joining(self.join_driver().run());
         self.begin_settling(has_joined);
@@ -137,7 +137,7 @@ impl JoinDriver {
         let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
         let members = all.iter().filter(|(_, member)| member.nid != state.nid).map(|(_, member)| member.node.clone());
         let step = state.chance(|chance| membership.join.next(state.now(), members, chance));
-        state.set_joined(membership.join.has_joined());
+        membership.owned.standing.set_joined(membership.join.has_joined());
         if !membership.join.waits_for_seeds() && membership.swim.expects_to_join() {
             membership.swim.expect_to_join(false);
         }

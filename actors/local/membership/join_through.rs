@@ -356,9 +356,7 @@ impl Handler<NoteRemoved> for Membership {
     type Result = ();
 
     fn handle(&mut self, NoteRemoved { config, removed }: NoteRemoved, context: &mut Context<Membership>) {
-        let mut groups = self.state.groups.borrow_mut();
-        self.membership.borrow_mut().expect(&config, &removed, &self.state.nid, &mut groups);
-        drop(groups);
+        self.membership.borrow_mut().expect(&config, &removed);
         self.drive([], context);
     }
 }

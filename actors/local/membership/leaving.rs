@@ -11,7 +11,7 @@ impl Membership {
     pub(super) fn leave(&mut self, context: &mut Context<Membership>) -> ResponseFuture<()> {
         self.membership.borrow_mut().end_tasks();
         self.membership.borrow_mut().settling.leave();
-        self.state.set_joined(false);
+        self.membership.borrow().owned.standing.set_joined(false);
         self.drive([Input::Leave], context);
         let farewell = self.membership.borrow_mut().farewell.take();
         let deadline = self.state.clock.after(FAREWELL);
@@ -45,7 +45,7 @@ impl Membership {
         self.carry_out_all(&mut membership, outputs);
         // a peer that had failed, or was removed from `all` alone, causes no event
         if let Some(incarnation) = membership.swim.incarnation_of(&peer) {
-            membership.dismiss(&peer, &mut self.state.groups.borrow_mut(), Removal::Left { life: incarnation.life });
+            membership.dismiss(&peer, Removal::Left { life: incarnation.life });
         }
         self.finish(&mut membership, context);
         Ok(())

@@ -1,9 +1,6 @@
 //! Applies the events of the state machine to this node's groups, and notifies the subscribers.
 
-use std::cell::RefMut;
-
 use chinwag_protocol::{
-    group::Groups,
     identity::Nid,
     member_list::{Removal, Removed},
     swim::{Incarnation, MemberEvent},
@@ -15,16 +12,15 @@ use crate::cluster::events::Event;
 
 impl Membership {
     pub(super) fn event(&self, membership: &mut MembershipState, event: MemberEvent<Nid>) {
-        let mut groups = self.state.groups.borrow_mut();
         let named = |nid, incarnation| membership.peer(nid, incarnation);
         match event {
             MemberEvent::Joined { peer, incarnation } => {
                 let Some(named) = named(peer, incarnation) else { return };
-                self.admit(membership, groups, &peer, Event::Joined(named));
+                self.admit(membership, &peer, Event::Joined(named));
             }
             MemberEvent::Rejoined { peer, incarnation } => {
                 let Some(named) = named(peer, incarnation) else { return };
-                self.admit(membership, groups, &peer, Event::Rejoined(named));
+                self.admit(membership, &peer, Event::Rejoined(named));
             }
             MemberEvent::Unreachable { peer } => {
                 let Some(named) = named(peer, Incarnation::default()) else { return };
@@ -36,7 +32,6 @@ impl Membership {
                 membership.notify(Event::Unreachable(named));
             }
             MemberEvent::AddressTaken { incarnation } => {
-                drop(groups);
                 log::error!(
                     target: "chinwag::membership",
                     "peers know a later start ({}) of a node at {}, the address of this node; if another node runs there, \
@@ -68,8 +63,7 @@ impl Membership {
                     let by = self.find(membership, &by).map_or(by, |known| known.node.nid());
                     membership.notify_of_failure(peer, by, evidence.map(|(_, evidence)| evidence));
                 }
-                let left = membership.dismiss(&peer, &mut groups, Removal::Verdict { told: own_verdict });
-                drop(groups);
+                let left = membership.dismiss(&peer, Removal::Verdict { told: own_verdict });
                 if own_verdict {
                     self.update_passive_members(membership, left, |sid| ("rem", Value::from(sid.as_str())));
                 }
@@ -78,16 +72,15 @@ impl Membership {
                 if let Some(peer) = named(peer, incarnation) {
                     membership.notify(Event::Left(peer));
                 }
-                membership.dismiss(&peer, &mut groups, Removal::Left { life: incarnation.life });
+                membership.dismiss(&peer, Removal::Left { life: incarnation.life });
             }
         }
     }
 
     /// Notifies the subscribers of a peer that has joined or returned, and adds the peer to this node's groups.
-    fn admit(&self, membership: &mut MembershipState, mut groups: RefMut<'_, Groups>, peer: &Nid, event: Event) {
+    fn admit(&self, membership: &mut MembershipState, peer: &Nid, event: Event) {
         membership.notify(event);
-        let returned = membership.admit(peer, &mut groups);
-        drop(groups);
+        let returned = membership.admit(peer);
         self.announce_return(membership, returned);
     }
 

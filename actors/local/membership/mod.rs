@@ -84,7 +84,7 @@ pub(crate) use self::{
     actor::{METHODS, Membership, create_state},
     liveness::{KnownLives, LivenessObserver},
     part::MembershipPart,
-    state::SharedMembership,
+    state::{Owned, SharedMembership},
 };
 pub use crate::{
     cluster::events::{Event, Events, Peer},

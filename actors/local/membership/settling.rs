@@ -199,7 +199,7 @@ impl Asking {
             Ok(_) => {
                 if membership.join.tries_seeds() {
                     membership.join.report(&Step::Member(node.clone(), Reason::Join), Outcome::Answered);
-                    state.set_joined(true);
+                    membership.owned.standing.set_joined(true);
                 }
                 if membership.joined_through.take().is_some_and(|(through, _)| through.is_same_node(node)) {
                     return true;

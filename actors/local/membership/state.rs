@@ -12,7 +12,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallError, Client, ErrorKind},
-    group::{Group, GroupConfig, Groups},
+    group::{Group, GroupConfig},
     host,
     identity::{Gid, Nid, NodeAddr, Sid},
     join::{Join, Settling, Start},
@@ -27,11 +27,19 @@ use tokio::{
 
 use super::{bursts::Bursts, wire};
 use crate::{
-    cluster::events::{Event, Events, Peer},
+    cluster::{
+        events::{Event, Events, Peer},
+        facts::Facts,
+    },
     limits::{limiter::Limiter, load::Fill},
+    local::groups::map::GroupMap,
+    runtime::owner::Owner,
     settings::defaults,
     telemetry::metrics::Change,
-    wiring::state::{NodeState, Returning},
+    wiring::{
+        standing::Standing,
+        state::{NodeState, Returning},
+    },
 };
 
 /// The most subscribers of one node, functions and streams together.
@@ -82,8 +90,17 @@ pub(crate) struct FactsState {
     pub due: Option<Duration>,
 }
 
+/// What the membership changes beside its own state.
+pub(crate) struct Owned {
+    pub standing: Owner<Standing>,
+    pub facts: Owner<Facts>,
+    /// Takes the verdicts.
+    pub groups: Rc<GroupMap>,
+}
+
 /// The membership state of one node.
 pub(crate) struct MembershipState {
+    pub(super) owned: Owned,
     pub swim: Swim<Nid>,
     /// Whether the state machine has been started.
     pub started: bool,
@@ -147,12 +164,13 @@ pub(crate) struct MembershipState {
 }
 
 impl MembershipState {
-    pub(crate) fn new(mut swim: Swim<Nid>, state: &NodeState) -> MembershipState {
+    pub(crate) fn new(mut swim: Swim<Nid>, state: &NodeState, owned: Owned) -> MembershipState {
         let settings = &state.settings.membership;
         // Gossip compares clusters with the sender of each request, even before the membership actor has started.
         swim.expect_to_join(!settings.seeds.is_empty());
         let remembers = state.returning.as_ref().is_some_and(|returning| !returning.members.is_empty());
         MembershipState {
+            owned,
             swim,
             started: false,
             news: Bulletin::new(settings.detection.news_interval),
@@ -261,10 +279,10 @@ impl MembershipState {
             };
             let peers: BTreeSet<Nid> = all.iter().map(|(_, member)| member.nid).filter(|nid| nid != me).collect();
             self.list.begin_with(all);
-            let mut groups = state.groups.borrow_mut();
             for (gid, left) in left {
-                if let Ok(config) = groups.entry(gid).map(|entry| entry.config.clone()) {
-                    self.expect(&config, &[Group::default(), left.clone()], me, &mut groups);
+                let config = state.groups.borrow().entry(gid).map(|entry| entry.config.clone());
+                if let Ok(config) = config {
+                    self.expect(&config, &[Group::default(), left.clone()]);
                 }
             }
             return peers.into_iter().map(known).collect();
@@ -277,9 +295,9 @@ impl MembershipState {
     }
 
     /// Adds a peer to `all`, and to the groups that a verdict removed it from. Returns the latter.
-    pub(crate) fn admit(&mut self, nid: &Nid, groups: &mut Groups) -> Option<Removed> {
+    pub(crate) fn admit(&mut self, nid: &Nid) -> Option<Removed> {
         let life = self.swim.incarnation_of(nid).map_or(0, |incarnation| incarnation.life);
-        let Arrival { returned, changed } = self.list.admit(nid, life, groups);
+        let Arrival { returned, changed } = self.owned.groups.admit(&mut self.list, nid, life);
         for gid in changed {
             self.notify(Event::GroupChanged { gid });
         }
@@ -287,8 +305,8 @@ impl MembershipState {
     }
 
     /// Removes a peer from all groups, and remembers them if the peer may return. Returns the groups and the peer's SIDs.
-    pub(crate) fn dismiss(&mut self, nid: &Nid, groups: &mut Groups, removal: Removal) -> Vec<(Gid, Sid)> {
-        let left = self.list.remove(nid, groups, &self.swim, removal);
+    pub(crate) fn dismiss(&mut self, nid: &Nid, removal: Removal) -> Vec<(Gid, Sid)> {
+        let left = self.owned.groups.dismiss(&mut self.list, &self.swim, nid, removal);
         for (gid, _) in &left {
             self.notify(Event::GroupChanged { gid: gid.clone() });
         }
@@ -296,8 +314,8 @@ impl MembershipState {
     }
 
     /// Notes the peers that a member reports as removed from a group, and those that left it.
-    pub(crate) fn expect(&mut self, config: &Arc<GroupConfig>, gone: &[Group; 2], me: &Nid, groups: &mut Groups) {
-        if self.list.expect(config, gone, me, groups, &self.swim) {
+    pub(crate) fn expect(&mut self, config: &Arc<GroupConfig>, gone: &[Group; 2]) {
+        if self.owned.groups.expect(&mut self.list, &self.swim, config, gone) {
             self.notify(Event::GroupChanged { gid: config.gid.clone() });
         }
     }

@@ -58,12 +58,14 @@ pub(crate) struct Routes {
     routes: RouteMethods,
     starters: Starters,
     /// Whether the timer that expires callbacks is running.
+    /// The services that the former process was given permanently. The first instance of the actor puts them.
+    permanent: Vec<Service>,
     expiry_scheduled: bool,
 }
 
 impl Routes {
-    pub(crate) fn new(routes: RouteMethods, starters: Starters) -> Routes {
-        Routes { routes, starters, expiry_scheduled: false }
+    pub(crate) fn new(routes: RouteMethods, starters: Starters, permanent: Vec<Service>) -> Routes {
+        Routes { routes, starters, permanent, expiry_scheduled: false }
     }
 
     /// Expires callbacks that were not called in time. One timer serves all callbacks.
@@ -83,7 +85,7 @@ impl Actor for Routes {
     /// Restarts the timer, which does not survive a panic. The callbacks do.
     fn started(&mut self, context: &mut Context<Routes>) {
         // nobody can call the node before its permanent services are there
-        for Service { gid, name, service, offered, rights } in self.routes.state.permanent.take() {
+        for Service { gid, name, service, offered, rights } in std::mem::take(&mut self.permanent) {
             if let Err(why) = self.routes.put(&service, &gid, &name, PutOptions { permanent: true, offered, rights }) {
                 log::error!(
                     target: "chinwag::data", cause:% = why;

@@ -32,7 +32,7 @@ pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid, saved: Saved) -> Arc<Hub<Values
         let replica = Replica::new(new_writer(doors), doors.hubs.unsaved.is_some().then_some(saved))
             .within(&doors.hubs.value_bytes);
         let mut schedule = Schedule::default();
-        if doors.hubs.was_whole(gid).is_some() || doors.phase.borrow().overrides() > 0 {
+        if doors.hubs.was_whole(gid).is_some() || doors.stage.borrow().overrides() > 0 {
             schedule.resume();
         }
         let values = Values { replica, schedule, member_since: None, is_used: false };

@@ -72,9 +72,9 @@ impl<M: Machine> View<M> {
             targets: BTreeMap::new(),
             changes,
             events: None,
-            phases: doors.phase.subscribe(),
+            phases: doors.stage.subscribe(),
             standing: (false, false),
-            overrides: doors.phase.borrow().overrides(),
+            overrides: doors.stage.borrow().overrides(),
             looked: Duration::ZERO,
         }
     }
@@ -130,7 +130,7 @@ impl<M: Machine> View<M> {
     pub(super) async fn read(&mut self) -> bool {
         let Ok(read) = self.doors.groups.deliver(Members(self.hub.gid.clone())).await else { return false };
         let former = std::mem::replace(&mut self.members, read.ok());
-        let (_, was_gone) = std::mem::replace(&mut self.standing, standing_of(&self.doors.phase.borrow()));
+        let (_, was_gone) = std::mem::replace(&mut self.standing, standing_of(&self.doors.stage.borrow()));
         let has_changed =
             former.as_ref().map(Arc::as_ptr) != self.members.as_ref().map(Arc::as_ptr) || was_gone != self.standing.1;
         self.targets.retain(|_, _| !has_changed);

@@ -13,6 +13,8 @@
 //! A node that such a call adds to a group has also entered the group's gossip when the call is answered, so it performs every
 //! message that is sent after that. See `messages::Enter`.
 
+pub(crate) mod map;
+
 use std::{borrow::Cow, rc::Rc, sync::Arc};
 
 use actix::{Actor, Context, Handler, MessageResult, ResponseFuture};
@@ -23,6 +25,7 @@ use chinwag_protocol::{
     value::Value,
 };
 
+use self::map::GroupMap;
 use super::gossip::Options;
 use crate::{
     dispatch::rights::is_code,
@@ -39,12 +42,13 @@ use crate::{
 /// The actor that holds the map of groups.
 pub(crate) struct Groups {
     state: Rc<NodeState>,
+    map: Rc<GroupMap>,
     caller: Caller,
 }
 
 impl Groups {
-    pub(crate) fn new(state: Rc<NodeState>, caller: Caller) -> Groups {
-        Groups { state, caller }
+    pub(crate) fn new(state: Rc<NodeState>, map: Rc<GroupMap>, caller: Caller) -> Groups {
+        Groups { state, map, caller }
     }
 
     /// Returns the number of members of the group that a request names.
@@ -60,7 +64,7 @@ impl Groups {
         if call.method == "get" {
             return Ok((self.state.groups.borrow().get(&gid("get", argument(0))?)?, None));
         }
-        let mut groups = self.state.groups.borrow_mut();
+        let mut groups = self.map.edit();
         match call.method.as_str() {
             method @ ("put" | "take") => {
                 let rejected =
@@ -217,7 +221,7 @@ impl Handler<Merge> for Groups {
                 members.add(member.node.clone());
             }
         }
-        let put = Options::read(&config).and_then(|_| self.state.groups.borrow_mut().widen(config, members));
+        let put = Options::read(&config).and_then(|_| self.map.edit().widen(config, members));
         let config = self.state.groups.borrow().entry(&gid).map(|entry| entry.config.clone());
         Box::pin(async move {
             let (put, config) = (put?, config?);
@@ -251,7 +255,7 @@ impl Handler<Meet> for Groups {
 
     fn handle(&mut self, Meet(met): Meet, _: &mut Context<Groups>) -> Self::Result {
         let key = met.key();
-        self.state.groups.borrow_mut().meet([met]);
+        self.map.edit().meet([met]);
         let caller = self.caller.clone();
         Box::pin(async move {
             notify_membership(&caller, Some(GroupChanged { gid: Gid::all(), change: Change::Spawned(key) })).await;

@@ -1,0 +1,143 @@
+//! What a node with a data folder continues with after a restart, and how it saves its state from then on.
+
+use std::{collections::BTreeMap, future::pending, rc::Rc};
+
+use chinwag_protocol::{
+    durable::{self, Recorder},
+    group::Groups,
+    identity::{Gid, NodeAddr},
+    peer::MAX_GROUPS,
+    value::{Object, Value},
+    values::Saved,
+};
+use futures_util::future::OptionFuture;
+use tokio::sync::Notify;
+
+use crate::{
+    local::{
+        gossip::{FormerGossip, GossipState},
+        membership::SharedMembership,
+    },
+    persistence::saving::Saving,
+    platform::durable::Durable,
+    runtime::clock::Clock,
+    wiring::{
+        caller::Caller,
+        state::{NodeState, Returning},
+    },
+};
+
+/// What a node continues with after a restart. A node that does not remember begins with nothing.
+#[derive(Default)]
+pub(super) struct Restored {
+    pub saving: Option<Rc<Saving>>,
+    pub returning: Option<Returning>,
+    pub former: FormerGossip,
+    pub epoch: i64,
+    pub tags: BTreeMap<String, Value>,
+    pub permanent: Vec<durable::Service>,
+    pub values: BTreeMap<Gid, Saved>,
+}
+
+/// Continues with what the former process of a node has left: its groups, and the groups that it is in from the start.
+pub(super) fn restore(
+    me: &NodeAddr,
+    clock: Clock,
+    Durable { memory, values, epoch, storage }: Durable,
+    known: &mut Groups,
+) -> Restored {
+    let recorder = Recorder::new(&memory, epoch);
+    if memory.performing > 0 {
+        log::warn!(
+            target: "chinwag::data",
+            "{me} ended while it performed {} messages of gossip, which it may not have performed to the end; it does not perform \
+             them again",
+            memory.performing
+        );
+    }
+    let own_groups: Vec<Gid> = memory.groups_of(&me.key()).take(MAX_GROUPS).cloned().collect();
+    for (config, members) in memory.groups {
+        let gid = config.gid.clone();
+        if let Err(why) = known.put(config, members) {
+            log::error!(target: "chinwag::data", cause:% = why; "{me} continues without the group {gid}: {why}");
+        }
+    }
+    let all = known.get(&Gid::all()).unwrap_or_default();
+    let members = all.iter().map(|(_, member)| member.node.clone()).filter(|node| !node.is_same_node(me)).collect();
+    let groups = own_groups.iter().filter_map(|gid| Some(known.entry(gid).ok()?.config.clone())).collect();
+    let saving = Saving::new(storage, clock, recorder, memory.performing);
+    let returning = Returning { lives: memory.lives, cluster: memory.cluster, members, groups, left: memory.left };
+    Restored {
+        saving: Some(Rc::new(saving)),
+        // a node that starts for the first time does not join members again
+        returning: memory.node.is_some().then_some(returning),
+        former: FormerGossip { life: memory.former_life, groups: memory.gossip },
+        epoch,
+        tags: memory.tags,
+        permanent: memory.services,
+        values,
+    }
+}
+
+/// Saves the node's state from now on, if it remembers it. Returns what ends that.
+pub(super) fn keep_saving(
+    state: &Rc<NodeState>,
+    gossip: &Rc<GossipState>,
+    membership: &Option<SharedMembership>,
+    caller: &Caller,
+) -> Option<Box<dyn Fn()>> {
+    let saving = state.saving.clone()?;
+    let (doors, gossip, membership) = (caller.doors().clone(), gossip.clone(), membership.clone());
+    let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
+    // the state owns what saves it
+    let weak = Rc::downgrade(state);
+    saving.collect_with(move |recorder, is_frozen| {
+        for hub in doors.hubs.values.all() {
+            hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
+        }
+        let Some(state) = weak.upgrade().filter(|_| !is_frozen) else { return };
+        recorder.life(state.standing.life());
+        let membership = membership.as_ref().map(|membership| membership.borrow());
+        for gid in recorder.groups(&state.groups.borrow(), membership.as_ref().map(|membership| &membership.list)) {
+            log::error!(target: "chinwag::data", "the group {gid} is too large to be saved");
+        }
+        if let Some(membership) = membership {
+            recorder.members(&membership.swim);
+        }
+        if let Some(own) = doors.facts.known().members.get(&state.nid) {
+            recorder.tags(own, &state.settings.membership.tags);
+        }
+        gossip.record(recorder, state.now());
+    });
+    let (ending, saver, doors) = (saving.clone(), saving.clone(), caller.doors().clone());
+    let running = crate::runtime::task::spawn(async move {
+        let noticed = async || {
+            tokio::select! {
+                biased;
+                Ok(()) = facts.changed() => {}
+                Ok(()) = groups.changed() => {}
+                Some(()) = OptionFuture::from(doors.hubs.unsaved.as_ref().map(Notify::notified)) => {}
+                else => pending().await,
+            }
+        };
+        saver.run(noticed).await;
+    });
+    Some(Box::new(move || {
+        running.abort();
+        ending.close();
+    }))
+}
+
+/// Puts the services of groups again that were put permanently.
+pub(super) async fn put_again(caller: Caller, services: Vec<durable::Service>) {
+    for durable::Service { gid, name, service, rights, .. } in services {
+        let place = [("service", Value::from(name.as_str())), ("gid", gid.as_str().into()), ("permanent", true.into())];
+        let place: Object = place.into_iter().collect();
+        if let Err(why) = caller.limited_to(rights).call_local("routes", "put", vec![service, place.into()]).await {
+            log::error!(
+                target: "chinwag::data", cause:% = why;
+                "the permanent service {name} of {gid} cannot be put again: {why}"
+            );
+        }
+    }
+}
