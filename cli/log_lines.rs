@@ -82,9 +82,9 @@ impl Line {
 
 /// The latest lines of a log. Clones share them.
 #[derive(Clone)]
-pub(crate) struct Lines(Arc<Shared>);
+pub(crate) struct Lines(Arc<LineBuffer>);
 
-struct Shared {
+struct LineBuffer {
     state: Mutex<State>,
     added: Notify,
 }
@@ -139,7 +139,7 @@ impl Default for Lines {
             own: LevelFilter::Off,
             readers: BTreeMap::new(),
         };
-        Lines(Arc::new(Shared { state: Mutex::new(state), added: Notify::new() }))
+        Lines(Arc::new(LineBuffer { state: Mutex::new(state), added: Notify::new() }))
     }
 }
 
@@ -214,7 +214,7 @@ impl Lines {
     }
 
     /// The lines after this one up to this level, or up to that of the lines that the program writes.
-    fn after(&self, number: u64, level: Option<Level>) -> Answer {
+    fn after(&self, number: u64, level: Option<Level>) -> Page {
         let state = self.state();
         let level = level.or(state.own.to_level()).unwrap_or(Level::Error);
         let mut lines: Vec<&Line> = state.written.after(number, level).chain(state.read.after(number, level)).collect();
@@ -228,7 +228,7 @@ impl Lines {
         };
         let gone = if level > state.own { state.written.gone.max(state.read.gone) } else { state.written.gone };
         let lines = lines.into_iter().map(shown).collect();
-        Answer { lines, last: state.number, missing: number > 0 && gone > number }
+        Page { lines, last: state.number, missing: number > 0 && gone > number }
     }
 
     /// The service by which callers read the lines.
@@ -252,7 +252,7 @@ struct Asked {
 
 /// What a reader gets.
 #[derive(Debug, Serialize)]
-struct Answer {
+struct Page {
     lines: Vec<Shown>,
     /// The number of the last line, after which the next call reads on.
     last: u64,
@@ -271,7 +271,7 @@ struct Shown {
     fields: Fields,
 }
 
-async fn read(lines: Lines, scope: Scope, asked: Asked) -> Result<Answer, CallError> {
+async fn read(lines: Lines, scope: Scope, asked: Asked) -> Result<Page, CallError> {
     let level = asked.level.map(|level| level.parse::<Level>()).transpose();
     let level = level.map_err(|_| {
         CallError::new(ErrorKind::BadArgument, "the level of a line is error, warn, info, debug or trace")
@@ -302,7 +302,7 @@ mod tests {
         lines.add(&record.args(format_args!("{message}")).build(), "members", is_written);
     }
 
-    fn shown(answer: &Answer) -> Vec<&str> {
+    fn shown(answer: &Page) -> Vec<&str> {
         answer.lines.iter().map(|line| line.message.as_str()).collect()
     }
 

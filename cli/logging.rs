@@ -94,9 +94,9 @@ struct Line<'a> {
 
 /// The log of this program. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Log(Arc<Shared>);
+pub(crate) struct Log(Arc<LogState>);
 
-struct Shared {
+struct LogState {
     out: Output,
     lines: Lines,
     logger: RwLock<Arc<Logger>>,
@@ -119,7 +119,7 @@ impl Log {
     /// The log as it is to be written to this output. Nothing is logged before [`start`](Log::start).
     pub(crate) fn new(out: Output, args: LogArgs) -> Log {
         let logger = Logger { default: "off", args, written: env_logger::Builder::new().build() };
-        Log(Arc::new(Shared { out, lines: Lines::default(), logger: RwLock::new(Arc::new(logger)) }))
+        Log(Arc::new(LogState { out, lines: Lines::default(), logger: RwLock::new(Arc::new(logger)) }))
     }
 
     /// What is written, and how.

@@ -36,9 +36,9 @@ const LINGER: Duration = Duration::from_secs(1);
 /// assert!(output.flush_within(Duration::from_secs(5)));
 /// ```
 #[derive(Clone)]
-pub struct Output(Arc<Shared>);
+pub struct Output(Arc<OutputQueue>);
 
-struct Shared {
+struct OutputQueue {
     state: Mutex<State>,
     /// Notified when a piece has been queued.
     queued: Condvar,
@@ -68,7 +68,7 @@ impl Output {
     /// output.line("nobody reads this");
     /// ```
     pub fn new(writer: impl Write + Send + 'static) -> Output {
-        Output(Arc::new(Shared {
+        Output(Arc::new(OutputQueue {
             state: Mutex::new(State {
                 idle: Some(Box::new(writer)),
                 queue: VecDeque::new(),
@@ -213,9 +213,9 @@ impl State {
     }
 }
 
-impl Shared {
+impl OutputQueue {
     /// Writes queued pieces until the queue has been empty for a while.
-    fn write_to(self: Arc<Shared>, mut writer: Box<dyn Write + Send>) {
+    fn write_to(self: Arc<OutputQueue>, mut writer: Box<dyn Write + Send>) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             let piece = match state.queue.pop_front() {

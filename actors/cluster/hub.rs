@@ -70,7 +70,7 @@ impl Machine for Values {
     }
 }
 
-struct Shared<M> {
+struct HubState<M> {
     machine: M,
     readers: BTreeMap<u64, Waker>,
     is_closed: bool,
@@ -79,7 +79,7 @@ struct Shared<M> {
 /// A state machine behind a lock. Nobody who waits for it needs a timer, so it works under any executor.
 pub(crate) struct Hub<M> {
     pub gid: Gid,
-    shared: Mutex<Shared<M>>,
+    shared: Mutex<HubState<M>>,
     /// Wakes the task that makes the requests.
     pub work: Notify,
     progress: Notify,
@@ -91,7 +91,7 @@ pub(crate) struct Hub<M> {
 
 impl<M: Machine> Hub<M> {
     pub(crate) fn new(gid: Gid, machine: M, clock: Clock, started: Instant) -> Hub<M> {
-        let shared = Mutex::new(Shared { machine, readers: BTreeMap::new(), is_closed: false });
+        let shared = Mutex::new(HubState { machine, readers: BTreeMap::new(), is_closed: false });
         Hub {
             gid,
             shared,
@@ -108,10 +108,10 @@ impl<M: Machine> Hub<M> {
         self.clock.since(self.started)
     }
 
-    fn locked<T>(&self, work: impl FnOnce(&mut Shared<M>) -> T) -> T {
+    fn locked<T>(&self, work: impl FnOnce(&mut HubState<M>) -> T) -> T {
         let mut shared = lock(&self.shared);
         let result = work(&mut shared);
-        let Shared { machine, readers, .. } = &mut *shared;
+        let HubState { machine, readers, .. } = &mut *shared;
         let has_progress = machine.woken().contains(&0);
         let woken: Vec<Waker> = machine.woken().drain(..).filter_map(|id| readers.remove(&id)).collect();
         // a reader on another thread would otherwise find the lock taken

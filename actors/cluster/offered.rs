@@ -123,7 +123,7 @@ pub(crate) struct Method {
 }
 
 /// Performs a call of this form.
-pub(crate) type Perform<F> = Box<dyn Fn(Request, F, Place) -> Response<<F as Form>::Answer> + Send + Sync>;
+pub(crate) type Perform<F> = Box<dyn Fn(Request, F, MailboxSeat) -> Response<<F as Form>::Answer> + Send + Sync>;
 
 impl Invoke for Arc<Offered> {
     fn invoke(&self, request: Request) -> Response {
@@ -201,9 +201,9 @@ impl Offered {
     }
 
     /// Takes a place among the messages that the actor has yet to answer. Nobody abandons a one-way message.
-    fn enter(self: &Arc<Offered>, is_one_way: bool) -> Result<Place, CallError> {
+    fn enter(self: &Arc<Offered>, is_one_way: bool) -> Result<MailboxSeat, CallError> {
         let others = self.under_way.fetch_add(1, Ordering::Relaxed);
-        let place = Place { offered: self.clone(), was_sent: true };
+        let place = MailboxSeat { offered: self.clone(), was_sent: true };
         if self.abandoned.load(Ordering::Relaxed) >= MAX_ABANDONED && others > 0 && !is_one_way {
             place.refused();
             let message = format!("{} has left {MAX_ABANDONED} messages unanswered", self.name);
@@ -221,12 +221,12 @@ impl fmt::Debug for Offered {
 
 /// The place of a message among those that an actor has yet to answer. If it is dropped before the answer, the caller has given up,
 /// and the message may still take memory in the mailbox.
-pub(crate) struct Place {
+pub(crate) struct MailboxSeat {
     offered: Arc<Offered>,
     was_sent: bool,
 }
 
-impl Place {
+impl MailboxSeat {
     /// Gives the place back, because the actor has answered. It had then taken all earlier messages out of its mailbox.
     pub(crate) fn answered(mut self) {
         self.was_sent = false;
@@ -239,7 +239,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for MailboxSeat {
     fn drop(&mut self) {
         self.offered.under_way.fetch_sub(1, Ordering::Relaxed);
         if self.was_sent {

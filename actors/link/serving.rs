@@ -49,8 +49,8 @@ pub trait Host {
     fn perform(&mut self, parcel: Parcel) -> Response<Packed>;
 }
 
-type Answer = Result<Packed, CallError>;
-type Answering = LocalBoxFuture<'static, Answer>;
+type PackedReply = Result<Packed, CallError>;
+type Answering = LocalBoxFuture<'static, PackedReply>;
 
 /// The number of the latest link of each caller that has links to a node. Clones share the numbers.
 #[derive(Clone, Debug, Default)]
@@ -77,7 +77,7 @@ pub struct Serving {
     longest_deadline: Duration,
     /// The calls that were begun in the last turn. Most have their answers now, and need no place among the slow ones.
     fresh: Vec<(u32, Answering)>,
-    slow: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, Answer)>>>,
+    slow: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, PackedReply)>>>,
     handles: BTreeMap<u32, AbortHandle>,
     /// Whether the turn is over, so that the actors run before the link goes on.
     has_to_yield: bool,
@@ -262,7 +262,7 @@ impl Serving {
     }
 }
 
-fn answer_call(frames: &mut Frames, id: u32, answer: Answer) {
+fn answer_call(frames: &mut Frames, id: u32, answer: PackedReply) {
     if id != NOTICE {
         write_answer(frames, id, answer.map(Bytes::from));
     }

@@ -72,9 +72,9 @@ use crate::{
 /// total.gossip(Total).await?;
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
-pub struct GroupActor<M: RemoteMessage>(pub(super) Arc<Shared<M>>);
+pub struct GroupActor<M: RemoteMessage>(pub(super) Arc<ActorInGroup<M>>);
 
-pub(super) struct Shared<M: RemoteMessage> {
+pub(super) struct ActorInGroup<M: RemoteMessage> {
     pub(super) caller: Caller,
     gid: Result<Gid, CallError>,
     pub(super) name: Text,
@@ -103,7 +103,7 @@ impl<M: RemoteMessage> Clone for GroupActor<M> {
 
 impl<M: RemoteMessage> fmt::Debug for GroupActor<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Shared { gid, name, method, with, .. } = &*self.0;
+        let ActorInGroup { gid, name, method, with, .. } = &*self.0;
         f.debug_struct("GroupActor")
             .field("gid", gid)
             .field("name", name)
@@ -113,7 +113,7 @@ impl<M: RemoteMessage> fmt::Debug for GroupActor<M> {
     }
 }
 
-impl<M: RemoteMessage> Shared<M> {
+impl<M: RemoteMessage> ActorInGroup<M> {
     pub(super) fn gid(&self) -> Result<&Gid, CallError> {
         self.gid.as_ref().map_err(Clone::clone)
     }
@@ -165,10 +165,10 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     #[must_use]
     pub fn with(&self, name: impl Into<Text>, value: impl Into<Value>) -> GroupActor<M> {
-        let Shared { caller, gid, name: actor, method, with, .. } = &*self.0;
+        let ActorInGroup { caller, gid, name: actor, method, with, .. } = &*self.0;
         let mut with = with.clone();
         with.push((name.into(), value.into()));
-        GroupActor(Arc::new(Shared {
+        GroupActor(Arc::new(ActorInGroup {
             caller: caller.clone(),
             gid: gid.clone(),
             name: actor.clone(),
@@ -193,7 +193,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     #[must_use]
     pub fn on(&self, member: &NodeAddr) -> RemoteRecipient<M> {
-        let Shared { caller, gid, name, method, .. } = &*self.0;
+        let ActorInGroup { caller, gid, name, method, .. } = &*self.0;
         let known = caller.doors().facts.known();
         let service = match gid {
             Ok(gid) => OwnNames::new(&known, gid, name).on(&member.key()).clone(),
@@ -334,7 +334,7 @@ impl Group {
     /// # Ok(()) });
     /// ```
     pub fn actor<M: RemoteMessage>(&self, name: impl Into<Text>, method: impl Into<Text>) -> GroupActor<M> {
-        GroupActor(Arc::new(Shared {
+        GroupActor(Arc::new(ActorInGroup {
             caller: self.caller().clone(),
             gid: self.gid().cloned(),
             name: name.into(),

@@ -21,7 +21,7 @@ use super::{
     receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent},
 };
 use crate::{
-    cluster::offered::{Method, Perform, Place},
+    cluster::offered::{MailboxSeat, Method, Perform},
     handle::NodeHandle,
     outbound::choice::check_tags,
     request::{Request, Response, form::Form},
@@ -93,7 +93,7 @@ pub(super) type Function = Arc<dyn Fn(Incoming) -> ResponseFuture<Result<Value, 
 /// Creates a method that calls a function.
 pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>) -> Method {
     let function = function.clone();
-    let perform = Arc::new(move |Request { call, is_one_way, .. }: Request, place: Place| {
+    let perform = Arc::new(move |Request { call, is_one_way, .. }: Request, place: MailboxSeat| {
         // a function has no mailbox that abandoned messages could fill
         place.answered();
         let Some(doors) = node.upgrade() else { return Response::Now(Err(stopping(&call))) };
@@ -144,7 +144,7 @@ fn create<M: RemoteMessage>(service: &Text, method: &Text, address: LocalAddress
 }
 
 fn perform<M: RemoteMessage, F: Form>(address: Arc<LocalAddress<M>>, name: Name, node: Weak<Doors>) -> Perform<F> {
-    Box::new(move |request: Request, form: F, place: Place| {
+    Box::new(move |request: Request, form: F, place: MailboxSeat| {
         let Some(doors) = node.upgrade() else { return Response::Now(Err(stopping(&name))) };
         let message = match read::<M>(&doors, &name, &request, form) {
             Ok(message) => message,
@@ -175,7 +175,7 @@ fn read<M: DeserializeOwned>(
     message.map_err(|why| CallError::argument(&name.to_string(), 1, "message", why))
 }
 
-fn answer<M, F: Form>(sent: Sent<M>, name: Name, place: Place) -> Response<F::Answer>
+fn answer<M, F: Form>(sent: Sent<M>, name: Name, place: MailboxSeat) -> Response<F::Answer>
 where
     M: Message + Send + 'static,
     M::Result: Serialize + DeserializeOwned + Send,

@@ -31,10 +31,16 @@ use crate::{
     wiring::{caller::Caller, doors::Doors, outboxes::Outgoing},
 };
 
+/// A message in the form that its way needs.
+enum Addressed<M> {
+    /// Its actor is on this node.
+    Here(M),
+    Remote(Letter),
+}
+
 /// A message that needs room.
 struct Prepared<M> {
-    /// The message, as a letter if it leaves this node.
-    message: Result<M, Letter>,
+    message: Addressed<M>,
     context: CallContext,
     destination: Client,
     bytes: usize,
@@ -110,10 +116,20 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         match self.local(caller) {
             Some(local) if local.offered.is_withdrawn() => self.anew().prepare(message),
             // the message is not serialized, so what it points to is not counted
-            Some(_) => Ok(Prepared { message: Ok(message), context, destination, bytes: TASK_BYTES + size_of::<M>() }),
+            Some(_) => Ok(Prepared {
+                message: Addressed::Here(message),
+                context,
+                destination,
+                bytes: TASK_BYTES + size_of::<M>(),
+            }),
             None => {
                 let letter = Letter { method: to.method.clone(), message: to.pack(&message)? };
-                Ok(Prepared { bytes: letter.message.bytes().len(), message: Err(letter), context, destination })
+                Ok(Prepared {
+                    bytes: letter.message.bytes().len(),
+                    message: Addressed::Remote(letter),
+                    context,
+                    destination,
+                })
             }
         }
     }
@@ -127,18 +143,20 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
         let caller = self.caller()?;
         let (doors, local) = (caller.doors(), self.local(caller));
-        if prepared.message.is_ok() && local.is_some_and(|local| local.offered.is_withdrawn()) {
+        if matches!(prepared.message, Addressed::Here(_)) && local.is_some_and(|local| local.offered.is_withdrawn()) {
             return self.anew().accept(prepared, permit, waits);
         }
         let Prepared { message, context, .. } = prepared;
         match (message, local.map(|local| &*local.address)) {
-            (Err(letter), _) => {
+            (Addressed::Remote(letter), _) => {
                 let outgoing = Outgoing { letter, context, options: None, outcome: None, _permit: permit };
                 return post(doors, &self.to.target, (outgoing, waits));
             }
-            (Ok(_), None) => return Err(has_stopped(&self.to)),
-            (Ok(message), Some(LocalAddress::Plain(receiver))) => self.watch(doors, receiver.send(message), permit)?,
-            (Ok(message), Some(LocalAddress::Scoped(receiver, gid))) => {
+            (Addressed::Here(_), None) => return Err(has_stopped(&self.to)),
+            (Addressed::Here(message), Some(LocalAddress::Plain(receiver))) => {
+                self.watch(doors, receiver.send(message), permit)?
+            }
+            (Addressed::Here(message), Some(LocalAddress::Scoped(receiver, gid))) => {
                 let node = NodeHandle::new(doors.clone()).on_behalf_of(Origin::one_way(context, doors.clock));
                 self.watch(doors, receiver.send(Scoped { scope: Scope::new(node, gid.clone()), message }), permit)?;
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chinwag_protocol::{call::CallError, value::Text};
 
-use super::place::Place;
+use super::place::NameInGroup;
 use crate::{cluster::hub::Values, handle::Group};
 
 /// A counter of a group, on which all members converge. Returned by [`Group::counter`]. What a node has added stays when the node is gone.
@@ -20,12 +20,12 @@ use crate::{cluster::hub::Values, handle::Group};
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
 #[derive(Clone, Debug)]
-pub struct Counter(Arc<Place<Values>>);
+pub struct Counter(Arc<NameInGroup<Values>>);
 
 impl Group {
     /// A counter of the group, which begins at 0. Any text of up to 1 KiB is a name. See [`Counter`].
     pub fn counter(&self, name: impl Into<Text>) -> Counter {
-        Counter(Place::of_values(self, name.into()))
+        Counter(NameInGroup::of_values(self, name.into()))
     }
 }
 

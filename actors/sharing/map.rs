@@ -19,7 +19,7 @@ use chinwag_protocol::{
 use futures_util::Stream;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::place::{Place, catching_up, event};
+use super::place::{NameInGroup, catching_up, event};
 use crate::{cluster::hub::Values, handle::Group, outbound::hubs::values};
 
 /// How long `synced` waits for silent members.
@@ -43,7 +43,7 @@ const SYNCING: Duration = Duration::from_secs(2);
 /// assert!(flags.entries()?.is_empty());
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
-pub struct Map<K, V>(Arc<Place<Values>>, PhantomData<fn() -> (K, V)>);
+pub struct Map<K, V>(Arc<NameInGroup<Values>>, PhantomData<fn() -> (K, V)>);
 
 impl<K, V> Clone for Map<K, V> {
     fn clone(&self) -> Map<K, V> {
@@ -60,13 +60,13 @@ impl<K, V> fmt::Debug for Map<K, V> {
 impl Group {
     /// A map of the group. Any text of up to 1 KiB is a name, and a map needs no setup. See [`Map`].
     pub fn map<K, V>(&self, name: impl Into<Text>) -> Map<K, V> {
-        Map(Place::of_values(self, name.into()), PhantomData)
+        Map(NameInGroup::of_values(self, name.into()), PhantomData)
     }
 }
 
-impl Place<Values> {
-    pub(super) fn of_values(group: &Group, name: Text) -> Arc<Place<Values>> {
-        let place = Place::new(group, name, |doors, gid| values::hub(doors, gid, Saved::default()));
+impl NameInGroup<Values> {
+    pub(super) fn of_values(group: &Group, name: Text) -> Arc<NameInGroup<Values>> {
+        let place = NameInGroup::new(group, name, |doors, gid| values::hub(doors, gid, Saved::default()));
         place.hub().into_iter().for_each(|hub| hub.with(|values| values.is_used = true));
         place
     }
@@ -165,7 +165,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V>
     }
 
     async fn write(
-        place: Arc<Place<Values>>,
+        place: Arc<NameInGroup<Values>>,
         key: Result<Text, CallError>,
         value: Result<Option<Packed>, CallError>,
     ) -> Result<(), CallError> {

@@ -1,4 +1,4 @@
-//! [`Place`]: a topic, a map or a counter of a group, as every handle knows it.
+//! [`NameInGroup`]: a topic, a map or a counter of a group, as every handle knows it.
 
 use std::{fmt, sync::Arc};
 
@@ -20,7 +20,7 @@ use crate::{
     wiring::{caller::Caller, doors::Doors},
 };
 
-pub(super) struct Place<M> {
+pub(super) struct NameInGroup<M> {
     pub caller: Caller,
     pub name: Text,
     /// Whether writes wait until another member holds them.
@@ -29,26 +29,35 @@ pub(super) struct Place<M> {
     hub: Result<Arc<Hub<M>>, CallError>,
 }
 
-impl<M> fmt::Display for Place<M> {
+impl<M> fmt::Display for NameInGroup<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} in {}", self.name, self.hub.as_ref().map_or("no group", |hub| hub.gid.as_str()))
     }
 }
 
-impl<M> fmt::Debug for Place<M> {
+impl<M> fmt::Debug for NameInGroup<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-impl<M: Machine> Place<M> {
-    pub(super) fn new(group: &Group, name: Text, hub: impl FnOnce(&Arc<Doors>, &Gid) -> Arc<Hub<M>>) -> Arc<Place<M>> {
+impl<M: Machine> NameInGroup<M> {
+    pub(super) fn new(
+        group: &Group,
+        name: Text,
+        hub: impl FnOnce(&Arc<Doors>, &Gid) -> Arc<Hub<M>>,
+    ) -> Arc<NameInGroup<M>> {
         let caller = group.caller().clone();
-        Arc::new(Place { hub: group.gid().map(|gid| hub(caller.doors(), gid)), caller, name, is_replicated: false })
+        Arc::new(NameInGroup {
+            hub: group.gid().map(|gid| hub(caller.doors(), gid)),
+            caller,
+            name,
+            is_replicated: false,
+        })
     }
 
-    pub(super) fn replicated(&self) -> Arc<Place<M>> {
-        Arc::new(Place {
+    pub(super) fn replicated(&self) -> Arc<NameInGroup<M>> {
+        Arc::new(NameInGroup {
             caller: self.caller.clone(),
             name: self.name.clone(),
             is_replicated: true,
@@ -84,7 +93,7 @@ impl<M: Machine> Place<M> {
 /// A subscriber, a watcher or an entry of a topic. Dropping this removes it.
 #[derive(Debug)]
 pub(super) struct InTopic {
-    pub place: Arc<Place<Topics>>,
+    pub place: Arc<NameInGroup<Topics>>,
     pub id: u64,
 }
 

@@ -18,7 +18,7 @@ use chinwag_protocol::{
 use futures_util::Stream;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::place::{InTopic, Place, event};
+use super::place::{InTopic, NameInGroup, event};
 
 /// An entry of presence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub struct Present<S> {
 
 impl<S: DeserializeOwned> Present<S> {
     /// Reads an entry. One of another type is reported.
-    pub(super) fn read(place: &Place<Topics>, (node, number): EntryId, presence: Presence) -> Option<Present<S>> {
+    pub(super) fn read(place: &NameInGroup<Topics>, (node, number): EntryId, presence: Presence) -> Option<Present<S>> {
         let state = place.read(&presence.state).inspect_err(|why| place.report(why)).ok()?;
         Some(Present { key: presence.key.into(), state, node, number })
     }
@@ -63,7 +63,7 @@ pub struct Tracked {
 }
 
 impl Tracked {
-    pub(super) async fn new(place: Arc<Place<Topics>>, key: Text, state: Packed) -> Result<Tracked, CallError> {
+    pub(super) async fn new(place: Arc<NameInGroup<Topics>>, key: Text, state: Packed) -> Result<Tracked, CallError> {
         let (hub, presence) = (place.joined_hub().await?, Presence { key: key.clone(), state });
         let (id, version) = hub.with(|topics| topics.track(hub.now(), &place.name, None, presence))?;
         let tracked = Tracked { entry: InTopic { place: place.clone(), id }, key };
@@ -121,7 +121,7 @@ impl PresenceChange<Value> {
 pub struct PresenceChanges<S>(InTopic, PhantomData<fn() -> S>);
 
 impl<S: DeserializeOwned> PresenceChanges<S> {
-    pub(super) fn new(place: Arc<Place<Topics>>) -> PresenceChanges<S> {
+    pub(super) fn new(place: Arc<NameInGroup<Topics>>) -> PresenceChanges<S> {
         let id = place.hub().map(|hub| hub.with(|topics| topics.watch(hub.now(), &place.name)));
         place.hub().into_iter().for_each(|hub| hub.work.notify_one());
         PresenceChanges(InTopic { id: id.unwrap_or_default(), place }, PhantomData)

@@ -24,7 +24,7 @@ use futures_util::{
 };
 use serde::de::DeserializeOwned;
 
-use super::place::{InTopic, Place, event};
+use super::place::{InTopic, NameInGroup, event};
 
 /// How many messages an actor gets before the node waits for it. A guess: enough to make the wait cheap, and few enough that an actor on
 /// the node's thread does not block it for long.
@@ -76,7 +76,7 @@ pub struct Messages<M>(InTopic, PhantomData<fn() -> M>);
 
 impl<M: DeserializeOwned> Messages<M> {
     pub(super) async fn subscribe(
-        place: Arc<Place<Topics>>,
+        place: Arc<NameInGroup<Topics>>,
         (name, when_slow): Subscriber,
     ) -> Result<Messages<M>, CallError> {
         let hub = place.joined_hub().await?;

@@ -14,7 +14,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::task::coop::consume_budget;
 
 use super::{
-    place::{Place, catching_up},
+    place::{NameInGroup, catching_up},
     presence::{PresenceChanges, Present, Tracked},
     subscription::{Gap, Messages, Subscriber, Subscription},
 };
@@ -40,7 +40,7 @@ use crate::{handle::Group, outbound::hubs};
 /// assert!(room.present::<String>().is_empty());
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
-pub struct Topic<M>(Arc<Place<Topics>>, Subscriber, PhantomData<fn(M) -> M>);
+pub struct Topic<M>(Arc<NameInGroup<Topics>>, Subscriber, PhantomData<fn(M) -> M>);
 
 impl<M> Clone for Topic<M> {
     fn clone(&self) -> Topic<M> {
@@ -57,7 +57,11 @@ impl<M> fmt::Debug for Topic<M> {
 impl Group {
     /// A topic of the group. Any text of up to 1 KiB is a name, and a topic needs no setup. See [`Topic`].
     pub fn topic<M>(&self, name: impl Into<Text>) -> Topic<M> {
-        Topic(Place::new(self, name.into(), hubs::topics::hub), ("this program".into(), WhenSlow::Wait), PhantomData)
+        Topic(
+            NameInGroup::new(self, name.into(), hubs::topics::hub),
+            ("this program".into(), WhenSlow::Wait),
+            PhantomData,
+        )
     }
 }
 

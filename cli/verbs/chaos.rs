@@ -512,13 +512,13 @@ fn cut(node: &Participant) -> Value {
 }
 
 /// What a node has said of itself.
-struct Answer {
+struct Report {
     node: Participant,
     others: Vec<Member>,
 }
 
 /// Asks a node whether it takes part, and whom it knows.
-async fn participant(client: Client) -> Option<Answer> {
+async fn participant(client: Client) -> Option<Report> {
     let mut quick = client.of(client.node.clone());
     quick.timeout = quick.timeout.min(ASKING);
     let call = Call::new(Gid::local(), "chaos", "get", Vec::new());
@@ -531,7 +531,7 @@ async fn participant(client: Client) -> Option<Answer> {
     let cut = cut.filter_map(|cut| NodeAddr::from_value(cut).ok()).collect();
     let number = me.tags.get(NUMBER).and_then(Value::as_f64).map(|number| number as u64);
     let others = others.into_iter().filter(|member| member.status != "left").collect();
-    Some(Answer { node: Participant { sid: me.sid, number, client, cut }, others })
+    Some(Report { node: Participant { sid: me.sid, number, client, cut }, others })
 }
 
 #[cfg(test)]

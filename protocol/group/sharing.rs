@@ -34,10 +34,10 @@ const REMEMBERED: usize = 16;
 /// assert!(mine.len() == 2 && Arc::ptr_eq(&mine, &theirs));
 /// ```
 #[derive(Clone, Debug, Default)]
-pub struct Sharing(Rc<RefCell<Shared>>);
+pub struct Sharing(Rc<RefCell<RecentSets>>);
 
 #[derive(Debug, Default)]
-struct Shared {
+struct RecentSets {
     changes: VecDeque<Changed>,
     /// The set that was last read from a text.
     read: Option<(Text, Arc<Group>)>,

@@ -29,9 +29,9 @@ const STREAM_TICKS: u32 = 8;
 impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn tick(&mut self, turn: &mut Turn<'_, P, M>) {
         let members = turn.view.len();
-        let stretch = self.pace.stretch(members, &self.config);
-        let ticks = self.pace.ticks(members, &self.config).saturating_mul(stretch);
-        let interval = (self.tick_length() * ticks).max(self.pace.relief(micros(turn.now), members, &self.config));
+        let stretch = self.schedule.stretch(members, &self.config);
+        let ticks = self.schedule.ticks(members, &self.config).saturating_mul(stretch);
+        let interval = (self.tick_length() * ticks).max(self.schedule.relief(micros(turn.now), members, &self.config));
         let after = interval.mul_f64(turn.chance.random_range(0.9..1.1));
         self.set_tick(turn, after);
         self.expire(turn.now);
@@ -43,7 +43,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Stage::Outside => self.enter(turn, None),
             Stage::Entering(_) | Stage::Inside => {}
         }
-        let is_recent = micros(turn.now).saturating_sub(self.pace.compared) < micros(self.tick_length() * STREAM_TICKS);
+        let is_recent =
+            micros(turn.now).saturating_sub(self.schedule.compared) < micros(self.tick_length() * STREAM_TICKS);
         if stretch > 1 || !self.has_entered() || is_recent && (self.is_streaming(turn.now) || self.has_rounds()) {
             return;
         }
@@ -59,14 +60,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         // there is no peer to compare with
         if missed {
-            self.pace.quicken();
+            self.schedule.quicken();
         } else {
-            self.pace.same();
+            self.schedule.same();
         }
     }
 
     pub(super) fn compare_with(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
-        self.pace.compared = micros(turn.now);
+        self.schedule.compared = micros(turn.now);
         self.number += 1;
         self.comparison = self.number;
         let after = self.resume.as_deref().cloned();
@@ -75,7 +76,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Handles the statement of a peer that it holds something else.
     pub(super) fn differs(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
-        let since = micros(turn.now).saturating_sub(self.pace.compared);
+        let since = micros(turn.now).saturating_sub(self.schedule.compared);
         let usable = peer != self.me && !turn.view.is_reference(peer) && self.has_entered();
         if usable && since >= micros(self.tick_length()) {
             self.tick_within(turn, 0.9..1.0);
@@ -85,28 +86,28 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Notes that something is new, so that the node compares once per tick again.
     pub(super) fn wake(&mut self, turn: &mut Turn<'_, P, M>) {
-        self.pace.quicken();
+        self.schedule.quicken();
         // any time within a tick, because all nodes that receive the same rumor are woken at about the same time
         self.tick_within(turn, 0.0..1.0);
     }
 
     /// Notes that the group has had no rumor, so that there is nothing to compare.
     pub(super) fn rest(&mut self, turn: &mut Turn<'_, P, M>) {
-        self.pace.rest();
-        let longest = self.tick_length() * self.pace.ticks(turn.view.len(), &self.config);
+        self.schedule.rest();
+        let longest = self.tick_length() * self.schedule.ticks(turn.view.len(), &self.config);
         let after = longest.mul_f64(turn.chance.random_range(0.5..1.0));
         self.set_tick(turn, after);
     }
 
     pub(super) fn set_tick(&mut self, turn: &mut Turn<'_, P, M>, after: Duration) {
-        self.pace.set(micros(turn.now + after));
+        self.schedule.set(micros(turn.now + after));
         turn.out.push(Output::Timer { after, timer: Timer::Tick });
     }
 
     /// Makes the next comparison begin after a random part of a tick, unless it begins within a tick anyway.
     fn tick_within(&mut self, turn: &mut Turn<'_, P, M>, part: Range<f64>) {
         let (now, tick) = (micros(turn.now), self.tick_length());
-        if self.pace.is_late(now + micros(tick.mul_f64(1.1))) {
+        if self.schedule.is_late(now + micros(tick.mul_f64(1.1))) {
             let after = tick.mul_f64(turn.chance.random_range(part));
             self.set_tick(turn, after);
         }
@@ -126,9 +127,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             Answer::Same => {
                 self.resume = None;
-                self.pace.same();
+                self.schedule.same();
             }
-            _ => self.pace.failed(),
+            _ => self.schedule.failed(),
         }
     }
 
@@ -155,7 +156,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         // A calm rumor is worth one more comparison. One that this node lacks wakes it when it arrives, unless it is calm.
         if lacking.iter().any(|id| self.store.get(id).is_some_and(|held| !held.urgency.is_calm())) {
-            self.pace.quicken();
+            self.schedule.quicken();
         }
         for stretch in held {
             match stretch {

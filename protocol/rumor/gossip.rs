@@ -11,7 +11,7 @@ use super::{
     former::Former,
     message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency},
     micros,
-    pace::Pace,
+    schedule::ComparisonSchedule,
     seen::{Birth, Seen},
     stage::{Earlier, Entry, Stage},
     store::{Held, Source, Store},
@@ -51,7 +51,7 @@ pub struct Gossip<P, M> {
     pub(super) entry: Option<Box<Entry<P>>>,
     /// What the former process of this node has performed, until no peer can send any of it.
     pub(super) former: Option<Box<Former<P>>>,
-    pub(super) pace: Pace,
+    pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
     /// The millisecond in which this node has last passed on a rumor of another. It wraps around.
@@ -106,7 +106,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             stage: Stage::Outside,
             entry: Some(Box::new(Entry { came: 0, promised: Birth::MAX, earlier: None, belated: None })),
             former: None,
-            pace: Pace::default(),
+            schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
             last_relay: 0,
             unanswered: 0,
@@ -203,7 +203,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that a peer has stated that it holds the same as this node. While nothing is new, that counts as a
     /// comparison.
     pub fn same(&mut self) {
-        self.pace.stated();
+        self.schedule.stated();
     }
 
     /// Returns the machine, whose first rumor will have the number `sequence + 1`.
@@ -395,7 +395,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     self.failed(turn, token, sent);
                 } else if token.number == self.comparison {
                     self.comparison = 0;
-                    self.pace.failed();
+                    self.schedule.failed();
                 } else {
                     self.entry_answer(turn, token, None);
                 }

@@ -84,7 +84,7 @@ struct Container {
 }
 
 /// The place of a value: the index of its container and its place there. `None` for the value that was given.
-type Place = Option<(usize, Segment)>;
+type Slot = Option<(usize, Segment)>;
 
 impl<'js> Reader<'_, '_, 'js> {
     fn spend(&mut self, values: usize, bytes: usize) -> Result<()> {
@@ -102,7 +102,7 @@ impl<'js> Reader<'_, '_, 'js> {
     }
 
     /// Reads a value, which is in the container with this index, at this segment. The root is in none.
-    fn read(&mut self, value: &Js<'js>, at: Place) -> Result<Value> {
+    fn read(&mut self, value: &Js<'js>, at: Slot) -> Result<Value> {
         self.spend(1, 0)?;
         if value.is_undefined() {
             return Ok(Value::Undefined);
@@ -230,7 +230,7 @@ impl<'js> Reader<'_, '_, 'js> {
         Ok(Value::Object(read))
     }
 
-    fn error(&mut self, error: &JsObject<'js>, at: &Place) -> Result<Value> {
+    fn error(&mut self, error: &JsObject<'js>, at: &Slot) -> Result<Value> {
         let name = self.error_text(error, "name", "Error", at)?;
         let message = self.error_text(error, "message", "", at)?;
         // references in a cause start from the cause; the depth bounds a cause that contains its own error
@@ -245,7 +245,7 @@ impl<'js> Reader<'_, '_, 'js> {
     }
 
     /// Returns the name or the message of an error.
-    fn error_text(&mut self, error: &JsObject<'js>, key: &'static str, default: &str, at: &Place) -> Result<String> {
+    fn error_text(&mut self, error: &JsObject<'js>, key: &'static str, default: &str, at: &Slot) -> Result<String> {
         let path = format!("{}.{key}", self.path(at));
         let found = match properties::inherited(error, key)? {
             // a locked realm has its own values behind getters, which are no code of the caller
@@ -270,7 +270,7 @@ impl<'js> Reader<'_, '_, 'js> {
         }
     }
 
-    fn function(&mut self, value: &Js<'js>, at: &Place) -> Result<Value> {
+    fn function(&mut self, value: &Js<'js>, at: &Slot) -> Result<Value> {
         let source: Js = self.prelude.function("sourceOf")?.call((value.clone(),))?;
         let source = self.text(&source)?;
         match source.split_at_checked(1) {
@@ -301,7 +301,7 @@ impl<'js> Reader<'_, '_, 'js> {
     // ---- what cannot be sent ----
 
     /// Returns the path to a place, as JavaScript.
-    fn path(&self, at: &Place) -> String {
+    fn path(&self, at: &Slot) -> String {
         let mut path = self.base.clone();
         let Some((parent, last)) = at else { return path };
         for segment in path_to(&self.containers, *parent).iter().chain([last]) {
@@ -314,7 +314,7 @@ impl<'js> Reader<'_, '_, 'js> {
         path
     }
 
-    fn unsendable(&self, at: &Place, foreign: &Foreign) -> Error {
+    fn unsendable(&self, at: &Slot, foreign: &Foreign) -> Error {
         self.unsendable_at(&self.path(at), foreign)
     }
 
@@ -324,7 +324,7 @@ impl<'js> Reader<'_, '_, 'js> {
         Exception::throw_type(self.prelude.ctx(), &message)
     }
 
-    fn accessor(&self, at: &Place) -> Error {
+    fn accessor(&self, at: &Slot) -> Error {
         self.accessor_at(&self.path(at))
     }
 
@@ -357,7 +357,7 @@ impl<'js> Reader<'_, '_, 'js> {
 
     /// Makes a reference to a container that was read before. On the wire its path begins at the root, so that is what it
     /// costs, however close the container is.
-    fn refer(&mut self, target: usize, at: Place) -> Result<Value> {
+    fn refer(&mut self, target: usize, at: Slot) -> Result<Value> {
         self.spend(0, self.containers[target].path_bytes)?;
         let mut path = Vec::new();
         let (mut here, mut there) = (at.map_or(target, |(parent, _)| parent), target);

@@ -37,7 +37,7 @@ const VALUES: usize = 65_536;
 const TOTAL: u64 = 1 << 30;
 
 /// Where a value is.
-pub(super) struct Place {
+pub(super) struct Location {
     pub gid: String,
     pub key: String,
 }
@@ -72,7 +72,7 @@ impl Folder {
     }
 
     /// Returns the value at a place.
-    pub(super) fn get(&mut self, place: &Place) -> Result<Value, CallError> {
+    pub(super) fn get(&mut self, place: &Location) -> Result<Value, CallError> {
         if self.contents()?.size(place).is_none() {
             return Err(missing(place));
         }
@@ -92,7 +92,7 @@ impl Folder {
     }
 
     /// Puts a value at a place, instead of the one that is there.
-    pub(super) fn put(&mut self, place: &Place, value: &Value) -> Result<(), CallError> {
+    pub(super) fn put(&mut self, place: &Location, value: &Value) -> Result<(), CallError> {
         let rejected = |why: String| CallError::argument("store.put", 1, "value", why);
         let text = wire::encode_within(value, VALUE).map_err(|why| rejected(why.to_string()))?;
         let name = name(place);
@@ -117,7 +117,7 @@ impl Folder {
     }
 
     /// Adds a value, or each element of an array, to the list at a place. Returns the list.
-    pub(super) fn append(&mut self, place: &Place, value: Value) -> Result<Value, CallError> {
+    pub(super) fn append(&mut self, place: &Location, value: Value) -> Result<Value, CallError> {
         let mut list = match self.contents()?.size(place).map(|_| self.get(place)).transpose()? {
             None => Array::new(),
             Some(Value::Array(list)) => list,
@@ -140,7 +140,7 @@ impl Folder {
     }
 
     /// Removes the value at a place, and returns it.
-    pub(super) fn del(&mut self, place: &Place) -> Result<Value, CallError> {
+    pub(super) fn del(&mut self, place: &Location) -> Result<Value, CallError> {
         let value = self.get(place)?;
         let file = self.file(place);
         let removed = remove_file(&file);
@@ -151,7 +151,7 @@ impl Folder {
         removed.map(|()| value).map_err(|why| self.failed(&why))
     }
 
-    fn file(&self, place: &Place) -> PathBuf {
+    fn file(&self, place: &Location) -> PathBuf {
         self.path.join(Nid::of_json(&name(place)).to_string())
     }
 
@@ -190,18 +190,18 @@ impl Folder {
 }
 
 impl Contents {
-    fn size(&self, place: &Place) -> Option<u64> {
+    fn size(&self, place: &Location) -> Option<u64> {
         self.groups.get(&place.gid)?.get(&place.key).copied()
     }
 
-    fn set(&mut self, place: &Place, bytes: u64) {
+    fn set(&mut self, place: &Location, bytes: u64) {
         self.remove(place);
         self.groups.entry(place.gid.clone()).or_default().insert(place.key.clone(), bytes);
         self.values += 1;
         self.bytes += bytes;
     }
 
-    fn remove(&mut self, place: &Place) {
+    fn remove(&mut self, place: &Location) {
         let Some(keys) = self.groups.get_mut(&place.gid) else { return };
         if let Some(bytes) = keys.remove(&place.key) {
             self.values -= 1;
@@ -214,7 +214,7 @@ impl Contents {
 }
 
 /// Returns the first line of a file.
-fn name(Place { gid, key }: &Place) -> String {
+fn name(Location { gid, key }: &Location) -> String {
     serde_json::json!([gid, key]).to_string()
 }
 
@@ -229,12 +229,12 @@ fn read_name(file: &mut impl BufRead) -> io::Result<String> {
 }
 
 /// Returns the place that the first line of a file names.
-fn place(name: &str) -> Option<Place> {
+fn place(name: &str) -> Option<Location> {
     let (gid, key) = serde_json::from_str(name).ok()?;
-    Some(Place { gid, key })
+    Some(Location { gid, key })
 }
 
-fn missing(place: &Place) -> CallError {
+fn missing(place: &Location) -> CallError {
     CallError::new(
         ErrorKind::NotFound,
         format!("the store has no value with the key {:?} in group {}", place.key, place.gid),
@@ -245,8 +245,8 @@ fn missing(place: &Place) -> CallError {
 mod tests {
     use super::*;
 
-    fn at(gid: &str, key: &str) -> Place {
-        Place { gid: gid.to_owned(), key: key.to_owned() }
+    fn at(gid: &str, key: &str) -> Location {
+        Location { gid: gid.to_owned(), key: key.to_owned() }
     }
 
     #[test]

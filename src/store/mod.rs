@@ -32,11 +32,11 @@ use chinwag_protocol::{
 };
 use tokio::sync::{Mutex, watch};
 
-use self::folder::{Folder, Place};
+use self::folder::{Folder, Location};
 
 /// The state of the service. One operation after the other uses the folder, on a thread that may wait for the disk.
 #[derive(Clone)]
-struct Shared {
+struct StoreState {
     folder: Arc<Mutex<Folder>>,
     load: watch::Sender<Vec<(&'static str, Fill)>>,
 }
@@ -48,30 +48,30 @@ pub(crate) type StoreLoad = watch::Receiver<Vec<(&'static str, Fill)>>;
 pub(crate) fn service(path: &Path) -> (AnyService, StoreLoad) {
     let (load, reported) = watch::channel(Vec::new());
     let path: PathBuf = path.to_owned();
-    let open = move |scope: &chinwag_actors::service::Scope| -> Shared {
+    let open = move |scope: &chinwag_actors::service::Scope| -> StoreState {
         let folder = Folder::new(path.join(scope.node().nid().to_string()));
-        Shared { folder: Arc::new(Mutex::new(folder)), load: load.clone() }
+        StoreState { folder: Arc::new(Mutex::new(folder)), load: load.clone() }
     };
     let service = Service::new("store", open)
-        .async_method("put", |folder: &mut Shared, _, arguments: Vec<Value>| {
+        .async_method("put", |folder: &mut StoreState, _, arguments: Vec<Value>| {
             with(folder.clone(), arguments, 2, |folder, value, place| {
                 folder.put(&place.or_id(&value), &value)?;
                 Ok(value)
             })
         })
-        .async_method("append", |folder: &mut Shared, _, arguments: Vec<Value>| {
+        .async_method("append", |folder: &mut StoreState, _, arguments: Vec<Value>| {
             with(folder.clone(), arguments, 2, |folder, value, place| folder.append(&place.or_id(&value), value))
         })
-        .async_method("get", |folder: &mut Shared, _, arguments: Vec<Value>| {
+        .async_method("get", |folder: &mut StoreState, _, arguments: Vec<Value>| {
             with(folder.clone(), arguments, 1, |folder, _, place| match place.key {
-                Some(key) => folder.get(&Place { gid: place.gid, key }),
+                Some(key) => folder.get(&Location { gid: place.gid, key }),
                 None => folder.keys(&place.gid),
             })
         })
-        .async_method("del", |folder: &mut Shared, _, arguments: Vec<Value>| {
+        .async_method("del", |folder: &mut StoreState, _, arguments: Vec<Value>| {
             with(folder.clone(), arguments, 1, |folder, _, place| {
                 let unnamed = || CallError::argument("store.del", 1, "key", "expected a key");
-                folder.del(&Place { gid: place.gid, key: place.key.ok_or_else(unnamed)? })
+                folder.del(&Location { gid: place.gid, key: place.key.ok_or_else(unnamed)? })
             })
         });
     (service.into(), reported)
@@ -79,7 +79,7 @@ pub(crate) fn service(path: &Path) -> (AnyService, StoreLoad) {
 
 /// Uses the folder on another thread. `position` is that of the argument that names the place; a value may come before it.
 async fn with(
-    Shared { folder, load }: Shared,
+    StoreState { folder, load }: StoreState,
     arguments: Vec<Value>,
     position: usize,
     act: impl FnOnce(&mut Folder, Value, Named) -> Result<Value, CallError> + Send + 'static,
@@ -120,7 +120,7 @@ impl Named {
     }
 
     /// Returns the place. Its key is the identifier of the value, unless the caller named one.
-    fn or_id(self, value: &Value) -> Place {
-        Place { gid: self.gid, key: self.key.unwrap_or_else(|| identity::id(value)) }
+    fn or_id(self, value: &Value) -> Location {
+        Location { gid: self.gid, key: self.key.unwrap_or_else(|| identity::id(value)) }
     }
 }

@@ -52,7 +52,7 @@ struct Places {
 }
 
 /// A place, which is free again when it is dropped.
-struct Place<'a> {
+struct HandshakeSlot<'a> {
     places: &'a Places,
     number: u64,
     lost: oneshot::Receiver<()>,
@@ -63,7 +63,7 @@ impl Places {
         Places { most, next: Cell::default(), taken: RefCell::default() }
     }
 
-    fn take(&self) -> Place<'_> {
+    fn take(&self) -> HandshakeSlot<'_> {
         let (held, lost) = oneshot::channel();
         let number = self.next.replace(self.next.get() + 1);
         let mut taken = self.taken.borrow_mut();
@@ -71,11 +71,11 @@ impl Places {
         if taken.len() > self.most {
             taken.pop_first();
         }
-        Place { places: self, number, lost }
+        HandshakeSlot { places: self, number, lost }
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for HandshakeSlot<'_> {
     fn drop(&mut self) {
         self.places.taken.borrow_mut().remove(&self.number);
     }
@@ -172,7 +172,8 @@ mod tests {
     #[test]
     fn the_oldest_handshake_makes_room_for_the_next() {
         let places = Places::new(2);
-        let is_lost = |place: &mut Place<'_>| place.lost.try_recv() == Err(oneshot::error::TryRecvError::Closed);
+        let is_lost =
+            |place: &mut HandshakeSlot<'_>| place.lost.try_recv() == Err(oneshot::error::TryRecvError::Closed);
         let (mut first, mut second) = (places.take(), places.take());
         assert!(!is_lost(&mut first));
         let mut third = places.take();

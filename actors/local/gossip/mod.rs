@@ -4,7 +4,7 @@
 //! | method | answers | error |
 //! |---|---|---|
 //! | `recv({message, remote, mid, gid, …})` | the answer of the performed method | already received |
-//! | `progress` | used between chinwag nodes, see `pacing.rs` | |
+//! | `progress` | used between chinwag nodes, see `window.rs` | |
 //! | `offer`, `pull`, `compare`, `enter` | used between chinwag nodes, see [`peer`](chinwag_protocol::peer) | |
 //!
 //! ```text
@@ -46,13 +46,13 @@ mod leaving;
 mod options;
 mod ordering;
 mod outcomes;
-mod pacing;
 mod part;
 mod pending;
 mod performing;
 mod receiving;
 mod sending;
 mod state;
+mod window;
 mod writer;
 
 pub(crate) use self::actor::Gossip;

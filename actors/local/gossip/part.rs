@@ -20,7 +20,7 @@ use chinwag_protocol::{
 use futures_util::future::{join_all, select_all};
 use rand::RngExt as _;
 
-use super::{pacing::ask_for_progress, state::GossipState};
+use super::{state::GossipState, window::ask_for_progress};
 use crate::{
     dispatch::inbox::Inbox,
     lifecycle::{Part, Progress},

@@ -72,9 +72,9 @@ impl Future for PendingRequest {
 
 /// A broadcast of this node whose sender waits for replies.
 #[derive(Clone)]
-pub(super) struct PendingBroadcast(Rc<Shared>);
+pub(super) struct PendingBroadcast(Rc<BroadcastState>);
 
-struct Shared {
+struct BroadcastState {
     replies: Rc<RefCell<GroupReply>>,
     settle: Cell<Option<oneshot::Sender<()>>>,
     /// Whether the first peer that takes the rumor settles it.
@@ -93,7 +93,7 @@ impl PendingBroadcast {
     pub(super) fn new(needs_one: bool) -> (PendingBroadcast, BroadcastReplies) {
         let replies = Rc::new(RefCell::new(GroupReply::default()));
         let (settle, settled) = oneshot::channel();
-        let shared = Shared { replies: replies.clone(), settle: Cell::new(Some(settle)), needs_one };
+        let shared = BroadcastState { replies: replies.clone(), settle: Cell::new(Some(settle)), needs_one };
         (PendingBroadcast(Rc::new(shared)), BroadcastReplies { replies, settled })
     }
 
@@ -107,7 +107,7 @@ impl PendingBroadcast {
 
     /// The same broadcast under another rumor id. Replies to the former pushes still count, but only the new id settles it.
     pub(super) fn reissue(&self) -> PendingBroadcast {
-        let shared = Shared {
+        let shared = BroadcastState {
             replies: self.0.replies.clone(),
             settle: Cell::new(self.0.settle.take()),
             needs_one: self.0.needs_one,

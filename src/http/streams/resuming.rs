@@ -43,11 +43,11 @@ struct Subscription {
     connection: u64,
 }
 
-type Shared = Arc<Mutex<Subscription>>;
+type LockedSubscription = Arc<Mutex<Subscription>>;
 
 /// The subscriptions of the clients of a node, by their names.
 #[derive(Clone, Default)]
-pub(crate) struct Resumable(Arc<Mutex<BTreeMap<String, Shared>>>);
+pub(crate) struct Resumable(Arc<Mutex<BTreeMap<String, LockedSubscription>>>);
 
 impl std::fmt::Debug for Resumable {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -128,7 +128,7 @@ impl Resumable {
 pub(super) struct Following {
     all: Resumable,
     name: String,
-    shared: Shared,
+    shared: LockedSubscription,
     connection: u64,
     first: VecDeque<Bytes>,
 }

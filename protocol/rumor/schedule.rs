@@ -24,7 +24,7 @@ const LONGEST_STRETCH: u8 = 16;
 const RELIEF: u32 = 16;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pace {
+pub(super) struct ComparisonSchedule {
     /// The end of the present tick.
     due: Birth,
     /// The beginning of the last comparison.
@@ -37,13 +37,13 @@ pub(super) struct Pace {
     stretch: u8,
 }
 
-impl Default for Pace {
+impl Default for ComparisonSchedule {
     fn default() -> Self {
-        Pace { due: Birth::MIN, compared: Birth::MIN, quiet: 0, stated: 0, stretch: 1 }
+        ComparisonSchedule { due: Birth::MIN, compared: Birth::MIN, quiet: 0, stated: 0, stretch: 1 }
     }
 }
 
-impl Pace {
+impl ComparisonSchedule {
     /// Returns the number of ticks until the next comparison.
     pub(super) fn ticks(&self, members: usize, config: &GossipConfig) -> u32 {
         let doublings = u32::from(self.quiet / DOUBLE).min(u32::BITS - 1);
@@ -124,9 +124,9 @@ mod tests {
 
     #[test]
     fn a_late_timer_delays_the_next_comparison_up_to_the_interval_at_rest() {
-        let (mut pace, config) = (Pace::default(), GossipConfig::default());
-        pace.set(1_000_000);
-        let relief = [900, 1_000, 1_100, 60_000].map(|ms| pace.relief(1_000 * ms, 100, &config).as_millis());
+        let (mut schedule, config) = (ComparisonSchedule::default(), GossipConfig::default());
+        schedule.set(1_000_000);
+        let relief = [900, 1_000, 1_100, 60_000].map(|ms| schedule.relief(1_000 * ms, 100, &config).as_millis());
         assert_eq!(relief, [0, 0, 1_600, 3_200]);
     }
 }
