@@ -69,7 +69,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     pub(super) fn arm_retry(&mut self, now: Duration, peer: P) {
-        let at = now + self.config.probe_interval / 2 * (1 + self.health);
+        let at = now + self.config.probe_interval / 2 * (1 + self.probing.health);
         if let Some(suspicion) = self.suspicions.get_mut(&peer)
             && suspicion.retry_due.is_none()
         {

@@ -111,7 +111,7 @@ impl<P: PeerId> Swim<P> {
         let put = (self.asking.most as f64 / PUT_IN_A_PERIOD).powi(2).min(LONGEST_PUT);
         let steps = libm::log2(1.0 + rank as f64) / 2.0;
         // Only a node that asks in its turn probes a member of which nobody has had news.
-        let asked = self.asking.first_probed.filter(|_| !self.is_introduced);
+        let asked = self.asking.first_probed.filter(|_| !self.introducing.is_introduced);
         let since =
             self.asking.quiet_since.max(asked.map_or(Duration::ZERO, |at| at + self.config.probe_interval * ASKED));
         Some(since + self.config.probe_interval.mul_f64(SOON + put) + self.step().mul_f64(steps))
@@ -193,7 +193,7 @@ impl<P: PeerId> Swim<P> {
     pub(super) fn ask_answered(&mut self, now: Duration, flight: &Flight<P>) {
         self.asking.budget.1 = self.asking.budget.1.saturating_sub(1);
         self.hold_newcomer(now, flight.peer, self.me);
-        if flight.asked && flight.health == self.health {
+        if flight.asked && flight.health == self.probing.health {
             // The machine is busy, and the next peers get more time.
             self.worsen(1);
         }

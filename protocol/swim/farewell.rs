@@ -40,7 +40,7 @@ impl<P: PeerId> Swim<P> {
         if !is_news || !can_answer(member.status()) {
             return false;
         }
-        let farewell = self.farewells.entry(update.peer).or_insert(update);
+        let farewell = self.leaving.farewells.entry(update.peer).or_insert(update);
         *farewell = update.max(*farewell);
         self.check_farewells(now);
         true
@@ -48,10 +48,10 @@ impl<P: PeerId> Swim<P> {
 
     /// Asks members whose farewells are in doubt, or believes the farewells if enough others have just been confirmed.
     pub(super) fn check_farewells(&mut self, now: Duration) {
-        let mut farewells = std::mem::take(&mut self.farewells);
+        let mut farewells = std::mem::take(&mut self.leaving.farewells);
         farewells.retain(|peer, _| self.status(peer).is_some_and(can_answer));
-        self.farewells = farewells;
-        let doubted: Vec<P> = self.farewells.keys().copied().collect();
+        self.leaving.farewells = farewells;
+        let doubted: Vec<P> = self.leaving.farewells.keys().copied().collect();
         let is_burst = self.confirmed_farewells(now) >= SAMPLE;
         for peer in doubted {
             if is_burst {
@@ -64,8 +64,8 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns how many members in a row have confirmed their farewells, the last of them within a period.
     fn confirmed_farewells(&self, now: Duration) -> usize {
-        let (count, last) = self.confirmed;
-        if now < last + self.config.probe_interval * (1 + self.health) { count } else { 0 }
+        let (count, last) = self.leaving.confirmed;
+        if now < last + self.config.probe_interval * (1 + self.probing.health) { count } else { 0 }
     }
 
     /// Accepts the farewell of a peer that has confirmed it or cannot be reached. Returns whether others have reported one.
@@ -79,12 +79,12 @@ impl<P: PeerId> Swim<P> {
 
     /// Notes that a reported farewell was true.
     pub(super) fn count_confirmation(&mut self, now: Duration) {
-        self.confirmed = (self.confirmed_farewells(now) + 1, now);
+        self.leaving.confirmed = (self.confirmed_farewells(now) + 1, now);
         self.check_farewells(now);
     }
 
     fn accept_farewell(&mut self, now: Duration, peer: &P) -> bool {
-        let Some(update) = self.farewells.remove(peer) else {
+        let Some(update) = self.leaving.farewells.remove(peer) else {
             return false;
         };
         // An operator put the peer here, and no member has heard from it, so nobody can have heard its farewell.
@@ -96,12 +96,12 @@ impl<P: PeerId> Swim<P> {
     /// Handles the answer of a member whose farewell others report. If they reported it after the member was `asked`, or one
     /// of a later incarnation, it may have left since, and is asked again.
     pub(super) fn deny_farewell(&mut self, now: Duration, peer: &P, asked: Option<Incarnation>) {
-        let Some(farewell) = self.farewells.get(peer) else {
+        let Some(farewell) = self.leaving.farewells.get(peer) else {
             return;
         };
         if asked.is_some_and(|asked| farewell.incarnation <= asked) {
-            self.farewells.remove(peer);
-            self.confirmed.0 = 0;
+            self.leaving.farewells.remove(peer);
+            self.leaving.confirmed.0 = 0;
         }
         self.check_farewells(now);
     }

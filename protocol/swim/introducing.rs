@@ -29,12 +29,12 @@ const NEWCOMERS_PER_BUSY_PERIOD: usize = 16;
 impl<P: PeerId> Swim<P> {
     /// Returns whether this node waits for news of peers that an operator put, or is about to spread news of newcomers.
     pub fn is_forming(&self) -> bool {
-        self.asking.waiting > 0 || !self.newcomers.is_empty()
+        self.asking.waiting > 0 || !self.introducing.newcomers.is_empty()
     }
 
     /// Returns whether the members have had news that this node is alive.
     pub fn is_introduced(&self) -> bool {
-        self.is_introduced
+        self.introducing.is_introduced
     }
 
     /// Returns the time within which the members usually hear of a newcomer.
@@ -54,14 +54,14 @@ impl<P: PeerId> Swim<P> {
     /// Returns whether this node is new in a group that forms. It neither probes nor compares then: the news that it waits for
     /// has all that it could find, and a machine that runs all these nodes has enough to do.
     pub(super) fn awaits_introduction(&self) -> bool {
-        (self.asking.waiting > 0 || self.early_periods > 0) && !self.is_introduced
+        (self.asking.waiting > 0 || self.introducing.early_periods > 0) && !self.introducing.is_introduced
     }
 
     /// Notes news of another node. If it reaches a node that knows nobody and joins nobody, such as one that was spawned, the news of
     /// that node itself is probably under way.
     pub(super) fn note_early_news(&mut self) {
-        if self.members.is_empty() && self.seed.is_none() {
-            self.early_periods = LONGEST_HOLD as u32;
+        if self.members.is_empty() && self.comparing.seed.is_none() {
+            self.introducing.early_periods = LONGEST_HOLD as u32;
         }
     }
 
@@ -69,14 +69,14 @@ impl<P: PeerId> Swim<P> {
     /// false suspicion would cost all of them two more rumors. This node therefore gives silent peers more time for a while.
     pub(super) fn note_arrival(&mut self) {
         if !self.longest_hold().is_zero() && self.known.is_multiple_of(NEWCOMERS_PER_BUSY_PERIOD) {
-            self.busy_periods = (self.busy_periods + 1).min(2 * LONGEST_HOLD as u32);
+            self.introducing.busy_periods = (self.introducing.busy_periods + 1).min(2 * LONGEST_HOLD as u32);
         }
     }
 
     /// Returns whether this node knows members of which it tells the others later. It states no view then: a member that compared
     /// with it would take the newcomers for another cluster, and spread them.
     pub(super) fn holds_newcomers(&self) -> bool {
-        !self.newcomers.is_empty() && !self.longest_hold().is_zero()
+        !self.introducing.newcomers.is_empty() && !self.longest_hold().is_zero()
     }
 
     /// Returns the longest time for which newcomers are held while further ones come. A small cluster holds none.
@@ -87,16 +87,17 @@ impl<P: PeerId> Swim<P> {
 
     /// Notes a newcomer of which this node has to tell the others, and the source of that news.
     pub(super) fn hold_newcomer(&mut self, now: Duration, peer: P, by: P) {
-        self.newcomers_came = (if self.newcomers.is_empty() { now } else { self.newcomers_came.0 }, now);
-        self.newcomers.insert(peer, by);
+        self.introducing.newcomers_came =
+            (if self.introducing.newcomers.is_empty() { now } else { self.introducing.newcomers_came.0 }, now);
+        self.introducing.newcomers.insert(peer, by);
     }
 
     /// Introduces the newcomers if it is time. Otherwise returns the time until which they are held at most.
     pub(super) fn introduce_due(&mut self, now: Duration) -> Option<Duration> {
-        if self.newcomers.is_empty() {
+        if self.introducing.newcomers.is_empty() {
             return None;
         }
-        let (first, last) = self.newcomers_came;
+        let (first, last) = self.introducing.newcomers_came;
         // A peer that is late holds up the news of the others no longer than it takes to ask relays.
         let is_asking = self.flights.values().any(|flight| flight.introduces && !flight.asked)
             || self.asking.due.first().is_some_and(|(at, _)| *at <= now);
@@ -118,7 +119,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Tells all members of the newcomers, except those of which they have heard meanwhile.
     pub(super) fn introduce(&mut self) {
-        for (peer, by) in std::mem::take(&mut self.newcomers) {
+        for (peer, by) in std::mem::take(&mut self.introducing.newcomers) {
             if let Ok(at) = self.position(&peer)
                 && self.members[at].status() == Status::Alive
                 && std::mem::take(&mut self.members[at].unannounced)

@@ -19,7 +19,7 @@ impl<P: PeerId> Swim<P> {
     /// Merges a piece of news into the view. Returns whether it was new.
     pub(super) fn learn(&mut self, now: Duration, update: Update<P>, chance: &mut Chance) -> bool {
         if update.peer == self.me {
-            self.is_introduced = true;
+            self.introducing.is_introduced = true;
             return self.learn_of_self(now, update);
         }
         self.note_early_news();
@@ -148,7 +148,7 @@ impl<P: PeerId> Swim<P> {
                 return false;
             }
             Err(at) => {
-                self.vouched += usize::from(self.takes_over);
+                self.vouching.vouched += usize::from(self.comparing.takes_over);
                 let merge = self.may_draw_another_id(incarnation);
                 self.members.insert(at, Member { merge, ..Member::reported(peer, incarnation, claim) });
                 (None, None, incarnation.life, at)
@@ -190,7 +190,7 @@ impl<P: PeerId> Swim<P> {
     fn has_room_for(&self, claim: Claim) -> bool {
         let (reported, most) = self.reported();
         let is_gone = matches!(claim, Claim::Dead | Claim::Left);
-        self.members.len() < self.config.members as usize && (is_gone || self.takes_over || reported < most)
+        self.members.len() < self.config.members as usize && (is_gone || self.comparing.takes_over || reported < most)
     }
 
     /// Takes in a peer that joins through this node, and tells the others.
@@ -398,7 +398,7 @@ impl<P: PeerId> Swim<P> {
         let member = &mut self.members[at];
         member.indirect = false;
         if member.status().is_known() && !std::mem::replace(&mut member.answered, true) {
-            self.reported -= 1;
+            self.vouching.reported -= 1;
             self.note_verified(&peer);
             self.admit_votes(now, peer);
         }

@@ -1,6 +1,6 @@
 //! [`Swim`]: the machine, and what each input does.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -8,10 +8,11 @@ use rand::RngExt;
 use super::config::{SwimConfig, SwimConfigError};
 use super::flight::Flight;
 use super::interface::{Input, Output, Timer};
+use super::parts::{Asking, Comparing, Introducing, Leaving, Probing, Vouching};
 use super::standing::{Claim, Incarnation, Member, Status, Update, supersedes};
 use super::statement::{Cluster, Statement};
 use super::suspicion::Suspicion;
-use super::sync::{Comparison, entry_hash};
+use super::sync::entry_hash;
 use crate::Chance;
 use crate::life::{LifeLimits, Lives};
 use crate::peer_id::PeerId;
@@ -34,8 +35,7 @@ pub struct Swim<P> {
     pub(super) members: Vec<Member<P>>,
     /// The number of them that are alive or suspected.
     pub(super) known: usize,
-    /// The number of these that this node knows from others alone.
-    pub(super) reported: usize,
+    pub(super) vouching: Vouching<P>,
     /// The number of them that an operator put here and that no member has heard from.
     pub(super) unheard: usize,
     /// The hash of the view without this node itself.
@@ -44,68 +44,17 @@ pub struct Swim<P> {
     pub(super) changed: Duration,
     /// The time since which the views of peers that answer differ from this node's.
     pub(super) differs_since: Option<Duration>,
-    pub(super) comparison: Option<Comparison<P>>,
-    /// Whether this node knew members besides the peer when the comparison began, which may lack what it learns.
-    pub(super) company: bool,
-    /// The seed whose view this node takes over, because it joins through it.
-    pub(super) seed: Option<P>,
-    /// Whether the page of a view that is being taken in comes from that seed.
-    pub(super) takes_over: bool,
-    /// How many members this node accepts from others because of a seed, an operator or a sample.
-    pub(super) vouched: usize,
-    /// The members of the last sample that have not answered, and the number from which it was drawn.
-    pub(super) sample: (Vec<P>, usize),
+    pub(super) comparing: Comparing<P>,
     pub(super) suspicions: BTreeMap<P, Suspicion<P>>,
     pub(super) flights: BTreeMap<u64, Flight<P>>,
-    /// The farewells that others report, until their members have been asked.
-    pub(super) farewells: BTreeMap<P, Update<P>>,
-    /// How many members in a row have confirmed their farewells, and when the last one did.
-    pub(super) confirmed: (usize, Duration),
+    pub(super) leaving: Leaving<P>,
     pub(super) asking: Asking<P>,
-    /// Whether the members have had news that this node is alive.
-    pub(super) is_introduced: bool,
-    /// The newcomers of which this node has yet to tell the others, each with the source of that news.
-    pub(super) newcomers: BTreeMap<P, P>,
-    /// When the first and the last of them came.
-    pub(super) newcomers_came: (Duration, Duration),
-    pub(super) probes: u64,
-    /// The number of neighbours that refused connections in the present period.
-    pub(super) walked: u32,
-    /// Lifeguard's local health counter. 0 is healthy.
-    pub(super) health: u32,
-    /// For how many more periods the members are probably busy with news of newcomers.
-    pub(super) busy_periods: u32,
-    /// For how many more periods this node waits for its introduction, after news of others has come first.
-    pub(super) early_periods: u32,
-    /// The time at which the last late timer was due.
-    pub(super) late_timer: Duration,
-    period: u64,
-    pub(super) period_due: Duration,
+    pub(super) introducing: Introducing<P>,
+    pub(super) probing: Probing,
     pub(super) reconnecting: bool,
     /// The number of peers that were rejected because the view is full.
     pub(super) turned_away: u64,
     pub(super) outbox: Vec<Output<P>>,
-}
-
-/// The work on peers that an operator put. See `asking.rs`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Asking<P> {
-    /// The number of members that wait for this node's turn.
-    pub(super) waiting: usize,
-    /// The most members that have waited at once since none did.
-    pub(super) most: usize,
-    /// The time from which the wait for the turn counts: the put, or the last news of one of these members.
-    pub(super) quiet_since: Duration,
-    /// When a member first probed this node.
-    pub(super) first_probed: Option<Duration>,
-    /// The time at which peers are asked that have answered a call.
-    pub(super) soon: Duration,
-    /// The peers to ask, with the times at which to ask them.
-    pub(super) due: BTreeSet<(Duration, P)>,
-    /// The time for which the timer is set.
-    pub(super) timer: Option<Duration>,
-    /// The beginning of the present budget of asks, and the number that have had no answer.
-    pub(super) budget: (Duration, u32),
 }
 
 impl<P: PeerId> Swim<P> {
@@ -126,42 +75,18 @@ impl<P: PeerId> Swim<P> {
             cluster: Cluster::default(),
             members: Vec::new(),
             known: 0,
-            reported: 0,
+            vouching: Vouching::new(),
             unheard: 0,
             others_hash: 0,
             changed: Duration::ZERO,
             differs_since: None,
-            comparison: None,
-            company: false,
-            seed: None,
-            takes_over: false,
-            vouched: 0,
-            sample: (Vec::new(), 0),
+            comparing: Comparing::new(),
             suspicions: BTreeMap::new(),
             flights: BTreeMap::new(),
-            farewells: BTreeMap::new(),
-            confirmed: (0, Duration::ZERO),
-            asking: Asking {
-                waiting: 0,
-                most: 0,
-                quiet_since: Duration::ZERO,
-                first_probed: None,
-                soon: Duration::ZERO,
-                due: BTreeSet::new(),
-                timer: None,
-                budget: (Duration::ZERO, 0),
-            },
-            is_introduced: false,
-            newcomers: BTreeMap::new(),
-            newcomers_came: (Duration::ZERO, Duration::ZERO),
-            probes: 0,
-            walked: 0,
-            health: 0,
-            busy_periods: 0,
-            early_periods: 0,
-            late_timer: Duration::ZERO,
-            period: 0,
-            period_due: Duration::ZERO,
+            leaving: Leaving::new(),
+            asking: Asking::new(),
+            introducing: Introducing::new(),
+            probing: Probing::new(),
             reconnecting: false,
             turned_away: 0,
             outbox: Vec::new(),
@@ -324,7 +249,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns Lifeguard's local health counter. 0 is healthy; this node slows down by a factor of one more.
     pub fn health(&self) -> u32 {
-        self.health
+        self.probing.health
     }
 
     /// Returns which lives this node accepts at `now`.
@@ -429,8 +354,8 @@ impl<P: PeerId> Swim<P> {
         self.reconnecting = false;
         self.suspicions.clear();
         self.flights.clear();
-        self.farewells.clear();
-        self.comparison = None;
+        self.leaving.farewells.clear();
+        self.comparing.comparison = None;
         self.asking.timer = None;
         let (peer, incarnation) = (self.me, self.incarnation);
         self.outbox.push(Output::Broadcast(Update { peer, incarnation, claim: Claim::Left, by: peer }));
@@ -452,7 +377,7 @@ impl<P: PeerId> Swim<P> {
         if peer == self.me {
             return;
         }
-        self.is_introduced = true;
+        self.introducing.is_introduced = true;
         let last = self.members.last().is_none_or(|last| last.peer < peer);
         let place = if last { Err(self.members.len()) } else { self.position(&peer) };
         if let Err(at) = place
@@ -547,7 +472,7 @@ impl<P: PeerId> Swim<P> {
         if let Some((status, incarnation, answered)) = before {
             if status.is_known() {
                 self.known -= 1;
-                self.reported -= usize::from(!answered);
+                self.vouching.reported -= usize::from(!answered);
                 self.others_hash ^= entry_hash(&peer, incarnation);
             }
             self.unheard -= usize::from(unheard(status));
@@ -555,7 +480,7 @@ impl<P: PeerId> Swim<P> {
         let (status, incarnation) = (self.members[at].status(), self.members[at].incarnation);
         if status.is_known() {
             self.known += 1;
-            self.reported += usize::from(!self.members[at].answered);
+            self.vouching.reported += usize::from(!self.members[at].answered);
             self.others_hash ^= entry_hash(&peer, incarnation);
         }
         self.unheard += usize::from(unheard(status));
@@ -570,18 +495,18 @@ impl<P: PeerId> Swim<P> {
 
     /// Sets the beginning of the next period. An earlier timer for it becomes stale.
     pub(super) fn set_period(&mut self, at: Duration) {
-        self.period += 1;
-        self.period_due = at;
-        self.set_timer(at, Timer::Period { number: self.period });
+        self.probing.period += 1;
+        self.probing.period_due = at;
+        self.set_timer(at, Timer::Period { number: self.probing.period });
     }
 
     pub(super) fn is_current(&self, period: u64) -> bool {
-        self.period == period
+        self.probing.period == period
     }
 
     /// Returns the number of the present period.
     pub(super) fn period(&self) -> u64 {
-        self.period
+        self.probing.period
     }
 
     pub(super) fn broadcast(&mut self, update: Update<P>) {

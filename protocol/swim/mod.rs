@@ -124,6 +124,7 @@ mod interface;
 mod introducing;
 mod learning;
 mod machine;
+mod parts;
 mod probe;
 mod rejoin;
 mod seeds;

@@ -118,7 +118,7 @@ fn normal(mut node: Swim<u32>) -> Swim<u32> {
     for member in &mut node.members {
         member.second = 0;
     }
-    (node.changed, node.differs_since, node.comparison, node.company) = (START, None, None, false);
+    (node.changed, node.differs_since, node.comparing.comparison, node.comparing.company) = (START, None, None, false);
     node
 }
 

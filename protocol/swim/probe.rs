@@ -37,7 +37,7 @@ const ROUND: u64 = 8;
 impl<P: PeerId> Swim<P> {
     /// Returns the factor by which a peer has more time to answer, because this node or the cluster is busy.
     pub(super) fn patience(&self) -> u32 {
-        1 + self.health.max(self.busy_periods.min(self.config.health_max))
+        1 + self.probing.health.max(self.introducing.busy_periods.min(self.config.health_max))
     }
 
     /// Returns the time that a scheduled probe may take at present.
@@ -47,17 +47,17 @@ impl<P: PeerId> Swim<P> {
 
     /// Lifeguard, IV-A: slower when there is reason to think that the fault is here.
     pub(super) fn worsen(&mut self, by: u32) {
-        self.health = self.health.saturating_add(by).min(self.config.health_max);
+        self.probing.health = self.probing.health.saturating_add(by).min(self.config.health_max);
     }
 
     pub(super) fn begin_period(&mut self, now: Duration, number: u64, chance: &mut Chance) {
         if !self.is_current(number) {
             return;
         }
-        self.set_period(now + self.config.probe_interval * (1 + self.health));
-        self.walked = 0;
-        self.busy_periods = self.busy_periods.saturating_sub(1);
-        self.early_periods = self.early_periods.saturating_sub(1);
+        self.set_period(now + self.config.probe_interval * (1 + self.probing.health));
+        self.probing.walked = 0;
+        self.introducing.busy_periods = self.introducing.busy_periods.saturating_sub(1);
+        self.introducing.early_periods = self.introducing.early_periods.saturating_sub(1);
         // The transport reports on every request. A missing report has no effect.
         let tolerance = self.config.stall_tolerance;
         self.flights.retain(|_, flight| now <= flight.due + tolerance);
@@ -87,10 +87,10 @@ impl<P: PeerId> Swim<P> {
     /// fictitious members would take up all probes for minutes, and so would the dead members of a cluster that hardly anybody
     /// has survived.
     fn walk_on(&mut self, now: Duration) {
-        if self.walked >= self.config.asks {
+        if self.probing.walked >= self.config.asks {
             return;
         }
-        self.walked += 1;
+        self.probing.walked += 1;
         let probed = |peer: &P| self.flights.values().any(|flight| flight.peer == *peer);
         let next = self.round().find(|member| !self.accuses(member) && !probed(&member.peer)).map(|member| member.peer);
         if let Some(next) = next {
@@ -158,8 +158,8 @@ impl<P: PeerId> Swim<P> {
         if !self.running || self.flights.values().any(|flight| flight.peer == peer) {
             return;
         }
-        self.probes += 1;
-        let probe = self.probes;
+        self.probing.probes += 1;
+        let probe = self.probing.probes;
         let timeout = self.whole_timeout();
         let second_stage = now + self.config.probe_timeout * self.patience();
         self.flights.insert(
@@ -177,9 +177,9 @@ impl<P: PeerId> Swim<P> {
                 refused: false,
                 welcome,
                 inquire,
-                farewell: self.farewells.get(&peer).map(|farewell| farewell.incarnation),
+                farewell: self.leaving.farewells.get(&peer).map(|farewell| farewell.incarnation),
                 introduces: false,
-                health: self.health,
+                health: self.probing.health,
                 hasty: false,
                 void: false,
             },
@@ -193,7 +193,7 @@ impl<P: PeerId> Swim<P> {
         let (welcome, inquire) = self.find(&peer).map_or((false, false), |member| (member.welcome, member.inquire));
         let merge = self.asks_to_merge(&peer);
         let kept = self.neighbours().contains(&peer);
-        let about = self.farewells.get(&peer).copied().or_else(|| self.held_against(&peer));
+        let about = self.leaving.farewells.get(&peer).copied().or_else(|| self.held_against(&peer));
         self.outbox.push(Output::Probe { token, peer, timeout, kept, merge, welcome, inquire, about });
     }
 
@@ -284,7 +284,7 @@ impl<P: PeerId> Swim<P> {
         match (outcome, via) {
             (Outcome::Left(stated), _) => {
                 self.succeed(now, probe, number == 0);
-                let is_reported = self.farewells.remove(&peer).is_some();
+                let is_reported = self.leaving.farewells.remove(&peer).is_some();
                 let (incarnation, claim) = (stated.incarnation, Claim::Left);
                 self.merge(now, Update { peer, incarnation, claim, by: peer });
                 if is_reported {
@@ -320,7 +320,7 @@ impl<P: PeerId> Swim<P> {
             (Outcome::Unreachable(stated), Some(via)) => self.heard(now, via, &stated, true),
             (Outcome::Unreachable(_), None) | (Outcome::Lost | Outcome::Refused, _) => {}
         }
-        if refused && self.farewells.contains_key(&peer) {
+        if refused && self.leaving.farewells.contains_key(&peer) {
             // Nobody listens at the address, as is to be expected after a farewell.
             self.flights.remove(&probe);
             self.confirm_farewell(now, &peer);
@@ -346,7 +346,7 @@ impl<P: PeerId> Swim<P> {
             self.ask_answered(now, &flight);
         }
         match (flight.scheduled, flight.asked) {
-            (true, false) => self.health = self.health.saturating_sub(1),
+            (true, false) => self.probing.health = self.probing.health.saturating_sub(1),
             // The first request was not lost, so this node or the network is slower than this node assumes, and the
             // relays were asked in vain.
             (true, true) if first => self.worsen(LATE),
@@ -400,7 +400,9 @@ impl<P: PeerId> Swim<P> {
         let current = member.incarnation == flight.incarnation;
         // A failure that is reported late means that this node, or its network, stood still meanwhile.
         let late = now > flight.due + self.config.stall_tolerance;
-        if flight.introduces && !flight.refused && (flight.void || flight.hasty || late || flight.health < self.health)
+        if flight.introduces
+            && !flight.refused
+            && (flight.void || flight.hasty || late || flight.health < self.probing.health)
         {
             // The peer had too little time.
             self.asking.due.insert((now, flight.peer));
@@ -438,7 +440,7 @@ impl<P: PeerId> Swim<P> {
     /// sign that a peer failed.
     fn notice_delay(&mut self, due: Duration, late: Duration) {
         let unit = self.config.stall_tolerance / SLOW;
-        if late <= unit || std::mem::replace(&mut self.late_timer, due) == due {
+        if late <= unit || std::mem::replace(&mut self.probing.late_timer, due) == due {
             return;
         }
         let units = u32::try_from(late.as_nanos() / unit.as_nanos().max(1)).unwrap_or(u32::MAX);
@@ -452,7 +454,7 @@ impl<P: PeerId> Swim<P> {
         let relays = self.flights.values().filter(|flight| !flight.asked);
         let relays = relays.map(|flight| flight.second_stage);
         let retries = self.suspicions.values().filter_map(|suspicion| suspicion.retry_due);
-        let earliest = relays.chain(retries).fold(self.period_due, Duration::min);
+        let earliest = relays.chain(retries).fold(self.probing.period_due, Duration::min);
         let late = now.saturating_sub(earliest);
         if late <= self.config.stall_tolerance {
             self.notice_delay(earliest, late);

@@ -63,8 +63,8 @@ impl<P: PeerId> Swim<P> {
     /// Begins a comparison with a seed, for a node that joins. Returns the first request.
     pub fn begin_joining(&mut self, seed: &P) -> Sync<P> {
         // A seed that is a member has sent its news to the other members.
-        self.company = self.known > 0 && !self.is_member(seed);
-        self.seed = Some(*seed);
+        self.comparing.company = self.known > 0 && !self.is_member(seed);
+        self.comparing.seed = Some(*seed);
         self.begin_sync()
     }
 
@@ -171,10 +171,10 @@ impl<P: PeerId> Swim<P> {
         (sent, page): (&Sync<P>, &Page<P>),
         chance: &mut Chance,
     ) -> (Option<Sync<P>>, Vec<Output<P>>) {
-        let strange = self.company && self.is_strange(&from, &page.entries);
-        self.takes_over = self.seed == Some(from);
+        let strange = self.comparing.company && self.is_strange(&from, &page.entries);
+        self.comparing.takes_over = self.comparing.seed == Some(from);
         self.take_view(now, from, &page.entries, strange, chance);
-        self.takes_over = false;
+        self.comparing.takes_over = false;
         let parts = sent.parts.len();
         if page.parts > parts && page.next == Some(0) {
             let outputs = std::mem::take(&mut self.outbox);
@@ -203,11 +203,11 @@ impl<P: PeerId> Swim<P> {
         let next = page.next.filter(|next| *next > sent.first && *next < parts);
         let outputs = std::mem::take(&mut self.outbox);
         if next.is_none() && news.is_empty() {
-            self.seed = self.seed.filter(|seed| *seed != from);
+            self.comparing.seed = self.comparing.seed.filter(|seed| *seed != from);
             return (None, outputs);
         }
         let until = now + self.whole_timeout();
-        if let Some(comparison) = self.comparison.as_mut().filter(|comparison| comparison.peer == from) {
+        if let Some(comparison) = self.comparing.comparison.as_mut().filter(|comparison| comparison.peer == from) {
             comparison.until = until;
         }
         (Some(Sync { parts: self.part_hashes(parts), first: next.unwrap_or(parts), news }), outputs)
@@ -255,21 +255,21 @@ impl<P: PeerId> Swim<P> {
     }
 
     pub(super) fn begin_comparison(&mut self, now: Duration, peer: P) {
-        let under_way = self.comparison.as_ref().is_some_and(|comparison| now < comparison.until);
+        let under_way = self.comparing.comparison.as_ref().is_some_and(|comparison| now < comparison.until);
         let passive = self.find(&peer).is_none_or(|member| member.incarnation.is_passive());
         if under_way || passive || !self.running {
             return;
         }
         let timeout = self.whole_timeout();
-        self.company = self.known > 1;
-        self.comparison = Some(Comparison { peer, until: now + timeout });
+        self.comparing.company = self.known > 1;
+        self.comparing.comparison = Some(Comparison { peer, until: now + timeout });
         self.outbox.push(Output::Sync { peer, sync: self.begin_sync(), timeout });
     }
 
     /// Ends the comparison with this peer, whether or not it succeeded.
     pub fn end_sync(&mut self, peer: &P) {
-        if self.comparison.as_ref().is_some_and(|comparison| comparison.peer == *peer) {
-            self.comparison = None;
+        if self.comparing.comparison.as_ref().is_some_and(|comparison| comparison.peer == *peer) {
+            self.comparing.comparison = None;
             self.differs_since = None;
         }
     }

@@ -34,13 +34,16 @@ const SILENT: usize = 4;
 impl<P: PeerId> Swim<P> {
     /// Returns how many members this node knows from others alone, and how many it accepts at present.
     pub fn reported(&self) -> (usize, usize) {
-        (self.reported, REPORTED + self.vouched + REPORTED_PER_MEMBER * (self.known - self.reported))
+        (
+            self.vouching.reported,
+            REPORTED + self.vouching.vouched + REPORTED_PER_MEMBER * (self.known - self.vouching.reported),
+        )
     }
 
     /// Makes room for this many members, which an operator has named, or the news that introduces this node to its cluster.
     pub fn vouch_for(&mut self, members: usize) {
         // they also cause no sample
-        self.vouched = self.vouched.max(2 * members);
+        self.vouching.vouched = self.vouching.vouched.max(2 * members);
     }
 
     /// Probes some of the members that this node knows from others alone: a sample if they take half of the room, and more if
@@ -52,7 +55,7 @@ impl<P: PeerId> Swim<P> {
         let are_most = 2 * suspects.clone().count() > reported;
         let silent = suspects.filter(|member| are_most || self.accuses(member));
         // Silence says little while this node is slow itself, unless the members are so many that they can be the cause.
-        let silent = if self.health == 0 || reported > REPORTED / 2 { silent.count() } else { 0 };
+        let silent = if self.probing.health == 0 || reported > REPORTED / 2 { silent.count() } else { 0 };
         let count = match silent {
             SILENT.. => silent * SILENT,
             _ if reported > most / 2 => SAMPLE,
@@ -61,7 +64,7 @@ impl<P: PeerId> Swim<P> {
         let unverified = |member: &&Member<P>| member.status().is_known() && !member.answered && !self.doubts(member);
         let mut peers: Vec<P> = self.members.iter().filter(unverified).map(|member| member.peer).collect();
         let (chosen, _) = peers.partial_shuffle(chance, count.min(self.config.asks as usize));
-        self.sample = (if silent < SILENT { chosen.to_vec() } else { Vec::new() }, reported);
+        self.vouching.sample = (if silent < SILENT { chosen.to_vec() } else { Vec::new() }, reported);
         for &mut peer in chosen {
             self.probe(now, peer, false);
         }
@@ -69,11 +72,11 @@ impl<P: PeerId> Swim<P> {
 
     /// Notes the first answer of a member, which may complete a sample.
     pub(super) fn note_verified(&mut self, peer: &P) {
-        let (open, listed) = &mut self.sample;
+        let (open, listed) = &mut self.vouching.sample;
         if let Some(at) = open.iter().position(|other| other == peer) {
             open.swap_remove(at);
             if open.is_empty() {
-                self.vouched = self.vouched.max(GROWTH * *listed);
+                self.vouching.vouched = self.vouching.vouched.max(GROWTH * *listed);
             }
         }
     }

@@ -42,7 +42,7 @@ fn local_health_worsens_when_relays_are_silent_too() {
 #[test]
 fn each_late_timer_worsens_local_health_once() {
     let mut node = Node::among(1..=3);
-    node.now = node.swim.period_due + Duration::from_millis(100);
+    node.now = node.swim.probing.period_due + Duration::from_millis(100);
     node.tell(Input::Answered(1));
     assert_eq!(node.swim.health(), 0, "a busy machine may be as late as that");
     node.now += Duration::from_millis(1);

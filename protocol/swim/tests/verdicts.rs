@@ -158,7 +158,7 @@ fn a_member_that_refuses_only_this_node_stays() {
         }
         node.now += seconds(1);
         node.timers.clear();
-        node.swim.period_due = node.now;
+        node.swim.probing.period_due = node.now;
     }
     assert!(!node.events.iter().any(|event| matches!(event, MemberEvent::Failed { .. })));
 }
