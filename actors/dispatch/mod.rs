@@ -21,7 +21,9 @@
 //! [`Performed::No`]: chinwag_protocol::call::Performed::No
 //! [`Performed::Yes`]: chinwag_protocol::call::Performed::Yes
 
+mod expiries;
 pub(crate) mod inbox;
 pub(crate) mod pipeline;
 pub(crate) mod rights;
+pub(crate) mod route;
 pub(crate) mod table;

@@ -19,7 +19,8 @@ use tokio::time::Instant;
 
 use super::{
     rights::{check_rights, check_rights_of_packed},
-    table::{Kind, Route, Table},
+    route::{Kind, Route},
+    table::Table,
 };
 use crate::{
     cluster::providers::is_offered,

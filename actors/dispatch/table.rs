@@ -1,12 +1,7 @@
 //! The route table, which maps names to services, by group. It is held outside the actor, so that a panic loses no
 //! name.
 
-use std::{
-    cell::OnceCell,
-    collections::{BTreeMap, BTreeSet},
-    rc::Rc,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, rc::Rc, sync::Arc};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
@@ -15,13 +10,16 @@ use chinwag_protocol::{
 };
 use tokio::{sync::Notify, time::Instant};
 
+use super::{
+    expiries::Expiries,
+    route::{Kind, Route},
+};
 use crate::{
     cluster::{offered::Offered, providers::is_unlisted},
     limits::load::Fill,
     request::Invoke,
     scripts::{Change, Directory, ShippedService},
     settings::Settings,
-    telemetry::meters::Meter,
 };
 
 /// The most callbacks that a node keeps. Each is a closure and a name.
@@ -32,47 +30,6 @@ pub const MAX_SERVICES: usize = 4_096;
 
 /// The most actors that have an address and no name. A guess: one for each connection of a large server.
 const MAX_ADDRESSES: usize = 131_072;
-
-/// A name of the route table.
-pub(crate) struct Route {
-    pub kind: Kind,
-    pub methods: Vec<Text>,
-    /// The counts of the methods that were called.
-    pub(super) meters: Vec<OnceCell<Rc<Meter>>>,
-    pub(super) service: Rc<dyn Invoke>,
-}
-
-/// Where a route comes from, which decides who can replace it and how it is counted. Calls do not depend on it.
-pub(crate) enum Kind {
-    BuiltIn,
-    /// A service that the program has installed.
-    Installed,
-    /// An actor of the program that this node offers.
-    Offered,
-    /// An actor of the program that only those can call who have its address.
-    Address,
-    /// An object of functions that a user has put, and the memory that it takes.
-    Put {
-        service: Rc<ShippedService>,
-        bytes: usize,
-    },
-    /// A function with the one method `call`.
-    Callback,
-}
-
-impl Route {
-    fn new(kind: Kind, methods: Vec<Text>, service: Rc<dyn Invoke>) -> Rc<Route> {
-        Rc::new(Route { kind, meters: vec![OnceCell::new(); methods.len()], methods, service })
-    }
-
-    /// Returns the memory of a service that was put, in bytes.
-    const fn service_bytes(&self) -> usize {
-        match self.kind {
-            Kind::Put { bytes, .. } => bytes,
-            _ => 0,
-        }
-    }
-}
 
 /// The route table of one node.
 pub(crate) struct Table {
@@ -86,9 +43,7 @@ pub(crate) struct Table {
     /// The memory of all services that were put, in bytes.
     service_bytes: usize,
     limits: ServiceLimits,
-    /// The expiry times of callbacks that can be called once, by name. `by_deadline` has the same entries in order of time.
-    unclaimed: BTreeMap<String, Instant>,
-    by_deadline: BTreeSet<(Instant, String)>,
+    expiries: Expiries,
     /// The same names, as shipped code sees them.
     directory: Directory,
     /// Notified when a service is added.
@@ -120,8 +75,7 @@ impl Table {
             group_services: 0,
             service_bytes: 0,
             limits,
-            unclaimed: BTreeMap::new(),
-            by_deadline: BTreeSet::new(),
+            expiries: Expiries::default(),
             directory,
             added: Rc::default(),
         }
@@ -150,8 +104,7 @@ impl Table {
         self.groups.entry(Gid::local()).or_default().insert(name.to_owned(), route);
         self.callbacks += 1;
         if let Some(until) = until {
-            self.unclaimed.insert(name.to_owned(), until);
-            self.by_deadline.insert((until, name.to_owned()));
+            self.expiries.insert(name, until);
         }
         Ok(())
     }
@@ -159,7 +112,7 @@ impl Table {
     /// Removes callbacks that were not called in time. Returns when the next one expires.
     pub(crate) fn expire_callbacks(&mut self, now: Instant) -> Option<Instant> {
         loop {
-            let (until, name) = self.by_deadline.first()?.clone();
+            let (until, name) = self.expiries.first()?.clone();
             if until > now {
                 return Some(until);
             }
@@ -347,9 +300,7 @@ impl Table {
 
     /// Removes a name of the node itself.
     pub(crate) fn remove(&mut self, name: &str) -> Option<Rc<Route>> {
-        if let Some(until) = self.unclaimed.remove(name) {
-            self.by_deadline.remove(&(until, name.to_owned()));
-        }
+        self.expiries.remove(name);
         self.remove_of(&Gid::local(), name)
     }
 

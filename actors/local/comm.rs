@@ -8,30 +8,24 @@
 //! | `relay`, `deliver` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
 //! | `feed`, `merge`, `compare` | used between chinwag nodes, see [`topics`](chinwag_protocol::topics) and [`values`](chinwag_protocol::values) | |
 
-use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+use std::{rc::Rc, sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use chinwag_protocol::{
-    call::{Call, CallError, DEFAULT_DEADLINE, ErrorKind},
-    identity::{Gid, NodeAddr},
-    link::posts::{Post, Streams},
+    call::{Call, CallError},
+    identity::NodeAddr,
     packed::Packed,
     value::Value,
 };
-use rand::RngExt as _;
-use tokio::{
-    task::yield_now,
-    time::{Instant, timeout_at},
-};
+use tokio::task::yield_now;
 
 use super::{
     drains,
+    posts::Posts,
     relay::{self, Relay},
     sharing::{self, Sharing},
 };
 use crate::{
-    dispatch::inbox::{Accepted, Inbox},
-    limits::limiter::client_of,
+    dispatch::inbox::Inbox,
     outbound::lanes::Lanes,
     request::{Invoke, Request, Response, arguments::message_and_remote, value},
     wiring::{caller::Caller, doors::Doors, state::NodeState},
@@ -40,9 +34,6 @@ use crate::{
 /// The methods that peers can call.
 pub(crate) const METHODS: [&str; 8] = ["compare", "deliver", "drain", "feed", "merge", "post", "relay", "send"];
 
-/// How often a post looks for room in the inbox.
-const ROOM_PAUSE: Duration = Duration::from_millis(5);
-
 struct Comm {
     lanes: Rc<Lanes>,
     posts: Rc<Posts>,
@@ -50,22 +41,10 @@ struct Comm {
     sharing: Sharing,
 }
 
-/// Receives one-way messages.
-struct Posts {
-    state: Rc<NodeState>,
-    inbox: Rc<Inbox>,
-    streams: RefCell<Streams>,
-}
-
 /// Returns the service.
 pub(crate) fn service(state: Rc<NodeState>, doors: Arc<Doors>, lanes: Rc<Lanes>, inbox: Rc<Inbox>) -> Rc<dyn Invoke> {
     let sharing = Sharing { state: state.clone(), doors };
-    Rc::new(Comm {
-        lanes,
-        sharing,
-        relay: Relay::default(),
-        posts: Rc::new(Posts { state, inbox, streams: RefCell::default() }),
-    })
+    Rc::new(Comm { lanes, sharing, relay: Relay::default(), posts: Rc::new(Posts::new(state, inbox)) })
 }
 
 impl Invoke for Comm {
@@ -117,44 +96,6 @@ impl Invoke for Comm {
         }
         let receiving = self.posts.clone().receive(request, message.as_blob());
         Response::Later(Box::pin(async move { Packed::of_result(&receiving.await?) }))
-    }
-}
-
-impl Posts {
-    /// Answers with the id of the post's stream once its letters are with their actor.
-    async fn receive(self: Rc<Posts>, request: Request, blob: Option<Bytes>) -> Result<u32, CallError> {
-        let post = blob.and_then(|blob| Post::read(&blob).ok());
-        let mut post = post.ok_or_else(|| CallError::argument("comm.post", 1, "letters", "they are malformed"))?;
-        let Some(stream) = post.stream else {
-            // a process with the seed of its predecessor draws other ids
-            let draw = || self.state.chance(|chance| chance.random::<u32>()) ^ self.state.incarnation as u32;
-            return Ok(self.streams.borrow_mut().open(draw));
-        };
-        // The messages have the depth that a call would have. Only those for `comm` itself are deeper, so that a chain of them ends.
-        let context = &request.call.context;
-        let mut context = if post.actor == "comm" { context.nested(DEFAULT_DEADLINE)? } else { context.clone() };
-        context.time_left = DEFAULT_DEADLINE;
-        let origin = client_of(context.client(), &post.actor);
-        // the sender learns in time that this node lives, and sends the post again
-        let (end, busy) = (self.state.clock.after(request.call.context.time_left / 2), || {
-            CallError::new(ErrorKind::Busy, "earlier messages wait for the actor")
-        });
-        while !self.state.budgets.has_room_in_inbox(origin) {
-            if Instant::now() >= end {
-                return Err(busy());
-            }
-            self.state.clock.sleep(ROOM_PAUSE).await;
-        }
-        let method = post.letters.first().map(|letter| letter.method.clone()).unwrap_or_default();
-        let call = Call::new(Gid::local(), post.actor.clone(), method, Vec::new()).within(context);
-        self.inbox.check(&call, &post.letters)?;
-        if !self.streams.borrow_mut().take(&mut post) {
-            return Err(CallError::new(ErrorKind::Stale, "this node does not know the stream of these messages"));
-        }
-        let (outcome, handed) = tokio::sync::oneshot::channel();
-        self.inbox.add(Accepted::new(call, Some(post.letters), origin, (stream.into(), None)), None, outcome);
-        // what becomes of each message is reported here
-        timeout_at(end, handed).await.map(|_| stream).map_err(|_| busy())
     }
 }
 

@@ -7,6 +7,7 @@ pub mod groups;
 pub(crate) mod load_sources;
 pub mod membership;
 pub(crate) mod overview;
+mod posts;
 mod relay;
 pub mod routes;
 mod sharing;

@@ -8,7 +8,7 @@ use chinwag_protocol::{call::CallError, identity::Gid, lifecycle::Input};
 
 use crate::{
     cluster::offered::Offers,
-    dispatch::table::{Kind, Table},
+    dispatch::{route::Kind, table::Table},
     handle::NodeHandle,
     lifecycle::part::AnyPart,
     node::{

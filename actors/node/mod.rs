@@ -37,11 +37,7 @@ use crate::{
         hub::Hubs,
         offered::Offers,
     },
-    dispatch::{
-        inbox::Inbox,
-        pipeline::Pipeline,
-        table::{Kind, Table},
-    },
+    dispatch::{inbox::Inbox, pipeline::Pipeline, route::Kind, table::Table},
     handle::NodeHandle,
     local::{
         comm,

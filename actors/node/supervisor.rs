@@ -9,7 +9,7 @@ use std::{cell::RefCell, rc::Rc, sync::Arc};
 use actix::{Actor, Context, Handler, Message};
 
 use crate::{
-    dispatch::table::{Kind, Table},
+    dispatch::{route::Kind, table::Table},
     service::{AnyService, Scope},
     wiring::messages::Install,
 };

@@ -27,7 +27,7 @@ async fn removed_and_expired_callbacks_leave_nothing_behind() {
         table.add_callback(&name, null_callback(), Some(now + second)).unwrap();
         assert!(table.remove(&name).is_some());
     }
-    assert!(table.unclaimed.is_empty() && table.by_deadline.is_empty());
+    assert_eq!(table.expiries, Expiries::default());
     assert_eq!(table.expire_callbacks(now), None);
 
     table.add_callback("first", null_callback(), Some(now + second)).unwrap();

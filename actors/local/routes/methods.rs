@@ -14,7 +14,8 @@ use crate::{
     cluster::providers::{name_in, offer_key, offered_in},
     dispatch::{
         pipeline::Pipeline,
-        table::{Kind, MAX_SERVICES, Route, Table},
+        route::{Kind, Route},
+        table::{MAX_SERVICES, Table},
     },
     request::{Invoke, Request, Response, stub, value},
     runtime::errors::unknown_method,

@@ -12,6 +12,7 @@
 //! ([`Messages`](chinwag_protocol::auth::Messages)). Who repeats a recorded opening request gets a link, and cannot make a call on it,
 //! because the nonce is another one.
 
+mod batches;
 mod caller;
 mod client;
 mod idle;

@@ -14,7 +14,7 @@ use std::{
 
 use actix_http::{
     body::BodyStream,
-    ws::{self, CloseCode, CloseReason, OpCode, Parser},
+    ws::{self, CloseCode, OpCode, Parser},
 };
 use actix_web::{
     HttpResponse,
@@ -23,19 +23,12 @@ use actix_web::{
         StatusCode,
         header::{HOST, HeaderValue, SEC_WEBSOCKET_PROTOCOL},
     },
-    web::{Bytes, BytesMut},
+    web::BytesMut,
 };
-use chinwag_actors::{
-    crossing::Crossing,
-    handle::NodeHandle,
-    link::{Host, Serving},
-    request::Response,
-};
+use chinwag_actors::{crossing::Crossing, handle::NodeHandle, link::Serving};
 use chinwag_protocol::{
     auth::Messages,
     call::{CallError, ErrorKind, Rights},
-    link::Parcel,
-    packed::Packed,
     wire::Form,
 };
 use futures_util::StreamExt as _;
@@ -43,9 +36,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{
     CALLS, NONCE, PROTOCOLS,
+    batches::{Reading, WebSocket},
     caller::{Caller, Held},
     idle::Idle,
-    messages::{End, Reader},
+    messages::Reader,
     stream::{Source, Stream},
 };
 use crate::http::{THIS_VERSION, VERSION, accepted::Asking, request::Head, response::refuse, state::ServerState};
@@ -190,62 +184,5 @@ impl Source for Payload {
         }
         let bytes = ready!(self.poll_next_unpin(task)).and_then(Result::ok);
         Poll::Ready(bytes.map(|bytes| arrived.extend_from_slice(&bytes)).is_some())
-    }
-}
-
-/// Reads batches, and finds out who has sent each.
-struct WebSocket {
-    caller: Rc<Caller>,
-    reader: Reader,
-    messages: Messages,
-    opened: Instant,
-    /// What the signature of the last batch allows.
-    rights: Result<Rights, CallError>,
-    batches: u32,
-    /// The reason with which the link closes.
-    close: Option<CloseReason>,
-}
-
-/// A socket and where its bytes come from.
-struct Reading<'a, S>(&'a mut WebSocket, &'a mut S);
-
-impl<S: Source> Host for Reading<'_, S> {
-    fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
-        let Reading(socket, source) = self;
-        // Anybody can repeat a recorded request that opens a link. The link ends once the first batch has been refused.
-        let read = match socket.rights {
-            Ok(_) => ready!(socket.reader.poll_message(*source, task)),
-            Err(_) => Err(End::Wrong(CloseCode::Policy)),
-        };
-        Poll::Ready(match read {
-            Ok(message) => socket.verify(&message),
-            Err(end) => {
-                if let (End::Closed(_), Some(keeper)) = (&end, &socket.caller.keeper) {
-                    keeper.forget();
-                }
-                socket.close = end.reason();
-                None
-            }
-        })
-    }
-
-    fn is_admitted(&self) -> bool {
-        self.0.rights.is_ok()
-    }
-
-    fn perform(&mut self, parcel: Parcel) -> Response<Packed> {
-        let performed = self.0.rights.clone().and_then(|rights| self.0.caller.perform(parcel, rights));
-        performed.unwrap_or_else(|why| Response::Now(Err(why)))
-    }
-}
-
-impl WebSocket {
-    /// Checks the signature of a message, and returns its batch.
-    fn verify(&mut self, message: &Bytes) -> Option<Bytes> {
-        let Caller { state, peer, identity, .. } = &*self.caller;
-        let (signer, batch) = self.messages.read(message, self.opened.elapsed(), |id| state.gate.find_key(id))?;
-        self.rights = state.gate.check_message(signer, *peer, identity.as_ref());
-        self.batches = self.batches.wrapping_add(1);
-        Some(message.slice_ref(batch))
     }
 }
