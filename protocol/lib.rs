@@ -98,6 +98,7 @@ mod bridge;
 pub mod call;
 mod chance;
 mod deprecated;
+mod digest;
 pub mod durable;
 pub mod envelope;
 pub mod facts;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::entries::Version;
 use super::own::Changes;
 use super::store::{FactStore, Learned, View, entry_hash};
+use crate::digest::{Digest, is_division, part_of, parts_for};
 use crate::identity::Nid;
 use crate::peer_id::mix;
-use crate::swim::{MAX_PARTS, part_of};
 
 /// About how many bytes of facts one message has: all of one node, and then no more than this.
 pub const PAGE_BYTES: usize = 1 << 20;
@@ -18,9 +18,6 @@ pub const MAX_HELD: usize = 2_048;
 
 /// About how many versions one message has.
 const PAGE: usize = 512;
-
-/// About how many members one part has.
-const PART: usize = 16;
 
 /// How long a node's facts must have been at rest before a difference means that something was missed. Until then, the
 /// changes may be under way. A guess.
@@ -72,11 +69,6 @@ pub struct Comparison {
     given: Vec<Nid>,
 }
 
-/// Returns the number of parts into which the facts of this many members are divided.
-fn parts(members: usize) -> usize {
-    (members / PART).next_power_of_two().clamp(1, MAX_PARTS)
-}
-
 /// Identifies a difference: the hashes of the facts and of the members on both sides.
 fn difference(mine: (u64, u64), theirs: (u64, u64)) -> u64 {
     mix(mix(mix(mix(mine.0) ^ mine.1) ^ theirs.0) ^ theirs.1)
@@ -87,7 +79,7 @@ impl FactStore {
     pub fn differs(&mut self, theirs: u64) -> bool {
         let differs = theirs != self.hash();
         if !differs {
-            self.differs_since = None;
+            self.drift.differs_since = None;
         }
         differs
     }
@@ -101,8 +93,7 @@ impl FactStore {
         if !self.differs(theirs.0) {
             return false;
         }
-        let since = *self.differs_since.get_or_insert(now);
-        let settled = now.saturating_sub(self.changed) >= SETTLE_TIME || now.saturating_sub(since) >= PATIENCE;
+        let settled = self.drift.is_lasting(now, SETTLE_TIME, PATIENCE);
         let under_way = self.comparing.is_some_and(|until| now < until);
         settled && !under_way && !self.compared.contains(&difference((mine, view.hash), theirs))
     }
@@ -110,8 +101,8 @@ impl FactStore {
     /// Begins a comparison. Returns the first request. Call [`end`](Self::end) when the comparison has ended or failed.
     pub fn begin(&mut self, now: Duration, view: View<'_>) -> (Comparison, Compare) {
         self.comparing = Some(now + COMPARISON_TIME);
-        let parts = parts(view.members);
-        let request = Compare { parts: self.part_hashes(parts), ..Compare::default() };
+        let parts = parts_for(view.members);
+        let request = Compare { parts: self.digest(parts).hashes, ..Compare::default() };
         (Comparison { parts, ..Comparison::default() }, request)
     }
 
@@ -127,14 +118,8 @@ impl FactStore {
         }
     }
 
-    fn part_hashes(&self, parts: usize) -> Vec<u64> {
-        let mut hashes = vec![0; parts];
-        for (nid, version) in self.versions() {
-            if let Some(hash) = hashes.get_mut(part_of(&nid, parts)) {
-                *hash ^= entry_hash(&nid, version);
-            }
-        }
-        hashes
+    fn digest(&self, parts: usize) -> Digest {
+        Digest::new(self.versions().map(|(nid, version)| (nid, entry_hash(&nid, version))), parts)
     }
 
     /// Answers a request. Also returns what its news changed.
@@ -142,21 +127,14 @@ impl FactStore {
         let learned = request.news.into_iter().map(|facts| self.learn(now, facts, view)).collect();
         let mut answer = Compared::default();
         let parts = request.parts.len();
-        if parts.is_power_of_two() && parts <= MAX_PARTS {
+        if is_division(parts) {
+            (answer.differing, answer.next) = self.digest(parts).differing(&request.parts, request.first, PAGE);
             let mut versions = vec![Vec::new(); parts];
             for (nid, version) in self.versions() {
                 versions[part_of(&nid, parts)].push((nid, version));
             }
-            let mine = self.part_hashes(parts);
-            for part in (request.first..parts).filter(|part| mine[*part] != request.parts[*part]) {
-                if !answer.held.is_empty() && answer.held.len() + versions[part].len() > PAGE {
-                    answer.next = Some(part);
-                    break;
-                }
-                answer.differing.push(part);
-                // A part has more only if the sender knows few of the members. It compares again when it knows them.
-                answer.held.extend(versions[part].iter().take(MAX_HELD));
-            }
+            // A part has more only if the sender knows few of the members. It compares again when it knows them.
+            answer.held.extend(answer.differing.iter().flat_map(|part| versions[*part].iter().take(MAX_HELD)));
         }
         answer.facts = self.page(&request.wanted).0;
         (answer, learned)
@@ -203,7 +181,7 @@ impl FactStore {
         let mut next = Compare { wanted, news, ..Compare::default() };
         if next.wanted.is_empty() && next.news.is_empty() {
             let Some(first) = comparison.next.take() else { return (None, learned) };
-            (next.parts, next.first) = (self.part_hashes(comparison.parts), first);
+            (next.parts, next.first) = (self.digest(comparison.parts).hashes, first);
         }
         (Some(next), learned)
     }

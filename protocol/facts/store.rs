@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::entries::{FactError, MAX_NODE_BYTES, NodeFacts, Version, bytes};
 use super::own::{Changes, Own};
+use crate::digest::Drift;
 use crate::identity::{Nid, NodeAddr};
 use crate::peer_id::{PeerId, mix};
 use crate::value::{Text, Value};
@@ -78,12 +79,9 @@ pub struct FactStore {
     strangers: usize,
     /// The hash of the facts of the other members.
     others_hash: u64,
-    /// The last change of the facts that are shown.
-    pub(super) changed: Duration,
+    pub(super) drift: Drift,
     /// The differences that a comparison did not settle, the latest last.
     pub(super) compared: VecDeque<u64>,
-    /// The time since which the facts of peers that answer differ from this node's.
-    pub(super) differs_since: Option<Duration>,
     /// The time at which the comparison under way is given up.
     pub(super) comparing: Option<Duration>,
 }
@@ -100,9 +98,8 @@ impl FactStore {
             most_bytes: MAX_TOTAL_BYTES,
             strangers: 0,
             others_hash: 0,
-            changed: Duration::ZERO,
+            drift: Drift::default(),
             compared: VecDeque::new(),
-            differs_since: None,
             comparing: None,
         }
     }
@@ -199,7 +196,7 @@ impl FactStore {
             return None;
         }
         let changes = self.own.take(now)?;
-        self.changed = now;
+        self.drift.changed = now;
         Some(changes)
     }
 
@@ -257,7 +254,7 @@ impl FactStore {
             self.drop_strangers(now);
             return Learned::Nothing;
         }
-        self.changed = now;
+        self.drift.changed = now;
         Learned::Facts(nid)
     }
 
@@ -301,7 +298,7 @@ impl FactStore {
         }
         self.drop_strangers(now);
         if !changed.is_empty() {
-            self.changed = now;
+            self.drift.changed = now;
             // There may be room now. The next comparison brings what was omitted.
             let omitted = self.others.iter().filter(|(_, held)| held.omitted).map(|(nid, _)| *nid);
             for nid in omitted.collect::<Vec<_>>() {

@@ -45,10 +45,10 @@ impl<P: PeerId> Swim<P> {
     /// Returns whether news of newcomers probably explains why a peer knows other members or facts than this node.
     pub fn expects_news(&self, now: Duration) -> bool {
         // a view that changes all the time is compared after a while nevertheless
-        let is_lasting = self.differs_since.is_some_and(|since| now >= since + 3 * self.longest_hold());
+        let is_lasting = self.drift.differs_since.is_some_and(|since| now >= since + 3 * self.longest_hold());
         // a node that still waits for peers a step after the last news of them has probably missed some
         let has_missed = self.asking.waiting > 0 && now >= self.asking.quiet_since + self.step();
-        self.awaits_introduction() || now < self.changed + self.longest_hold() && !is_lasting && !has_missed
+        self.awaits_introduction() || now < self.drift.changed + self.longest_hold() && !is_lasting && !has_missed
     }
 
     /// Returns whether this node is new in a group that forms. It neither probes nor compares then: the news that it waits for

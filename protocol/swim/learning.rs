@@ -164,7 +164,7 @@ impl<P: PeerId> Swim<P> {
         }
         member.inquire |= (before.is_none() || member.incarnation.life != life) && !member.incarnation.is_passive();
         let (after, incarnation, claim) = (member.status(), member.incarnation, member.claim);
-        self.changed = now;
+        self.drift.changed = now;
         self.count(standing, at);
         if after.is_known() && matches!(before, None | Some(Status::Pending)) {
             self.note_arrival();
@@ -204,7 +204,7 @@ impl<P: PeerId> Swim<P> {
                 let member =
                     Member { answered: true, unannounced: true, ..Member::reported(peer, incarnation, Claim::Alive) };
                 self.members.insert(at, member);
-                self.changed = now;
+                self.drift.changed = now;
                 self.count(None, at);
                 self.outbox.push(Output::Event(MemberEvent::Joined { peer, incarnation }));
                 self.hold_newcomer(now, peer, peer);

@@ -14,6 +14,7 @@ use super::statement::{Cluster, Statement};
 use super::suspicion::Suspicion;
 use super::sync::entry_hash;
 use crate::Chance;
+use crate::digest::Drift;
 use crate::life::{LifeLimits, Lives};
 use crate::peer_id::PeerId;
 
@@ -40,10 +41,7 @@ pub struct Swim<P> {
     pub(super) unheard: usize,
     /// The hash of the view without this node itself.
     pub(super) others_hash: u64,
-    /// The time at which this node's view last changed.
-    pub(super) changed: Duration,
-    /// The time since which the views of peers that answer differ from this node's.
-    pub(super) differs_since: Option<Duration>,
+    pub(super) drift: Drift,
     pub(super) comparing: Comparing<P>,
     pub(super) suspicions: BTreeMap<P, Suspicion<P>>,
     pub(super) flights: BTreeMap<u64, Flight<P>>,
@@ -78,8 +76,7 @@ impl<P: PeerId> Swim<P> {
             vouching: Vouching::new(),
             unheard: 0,
             others_hash: 0,
-            changed: Duration::ZERO,
-            differs_since: None,
+            drift: Drift::default(),
             comparing: Comparing::new(),
             suspicions: BTreeMap::new(),
             flights: BTreeMap::new(),
@@ -322,7 +319,7 @@ impl<P: PeerId> Swim<P> {
 
     pub(super) fn change_incarnation(&mut self, now: Duration, incarnation: Incarnation) {
         self.incarnation = incarnation;
-        self.changed = now;
+        self.drift.changed = now;
         self.announce();
     }
 
@@ -429,7 +426,7 @@ impl<P: PeerId> Swim<P> {
         self.members[at].expelled = true;
         self.note_announced(now, &peer);
         self.members[at].second = second(now);
-        self.changed = now;
+        self.drift.changed = now;
         self.count(before, at);
         self.forget_some();
     }

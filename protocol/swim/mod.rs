@@ -140,6 +140,7 @@ mod model;
 #[cfg(test)]
 mod tests;
 
+pub use crate::digest::MAX_PARTS;
 pub use bulletin::{Bulletin, MOST_BYTES, MOST_NEWS};
 pub use config::{SwimConfig, SwimConfigError};
 pub use interface::{Evidence, Input, MemberEvent, Outcome, Output, Timer, Token};
@@ -147,8 +148,7 @@ pub use machine::Swim;
 pub use seeds::SeedStanding;
 pub use standing::{Claim, Incarnation, Status, Update, supersedes};
 pub use statement::{ClusterId, FORMER_IDS, Relation, Statement};
-pub(crate) use sync::part_of;
-pub use sync::{MAX_ENTRIES, MAX_PARTS, PAGE, Page, Sync, SyncError};
+pub use sync::{MAX_ENTRIES, PAGE, Page, Sync, SyncError};
 
 #[allow(deprecated, reason = "programs still use them")]
 pub use crate::deprecated::swim::{Config, ConfigError, Event};

@@ -118,7 +118,8 @@ fn normal(mut node: Swim<u32>) -> Swim<u32> {
     for member in &mut node.members {
         member.second = 0;
     }
-    (node.changed, node.differs_since, node.comparing.comparison, node.comparing.company) = (START, None, None, false);
+    (node.drift.changed, node.drift.differs_since, node.comparing.comparison, node.comparing.company) =
+        (START, None, None, false);
     node
 }
 

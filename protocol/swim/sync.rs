@@ -3,19 +3,14 @@
 use std::time::Duration;
 
 use super::standing::{Incarnation, Update};
+use crate::digest::MAX_PARTS;
 use crate::peer_id::{PeerId, mix};
 
 /// About how many entries of a view one message has. A guess: each takes about 120 bytes on the wire.
 pub const PAGE: usize = 256;
 
-/// The most parts into which a view is divided, so that their hashes fit into one message.
-pub const MAX_PARTS: usize = 256;
-
 /// The most entries that are accepted in one message: a page, one part that exceeds it, and corrections.
 pub const MAX_ENTRIES: usize = 8 * PAGE;
-
-/// About how many members a part of a small view has.
-pub(super) const PART: usize = 16;
 
 /// A request to compare views.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -66,12 +61,4 @@ pub(super) struct Comparison<P> {
 /// depend on their order and can be updated with each change.
 pub(super) fn entry_hash<P: PeerId>(peer: &P, incarnation: Incarnation) -> u64 {
     mix(mix(peer.bits() ^ 0x9e37_79b9_7f4a_7c15) ^ mix(incarnation.life.rotate_left(32) ^ u64::from(incarnation.turn)))
-}
-
-/// Returns the part of a view that a peer is in.
-pub(crate) fn part_of<P: PeerId>(peer: &P, parts: usize) -> usize {
-    match parts.trailing_zeros() {
-        0 => 0,
-        bits => (peer.bits() >> (64 - bits)) as usize,
-    }
 }

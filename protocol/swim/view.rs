@@ -21,8 +21,9 @@ use std::time::Duration;
 use super::interface::Output;
 use super::machine::{Swim, second};
 use super::standing::{Claim, Incarnation, Member, Status, Update};
-use super::sync::{Comparison, MAX_ENTRIES, MAX_PARTS, PAGE, PART, Page, Sync, SyncError, entry_hash, part_of};
+use super::sync::{Comparison, MAX_ENTRIES, PAGE, Page, Sync, SyncError, entry_hash};
 use crate::Chance;
+use crate::digest::{Digest, MAX_PARTS, is_division, part_of, parts_for};
 use crate::peer_id::PeerId;
 
 /// For how many seconds a seed names a member that is gone: twice as long as gossip holds news of members.
@@ -38,7 +39,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns the number of parts into which a comparison divides this node's view.
     fn parts(&self) -> usize {
-        (self.known / PART).next_power_of_two().clamp(1, MAX_PARTS)
+        parts_for(self.known)
     }
 
     fn entries(&self) -> impl Iterator<Item = Update<P>> + '_ {
@@ -50,14 +51,8 @@ impl<P: PeerId> Swim<P> {
         all.map(move |(peer, incarnation)| Update { peer, incarnation, claim: Claim::Alive, by })
     }
 
-    fn part_hashes(&self, parts: usize) -> Vec<u64> {
-        let mut hashes = vec![0; parts];
-        for entry in self.entries() {
-            if let Some(hash) = hashes.get_mut(part_of(&entry.peer, parts)) {
-                *hash ^= entry_hash(&entry.peer, entry.incarnation);
-            }
-        }
-        hashes
+    fn digest(&self, parts: usize) -> Digest {
+        Digest::new(self.entries().map(|entry| (entry.peer, entry_hash(&entry.peer, entry.incarnation))), parts)
     }
 
     /// Begins a comparison with a seed, for a node that joins. Returns the first request.
@@ -69,7 +64,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     fn begin_sync(&self) -> Sync<P> {
-        Sync { parts: self.part_hashes(self.parts()), first: 0, news: Vec::new() }
+        Sync { parts: self.digest(self.parts()).hashes, first: 0, news: Vec::new() }
     }
 
     /// Takes the news of a comparison and answers it. The answer also tells the peer if this node suspects it or
@@ -85,7 +80,7 @@ impl<P: PeerId> Swim<P> {
         chance: &mut Chance,
     ) -> Result<(Page<P>, Vec<Output<P>>), SyncError> {
         let parts = sync.parts.len();
-        if !parts.is_power_of_two() || parts > MAX_PARTS {
+        if !is_division(parts) {
             return Err(SyncError::Parts(parts));
         }
         if sync.news.len() > MAX_ENTRIES {
@@ -97,23 +92,7 @@ impl<P: PeerId> Swim<P> {
             page.next = Some(0);
             return Ok((page, std::mem::take(&mut self.outbox)));
         }
-        let mine = self.part_hashes(parts);
-        let mut sizes = vec![0; parts];
-        for entry in self.entries() {
-            sizes[part_of(&entry.peer, parts)] += 1;
-        }
-        let mut count = 0;
-        for part in sync.first..parts {
-            if mine[part] == sync.parts[part] {
-                continue;
-            }
-            if count > 0 && count + sizes[part] > PAGE {
-                page.next = Some(part);
-                break;
-            }
-            count += sizes[part];
-            page.differing.push(part);
-        }
+        (page.differing, page.next) = self.digest(parts).differing(&sync.parts, sync.first, PAGE);
         let wanted = |entry: &Update<P>| page.differing.binary_search(&part_of(&entry.peer, parts)).is_ok();
         page.entries.extend(self.entries().filter(wanted));
         // Correct the sender if it considers a member alive that this node knows to be gone.
@@ -179,7 +158,7 @@ impl<P: PeerId> Swim<P> {
         if page.parts > parts && page.next == Some(0) {
             let outputs = std::mem::take(&mut self.outbox);
             let valid = page.parts.is_power_of_two() && page.parts <= MAX_PARTS;
-            let finer = valid.then(|| Sync { parts: self.part_hashes(page.parts), first: 0, news: Vec::new() });
+            let finer = valid.then(|| Sync { parts: self.digest(page.parts).hashes, first: 0, news: Vec::new() });
             return (finer, outputs);
         }
         let mut theirs: Vec<(P, Incarnation)> =
@@ -210,7 +189,7 @@ impl<P: PeerId> Swim<P> {
         if let Some(comparison) = self.comparing.comparison.as_mut().filter(|comparison| comparison.peer == from) {
             comparison.until = until;
         }
-        (Some(Sync { parts: self.part_hashes(parts), first: next.unwrap_or(parts), news }), outputs)
+        (Some(Sync { parts: self.digest(parts).hashes, first: next.unwrap_or(parts), news }), outputs)
     }
 
     /// Returns whether a peer and this node seem to have been in different clusters, because this node does not list
@@ -242,14 +221,11 @@ impl<P: PeerId> Swim<P> {
     /// was missed, so the nodes compare. A node compares with one peer at a time.
     pub(super) fn compare_hashes(&mut self, now: Duration, peer: P, theirs: u64) {
         if theirs == 0 || theirs == self.view_hash() {
-            self.differs_since = None;
+            self.drift.differs_since = None;
             return;
         }
-        let settled = now.saturating_sub(self.changed) >= self.config.settle_time();
-        let since = *self.differs_since.get_or_insert(now);
-        // A view that changes all the time is compared after a while nevertheless.
-        let long = now.saturating_sub(since) >= 5 * self.config.probe_interval;
-        if (settled || long) && !self.expects_news(now) {
+        let (rest, patience) = (self.config.settle_time(), 5 * self.config.probe_interval);
+        if self.drift.is_lasting(now, rest, patience) && !self.expects_news(now) {
             self.begin_comparison(now, peer);
         }
     }
@@ -270,7 +246,7 @@ impl<P: PeerId> Swim<P> {
     pub fn end_sync(&mut self, peer: &P) {
         if self.comparing.comparison.as_ref().is_some_and(|comparison| comparison.peer == *peer) {
             self.comparing.comparison = None;
-            self.differs_since = None;
+            self.drift.differs_since = None;
         }
     }
 }
