@@ -120,6 +120,11 @@ impl Admission {
     pub(crate) fn under_way(&self) -> (usize, usize) {
         (self.outside.held(), self.relayed.held())
     }
+
+    /// Returns the limiters of the calls under way.
+    pub(crate) fn limiters(&self) -> [&Limiter; 2] {
+        [&self.outside, &self.relayed]
+    }
 }
 
 #[cfg(test)]

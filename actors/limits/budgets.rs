@@ -54,6 +54,13 @@ impl Budgets {
         self.messages.has_room(origin) && self.message_bytes.has_room(origin)
     }
 
+    /// Waits until that is so.
+    pub(crate) async fn until_room_in_inbox(&self, origin: Client) {
+        while let Some(full) = [&self.messages, &self.message_bytes].into_iter().find(|of| !of.has_room(origin)) {
+            full.until(|limiter| limiter.has_room(origin)).await;
+        }
+    }
+
     /// Counts messages that the inbox has accepted.
     pub(crate) fn add_to_inbox(&self, origin: Client, count: usize, bytes: usize) -> Vec<Permit> {
         vec![self.messages.charge(origin, count), self.message_bytes.charge(origin, bytes)]

@@ -4,7 +4,10 @@
 
 use std::{
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use chinwag_protocol::{
@@ -13,13 +16,20 @@ use chinwag_protocol::{
     routing::mix,
     turns::Turns,
 };
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use super::load::Fill;
 
 /// A bounded number of places or bytes. Clones share them, on any thread.
 #[derive(Clone)]
-pub(crate) struct Limiter(Arc<Mutex<Turns<oneshot::Sender<Permit>>>>);
+pub(crate) struct Limiter(Arc<Places>);
+
+struct Places {
+    turns: Mutex<Turns<oneshot::Sender<Permit>>>,
+    freed: Notify,
+    /// Whether somebody waits for `freed`. Most permits are dropped while nobody does.
+    is_awaited: AtomicBool,
+}
 
 /// What a client holds of a limiter. Dropping it gives that back, or passes it to the next client that waits.
 #[derive(Debug)]
@@ -31,11 +41,15 @@ pub(crate) struct Permit {
 
 impl Limiter {
     pub(crate) fn new(most: usize) -> Limiter {
-        Limiter(Arc::new(Mutex::new(Turns::new(most))))
+        Limiter(Arc::new(Places {
+            turns: Mutex::new(Turns::new(most)),
+            freed: Notify::new(),
+            is_awaited: false.into(),
+        }))
     }
 
     fn lock(&self) -> MutexGuard<'_, Turns<oneshot::Sender<Permit>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.turns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn permit(&self, place: Place) -> Permit {
@@ -72,6 +86,19 @@ impl Limiter {
             if let Some(permit) = waiting.turn().await {
                 return permit;
             }
+        }
+    }
+
+    /// Waits until something holds of this limiter. It is looked at whenever a permit has been given back.
+    pub(crate) async fn until(&self, mut holds: impl FnMut(&Limiter) -> bool) {
+        loop {
+            let freed = self.0.freed.notified();
+            // `holds` takes the lock, which orders this with a permit that is being dropped
+            self.0.is_awaited.store(true, Ordering::Relaxed);
+            if holds(self) {
+                return;
+            }
+            freed.await;
         }
     }
 
@@ -113,6 +140,10 @@ impl Drop for Permit {
     fn drop(&mut self) {
         let Some(place) = self.place.take() else { return };
         let next = self.limiter.lock().end(place);
+        let Places { freed, is_awaited, .. } = &*self.limiter.0;
+        if is_awaited.load(Ordering::Relaxed) && is_awaited.swap(false, Ordering::Relaxed) {
+            freed.notify_waiters();
+        }
         for (place, waiting) in next {
             // a client that has just given up drops the permit, which passes the turn on
             drop(waiting.send(self.limiter.permit(place)));

@@ -1,6 +1,6 @@
 //! `comm.post`: takes the one-way messages of other nodes. [`posts`](chinwag_protocol::link::posts) describes the exchange.
 
-use std::{cell::RefCell, rc::Rc, time::Duration};
+use std::{cell::RefCell, rc::Rc};
 
 use bytes::Bytes;
 use chinwag_protocol::{
@@ -9,7 +9,7 @@ use chinwag_protocol::{
     link::posts::{Post, Streams},
 };
 use rand::RngExt as _;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout_at;
 
 use crate::{
     dispatch::inbox::{Accepted, Inbox},
@@ -17,9 +17,6 @@ use crate::{
     request::Request,
     wiring::state::NodeState,
 };
-
-/// How often a post looks for room in the inbox.
-const ROOM_PAUSE: Duration = Duration::from_millis(5);
 
 /// Receives one-way messages.
 pub(super) struct Posts {
@@ -51,11 +48,8 @@ impl Posts {
         let (end, busy) = (self.state.clock.after(request.call.context.time_left / 2), || {
             CallError::new(ErrorKind::Busy, "earlier messages wait for the actor")
         });
-        while !self.state.budgets.has_room_in_inbox(origin) {
-            if Instant::now() >= end {
-                return Err(busy());
-            }
-            self.state.clock.sleep(ROOM_PAUSE).await;
+        if !self.state.budgets.has_room_in_inbox(origin) {
+            timeout_at(end, self.state.budgets.until_room_in_inbox(origin)).await.map_err(|_| busy())?;
         }
         let method = post.letters.first().map(|letter| letter.method.clone()).unwrap_or_default();
         let call = Call::new(Gid::local(), post.actor.clone(), method, Vec::new()).within(context);

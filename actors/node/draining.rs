@@ -37,9 +37,6 @@ const AGAIN: Duration = Duration::from_millis(50);
 /// How long a member of an earlier release gets, which acknowledges nothing. A guess: facts take less than half a second.
 const NOTICE: Duration = Duration::from_millis(500);
 
-/// How often the node looks whether its calls have finished.
-const LOOK: Duration = Duration::from_millis(5);
-
 /// The members that have acknowledged the announcement. The others are silent, and have had their part of the time.
 #[derive(Default)]
 pub(super) struct Acknowledged(RefCell<Vec<NodeAddr>>);
@@ -67,8 +64,9 @@ pub(super) async fn finish_calls(state: &NodeState, doors: &Doors, acknowledged:
     doors.stage.refuse_calls();
     ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, progress, |_| {}).await;
     progress.waits_for("calls under way, and one-way messages to other nodes");
-    while state.admission.under_way() != (0, 0) || state.budgets.posted.held() > 0 {
-        state.clock.sleep(LOOK).await;
+    let [outside, relayed] = state.admission.limiters();
+    while let Some(busy) = [outside, relayed, &state.budgets.posted].into_iter().find(|limiter| limiter.held() > 0) {
+        busy.until(|limiter| limiter.held() == 0).await;
     }
 }
 

@@ -17,7 +17,9 @@ use chinwag_protocol::{
 use tokio::time::Instant;
 
 use crate::{
+    lifecycle::Phase,
     limits::limiter::Permit,
+    runtime::{backoff::Backoff, errors::stopping},
     telemetry::reports::MessageKind,
     wiring::{
         doors::Doors,
@@ -29,8 +31,11 @@ use crate::{
 /// that a node grants by default.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The pause before a message is sent again, and before a sender looks again for room.
+/// The pause before a message is sent again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// The pauses while its node does not answer.
+const SILENCE: Backoff = Backoff::new(RETRY_PAUSE, Duration::from_secs(1));
 
 /// Takes room for a message to a destination among those that have been accepted.
 ///
@@ -46,15 +51,17 @@ pub(crate) fn reserve(doors: &Doors, destination: Client, bytes: usize) -> Resul
 /// # Errors
 /// [`ErrorKind::Busy`] if the message is larger than all room, and [`ErrorKind::Stopping`].
 pub(crate) async fn wait_for_room(doors: &Arc<Doors>, destination: Client, bytes: usize) -> Result<Permit, CallError> {
-    loop {
-        match reserve(doors, destination, bytes) {
-            Err(_) if doors.budgets.posted.held() > 0 => {}
-            reserved => return reserved,
-        }
-        // the sender's thread may have no timers
-        let (clock, (tell, told)) = (doors.clock, tokio::sync::oneshot::channel::<()>());
-        doors.post(Box::pin(async move { drop((clock.sleep(RETRY_PAUSE).await, tell)) }))?;
-        let _ = told.await;
+    let mut reserved = Err(stopping(&"this message"));
+    let room = doors.budgets.posted.until(|posted| {
+        // read first: a permit that is dropped in between would otherwise make the message look too large
+        let is_empty = posted.held() == 0;
+        reserved = reserve(doors, destination, bytes);
+        reserved.is_ok() || is_empty
+    });
+    tokio::select! {
+        biased;
+        () = room => reserved,
+        () = doors.until(|lifecycle| lifecycle.phase() == Phase::Ended) => Err(stopping(&"this message")),
     }
 }
 
@@ -103,7 +110,7 @@ impl<E: Fn(Call, Packed) -> F, F: Future<Output = Result<Packed, CallError>>> Po
         let mut context = batch.first().map(|first| first.context.clone()).unwrap_or_default();
         context.time_left = DEFAULT_DEADLINE;
         let (mut stream, clock) = (self.queue.0.with(self.queue.1, |queue| queue.stream), self.doors.clock);
-        let (mut heard, mut pause) = (Instant::now(), RETRY_PAUSE);
+        let (mut heard, mut backoff) = (Instant::now(), SILENCE);
         loop {
             // another thread goes on from here if this one ends
             self.set_stream(stream.map(|stream| Stream { may_have_arrived: true, ..stream }));
@@ -128,7 +135,7 @@ impl<E: Fn(Call, Packed) -> F, F: Future<Output = Result<Packed, CallError>>> Po
                     return Err(CallError::new(ErrorKind::Interrupted, why));
                 }
                 ErrorKind::Stale if stream.take().is_some() => continue,
-                ErrorKind::Busy => (heard, pause) = (Instant::now(), RETRY_PAUSE),
+                ErrorKind::Busy => (heard, backoff) = (Instant::now(), SILENCE),
                 ErrorKind::Unauthorized => return Err(why),
                 _ if why.is_answer() || why.is_refusal() || clock.since(heard) >= PATIENCE => return Err(why),
                 _ => {}
@@ -137,8 +144,7 @@ impl<E: Fn(Call, Packed) -> F, F: Future<Output = Result<Packed, CallError>>> Po
                 // a node that is busy may have taken the letters, and wait for their actor
                 stream.may_have_arrived |= why.kind == ErrorKind::Busy || why.performed() != Performed::No;
             }
-            clock.sleep(pause).await;
-            pause = (2 * pause).min(Duration::from_secs(1));
+            clock.sleep(backoff.pause()).await;
         }
     }
 

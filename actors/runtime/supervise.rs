@@ -26,12 +26,11 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 use super::errors::crashed;
 
-/// The pause before the replacement after a second panic. It doubles from there. A guess, as Erlang's supervisors pause not
-/// at all.
-const FIRST_PAUSE: Duration = Duration::from_millis(1);
+use crate::runtime::backoff::Backoff;
 
-/// The longest pause before a replacement, so that a service that always panics costs little and still comes back.
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+/// The pauses before the replacements from the second panic on, so that a service that always panics costs little and still comes back.
+/// A guess, as Erlang's supervisors pause not at all.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_secs(5));
 
 /// Panics further apart than this count as separate, so the pause starts over.
 const CALM: Duration = Duration::from_secs(60);
@@ -200,7 +199,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
 
         let address = self.clone();
         let running = crate::runtime::task::spawn(async move {
-            let (mut context, mut panics) = (context, 0_u32);
+            let (mut context, mut panics, mut pauses) = (context, 0_u32, PAUSES);
             loop {
                 let since = tokio::time::Instant::now();
                 // The actor is constructed in here, so that a constructor that panics is handled as an actor that does. What
@@ -211,12 +210,12 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
                     // it stopped
                     break;
                 }
-                panics = if since.elapsed() > CALM { 1 } else { panics.saturating_add(1) };
+                (panics, pauses) =
+                    if since.elapsed() > CALM { (1, PAUSES) } else { (panics.saturating_add(1), pauses) };
                 let name = &address.0.name;
                 log::error!(target: "chinwag::node", "{name} panicked ({panics} in a row) and is replaced");
                 if panics > 1 {
-                    let pause = FIRST_PAUSE.saturating_mul(1 << (panics - 2).min(16)).min(LONGEST_PAUSE);
-                    tokio::time::sleep(pause).await;
+                    tokio::time::sleep(pauses.pause()).await;
                 }
                 let (addr, next) = self::context();
                 context = next;

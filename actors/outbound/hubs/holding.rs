@@ -21,7 +21,7 @@ use super::{
     view::target,
 };
 use crate::{
-    runtime::hedge::first_success,
+    runtime::{backoff::Backoff, hedge::first_success},
     wiring::{caller::Caller, doors::Doors, outboxes::Target},
 };
 
@@ -84,17 +84,16 @@ enum Failure {
 }
 
 async fn confirm(doors: &Arc<Doors>, (gid, target): (&Gid, Arc<Target>), writes: &Seen) -> Result<(), Failure> {
-    let (question, mut pause) = (Question::everything(), PAUSE[0]);
+    let (question, mut backoff) = (Question::everything(), Backoff::new(PAUSE[0], PAUSE[1]));
     loop {
         match ask(doors, (gid, &target), (&question, Purpose::HandOver), (true, false)).await {
             Ok((answer, _, true)) if answer.covers(writes) => return Ok(()),
-            Ok((.., true)) => doors.clock.sleep(pause).await,
+            Ok((.., true)) => doors.clock.sleep(backoff.pause()).await,
             Err(why) if why.kind == ErrorKind::Stopping => return Err(Failure::Unable),
             Err(why) if why.kind == ErrorKind::Busy || !why.is_answer() && !why.is_refusal() => {
                 return Err(Failure::Silent);
             }
             _ => return Err(Failure::Unable),
         }
-        pause = (2 * pause).min(PAUSE[1]);
     }
 }
