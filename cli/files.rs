@@ -15,20 +15,20 @@ pub(crate) const MAX_BYTES: u64 = 64 << 20;
 
 /// Reads a file of text. The error names the file.
 pub(crate) fn text(file: &Path) -> Result<String, String> {
-    let text = File::open(file).and_then(|file| chinwag::read_text(file, MAX_BYTES));
+    let text = File::open(file).and_then(|file| chinwag::tools::read_text(file, MAX_BYTES));
     text.map_err(|why| format!("cannot read {}: {why}", file.display()))
 }
 
 /// Reads all of standard input.
 pub(crate) fn standard_input() -> io::Result<String> {
-    chinwag::read_text(io::stdin().lock(), MAX_BYTES)
+    chinwag::tools::read_text(io::stdin().lock(), MAX_BYTES)
 }
 
 /// Reads the next line of standard input, and leaves the rest.
 pub(crate) fn line_of_standard_input(most_bytes: u64) -> io::Result<String> {
     let mut line = Vec::new();
     io::stdin().lock().take(most_bytes + 1).read_until(b'\n', &mut line)?;
-    chinwag::read_text(&line[..], most_bytes)
+    chinwag::tools::read_text(&line[..], most_bytes)
 }
 
 /// Reads a scenario in JSON or JSON5. The error names the file.

@@ -58,7 +58,7 @@ pub(super) async fn run(
     settings: Vec<Setting>,
     read_again: fn() -> Result<Settings, String>,
 ) -> Ended {
-    chinwag::raise_file_limit();
+    chinwag::tools::raise_file_limit();
     let reloads = is_managed() || (args.has_files() && is_detached());
     let (mut ending, hangups) = if reloads { Ending::of_service() } else { (Ending::listen(), Hangups::default()) };
     let given = Settings::new(settings, &args, outputs.log.args());

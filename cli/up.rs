@@ -97,7 +97,7 @@ pub(super) struct UpArgs {
 
 /// Starts the group, counts the rumor, and runs until the program is told to end.
 pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
-    chinwag::raise_file_limit();
+    chinwag::tools::raise_file_limit();
     let mut ending = Ending::listen();
     let (heard, counted) = watch::channel(0_u64);
     // the count belongs to an actor, and the channel only shows it

@@ -13,7 +13,7 @@ pub(crate) fn most_open() -> Option<usize> {
 /// this by itself when it spawns another.
 ///
 /// ```
-/// chinwag::raise_file_limit();
+/// chinwag::tools::raise_file_limit();
 /// ```
 pub fn raise_file_limit() {
     #[cfg(unix)]

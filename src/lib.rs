@@ -40,7 +40,7 @@
 //! | run it in your own server | [`WorkerNode`] | [`ServerHandle`] |
 //! | call other nodes | [`NodeHandle`], [`Group`] | [`Remote`], [`GroupReply`], [`CallError`], [`Performed`] |
 //! | offer an actor | [`Named`], [`Offer`] | [`Singleton`], [`Scoped`] |
-//! | send to an actor | [`GroupActor`] | [`OneMember`], [`AllMembers`], [`RemoteRecipient`] |
+//! | send to an actor | [`GroupActor`] | [`OneMember`], [`AllMembers`], [`RemoteRecipient`], [`Down`] |
 //! | write a service without an actor | [`Service`] | [`Scope`] |
 //! | publish and subscribe | [`Topic`] | [`Subscription`], [`WhenSlow`], [`Tracked`] |
 //! | share values | [`Map`], [`Counter`] | [`MapChanges`] |
@@ -162,6 +162,13 @@ pub mod protocol {
     }
 }
 
+/// What the program `chinwag` needs beside its nodes, for programs like it.
+pub mod tools {
+    #[cfg(feature = "dashboard")]
+    pub use crate::http::dashboard::recording_page;
+    pub use crate::{files::raise_file_limit, text::read_text};
+}
+
 pub use builder::Builder;
 pub use chinwag_actors::prelude::*;
 pub use config::{Config, ConfigError};
@@ -169,13 +176,14 @@ pub use data::DataError;
 #[cfg(feature = "simulation")]
 #[allow(deprecated, reason = "programs still use it")]
 pub use deprecated::simulation;
+#[allow(deprecated, reason = "programs still call them")]
+pub use deprecated::tools::*;
 pub use engine::init;
-pub use files::raise_file_limit;
 pub use guest::WorkerNode;
 #[allow(deprecated, reason = "programs still call it")]
 pub use heap::unmap_text;
 #[cfg(feature = "dashboard")]
-pub use http::dashboard::{DashboardMode, recording_page};
+pub use http::dashboard::DashboardMode;
 pub use http::{HttpTransport, RemoteEvents, hosted::watch_client};
 pub use keys::{SecretError, SecretsConfig};
 pub use launcher::ChildExit;
@@ -183,7 +191,6 @@ pub use node::Node;
 pub use output::Output;
 pub use serve::StartError;
 pub use server_handle::ServerHandle;
-pub use text::read_text;
 #[cfg(feature = "tls")]
 pub use tls::{TlsError, TlsFiles};
 

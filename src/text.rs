@@ -12,7 +12,7 @@ use std::io::{self, Read};
 ///
 /// ```
 /// let saved: &[u8] = b"\xef\xbb\xbfport = 8080";
-/// assert_eq!(chinwag::read_text(saved, 1 << 20)?, "port = 8080");
+/// assert_eq!(chinwag::tools::read_text(saved, 1 << 20)?, "port = 8080");
 /// # Ok::<(), std::io::Error>(())
 /// ```
 pub fn read_text(source: impl Read, most_bytes: u64) -> io::Result<String> {

@@ -471,7 +471,7 @@ async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
 #[cfg(unix)]
 #[test]
 fn a_thousand_connections_that_stall_delay_no_other_caller() {
-    chinwag::raise_file_limit();
+    chinwag::tools::raise_file_limit();
     let process = Process::start(&["--port", "0"]);
     let address: SocketAddr = process.node.authority().parse().unwrap();
     let silent = peer(|mut stream| while stream.read(&mut [0; 4_096]).is_ok_and(|read| read > 0) {});

@@ -125,7 +125,7 @@ pub fn main_with<O: OwnOptions>(about: &str, run: impl FnOnce(Common, O) -> Repo
         }
     }
     // this program, too, has a connection to each of many peers
-    chinwag::raise_file_limit();
+    chinwag::tools::raise_file_limit();
     let report = run(common, own);
     if common.json {
         println!("{}", Json::Object(report.json));

@@ -146,7 +146,7 @@ fn read_script(file: &std::path::Path) -> Result<Script, String> {
 
 /// Runs a script until nothing is pending, or until its node is stopped.
 pub(super) async fn run(mut args: RunArgs, outputs: &Outputs) -> Ended {
-    chinwag::raise_file_limit();
+    chinwag::tools::raise_file_limit();
     let mut ending = Ending::listen();
     if args.file.as_os_str() == "-" && args.node.config.as_deref() == Some("-") {
         return fail(&"the script is read from standard input; pass --config as text").into();
@@ -205,7 +205,7 @@ pub(super) async fn run(mut args: RunArgs, outputs: &Outputs) -> Ended {
 
 /// Reads lines until there are no more, the node is stopped, or a signal ends the program.
 pub(super) async fn repl(args: ReplArgs, outputs: &Outputs) -> Ended {
-    chinwag::raise_file_limit();
+    chinwag::tools::raise_file_limit();
     let mut ending = Ending::listen();
     if args.node.config.as_deref() == Some("-") {
         return fail(&"a prompt reads standard input; pass --config as text").into();

@@ -15,5 +15,5 @@ pub(super) fn written(args: &SimulateArgs, title: &str, trace: &str) -> String {
     let mut packed = GzEncoder::new(Vec::new(), Compression::best());
     // writing to memory cannot fail
     let packed = packed.write_all(trace.as_bytes()).and_then(|()| packed.finish()).unwrap_or_default();
-    chinwag::recording_page(title, &BASE64_STANDARD.encode(packed))
+    chinwag::tools::recording_page(title, &BASE64_STANDARD.encode(packed))
 }

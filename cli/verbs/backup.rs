@@ -129,8 +129,10 @@ fn record(line: &str) -> Result<Value, String> {
 
 pub(super) async fn import(ImportArgs { gid, file, write, connect }: ImportArgs) -> Result<(), Failure> {
     let (name, text) = match file.as_os_str() == "-" {
-        true => ("standard input".to_owned(), chinwag::read_text(io::stdin().lock(), MOST_BYTES)),
-        false => (file.display().to_string(), File::open(&file).and_then(|file| chinwag::read_text(file, MOST_BYTES))),
+        true => ("standard input".to_owned(), chinwag::tools::read_text(io::stdin().lock(), MOST_BYTES)),
+        false => {
+            (file.display().to_string(), File::open(&file).and_then(|file| chinwag::tools::read_text(file, MOST_BYTES)))
+        }
     };
     let text = text.map_err(|why| format!("cannot read {name}: {why}"))?;
     let lines = || text.lines().zip(1_usize..).filter(|(line, _)| !line.trim().is_empty());

@@ -1,4 +1,4 @@
-//! The paths of the release 04c51eb, for programs that were written against it. Nothing else in this crate uses them.
+//! The paths of earlier releases, for programs that were written against them. Nothing else in this crate uses them.
 //!
 //! The compiler ignores `#[deprecated]` on a re-export, and on a module that a path only passes through. So types are aliases here,
 //! and constants are defined again. Traits, modules and items that still have their old path give no warning.
@@ -13,6 +13,7 @@ pub(crate) mod http;
 pub(crate) mod launcher;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+pub(crate) mod tools;
 
 /// The state machine of gossip.
 #[deprecated(note = "use `chinwag_protocol::rumor`")]

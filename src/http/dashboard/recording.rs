@@ -10,7 +10,7 @@ const SCRIPTS: [&str; 3] =
 /// Returns a page for browsers that shows a recorded run. The recording is JSON, compressed with gzip and written in base64.
 ///
 /// ```
-/// let page = chinwag::recording_page("100 nodes, seed 1", "H4sI");
+/// let page = chinwag::tools::recording_page("100 nodes, seed 1", "H4sI");
 /// assert!(page.starts_with("<!doctype html>") && page.contains("100 nodes, seed 1"));
 /// ```
 pub fn recording_page(title: &str, recording: &str) -> String {
