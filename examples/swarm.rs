@@ -11,7 +11,7 @@
 use std::{cell::RefCell, collections::BTreeSet, rc::Rc, time::Duration};
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag::Offer;
+use chinwag::{Named, Offer};
 use chinwag_simulation::{Net, SimulationError, Swarm, kinds::Kind, swarm::Failure};
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,10 @@ use serde::{Deserialize, Serialize};
 #[rtype(result = "()")]
 struct Charge {
     order: String,
+}
+
+impl Named for Charge {
+    const NAME: &str = "charge";
 }
 
 /// The orders that were paid. Each run has its own, and they outlast the nodes, as the rows of a database would.
@@ -52,7 +56,7 @@ impl Handler<Charge> for Till {
 async fn start(net: Net, index: usize, is_idempotent: bool) {
     if index == 0 {
         let till = Till { receipts: net.state(), is_idempotent }.start();
-        if let Err(why) = net.node(index).offer(Offer::new("till", till).handles::<Charge>("charge")).await {
+        if let Err(why) = net.node(index).offer(Offer::new("till", till).takes::<Charge>()).await {
             println!("the till stays closed: {why}");
         }
     }
@@ -61,7 +65,7 @@ async fn start(net: Net, index: usize, is_idempotent: bool) {
 /// Pays at the till of node 0. A call that gets no answer is made again, although the till may have performed it.
 async fn order(net: Net, customer: usize) {
     let charge = Charge { order: format!("node {customer} at {:?}", net.now()) };
-    let till = net.node(customer).recipient::<Charge>(&net.addr(0), "till", "charge");
+    let till = net.node(customer).recipient::<Charge>(&net.addr(0), "till", Charge::NAME);
     let till = till.with_deadline(Duration::from_millis(200));
     for _ in 0..3 {
         if till.send(charge.clone()).await.is_ok() {

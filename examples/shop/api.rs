@@ -37,10 +37,10 @@ impl Shop {
     pub fn new(node: &NodeHandle) -> Shop {
         let group = node.group("shop");
         Shop {
-            reserve: group.actor("inventory", "reserve"),
-            count: group.actor("inventory", "count"),
-            put: group.actor("carts", "put"),
-            next: group.actor("invoices", "next"),
+            reserve: group.actor_for("inventory"),
+            count: group.actor_for("inventory"),
+            put: group.actor_for("carts"),
+            next: group.actor_for("invoices"),
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use actix::{Actor, Context, Handler, Message};
+use chinwag::Named;
 use serde::{Deserialize, Serialize};
 
 /// Puts an item into a customer's cart. The result is what the cart holds.
@@ -11,6 +12,10 @@ use serde::{Deserialize, Serialize};
 pub struct Put {
     pub customer: String,
     pub item: String,
+}
+
+impl Named for Put {
+    const NAME: &str = "put";
 }
 
 /// The actor.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use actix::{Actor, Context, Handler, Message};
+use chinwag::Named;
 use serde::{Deserialize, Serialize};
 
 /// Takes items from the stock. The result is how many are left.
@@ -11,6 +12,10 @@ use serde::{Deserialize, Serialize};
 pub struct Reserve {
     pub item: String,
     pub count: u32,
+}
+
+impl Named for Reserve {
+    const NAME: &str = "reserve";
 }
 
 /// There are fewer items than an order needs.
@@ -24,6 +29,10 @@ pub struct OutOfStock {
 #[rtype(result = "u32")]
 pub struct Count {
     pub item: String,
+}
+
+impl Named for Count {
+    const NAME: &str = "count";
 }
 
 /// The actor.

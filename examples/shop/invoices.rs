@@ -1,13 +1,17 @@
 //! The numbers of invoices, which no two invoices may share: the group has one instance of this actor.
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag::actors::offer::Term;
+use chinwag::{Named, Term};
 use serde::{Deserialize, Serialize};
 
 /// Asks for the number of the next invoice.
 #[derive(Clone, Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "String")]
 pub struct Next;
+
+impl Named for Next {
+    const NAME: &str = "next";
+}
 
 /// The actor.
 pub struct Invoices {

@@ -49,10 +49,10 @@ pub fn run(address: &str, city: &str, seed: Option<&String>) -> Result<(), Box<d
         node.handle().tags().set("city", city).await?;
 
         let inventory = Inventory::stocked().start();
-        let inventory = Offer::new("inventory", inventory).handles::<Reserve>("reserve").handles::<Count>("count");
+        let inventory = Offer::new("inventory", inventory).takes::<Reserve>().takes::<Count>();
         node.offer(inventory).await?;
-        node.offer(Offer::supervised("carts", |_| Carts::default()).handles::<Put>("put")).await?;
-        node.group("shop").singleton("invoices", Invoices::new).handles::<Next>("next").start().await?;
+        node.offer(Offer::supervised("carts", |_| Carts::default()).takes::<Put>()).await?;
+        node.group("shop").singleton("invoices", Invoices::new).takes::<Next>().start().await?;
 
         let (shop, mount) = (Shop::new(node.handle()), node.mount());
         let app = move || App::new().app_data(Data::new(shop.clone())).configure(api::routes).configure(mount.clone());
