@@ -111,6 +111,7 @@ pub mod life;
 pub mod lifecycle;
 pub mod link;
 pub mod member_list;
+pub mod monitor;
 pub mod overlay;
 pub mod packed;
 mod pause;

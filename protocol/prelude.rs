@@ -5,6 +5,7 @@ pub use crate::{
     call::{Aggregate, Answer, Call, CallError, ErrorKind, GroupReply, Performed, Remote},
     group::GroupConfig,
     identity::{Gid, Nid, NodeAddr, Sid},
+    monitor::Down,
     value::Value,
     wire::Limits,
 };

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `tag/NAME` | the tags that a node's owner has set |
 //! | `offer/NAME`, `offer/NAME@GID` | the actors that a node offers: everywhere, or in one group |
+//! | `endings` | the actors that have ended last, for their [monitors](chinwag_protocol::monitor) |
 //! | `draining` | the node is about to stop |
 //! | `singleton/GID/NAME` | the fencing term of an actor that runs once in a group |
 
@@ -23,6 +24,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     facts::{FactStore, MAX_NODE_BYTES, MAX_TOTAL_BYTES},
     identity::{Nid, NodeAddr},
+    monitor::{ENDINGS, Endings},
     value::Value,
 };
 use tokio::sync::watch;
@@ -57,6 +59,11 @@ pub(crate) struct KnownFacts {
 pub(crate) fn tags(facts: &MemberFacts) -> impl Iterator<Item = (&str, &Value)> {
     let from_tags = facts.entries.range::<str, _>((Bound::Included(TAG), Bound::Unbounded));
     from_tags.map_while(|(key, value)| Some((key.strip_prefix(TAG)?, value)))
+}
+
+/// Returns the endings that a member states, if it does.
+pub(crate) fn endings(facts: &MemberFacts) -> Option<Endings> {
+    facts.entries.get(ENDINGS)?.clone().deserialize().ok()
 }
 
 /// The beginning of the key of every tag.
@@ -147,6 +154,16 @@ impl Facts {
             let changed = if set == Ok(true) { vec![me] } else { Vec::new() };
             (set, changed)
         })
+    }
+
+    /// Changes the endings that this node states. If they do not fit, it states none, and monitors ask it instead.
+    pub(crate) fn change_endings(&self, me: Nid, change: impl FnOnce(&mut Endings)) {
+        self.change(|store| {
+            let mut stated = store.facts_of(&me).and_then(|own| endings(own)).unwrap_or_default();
+            change(&mut stated);
+            let set = store.set(ENDINGS, Value::from_serialize(&stated).ok()).or_else(|_| store.set(ENDINGS, None));
+            ((), if set == Ok(true) { vec![me] } else { Vec::new() })
+        });
     }
 
     /// How many calls a member has under way, as it last said; `None` if it has not said.

@@ -105,6 +105,11 @@ pub(crate) struct Offered {
     is_connected: Box<dyn Fn() -> bool + Send + Sync>,
     is_withdrawn: AtomicBool,
     withdrawn: watch::Sender<bool>,
+    /// Whether the actor has stopped before it was withdrawn.
+    pub has_stopped: AtomicBool,
+    /// Whether another node has asked for the actor, and so waits to hear of its end.
+    pub is_monitored: AtomicBool,
+    restarts: AtomicUsize,
     under_way: AtomicUsize,
     abandoned: AtomicUsize,
 }
@@ -143,6 +148,9 @@ impl Offered {
             is_connected,
             is_withdrawn: AtomicBool::new(false),
             withdrawn: watch::Sender::new(false),
+            has_stopped: AtomicBool::new(false),
+            is_monitored: AtomicBool::new(false),
+            restarts: AtomicUsize::new(0),
             under_way: AtomicUsize::new(0),
             abandoned: AtomicUsize::new(0),
         }
@@ -189,7 +197,19 @@ impl Offered {
         let _ = self.withdrawn.subscribe().wait_for(|withdrawn| *withdrawn).await;
     }
 
-    /// Reports when the actor is withdrawn, and when it has been removed.
+    /// Returns how often the actor has been created anew.
+    pub(crate) fn restarts(&self) -> usize {
+        self.restarts.load(Ordering::Relaxed)
+    }
+
+    /// Tells those who monitor the actor that it has been created anew.
+    pub(crate) fn note_restart(&self) {
+        self.withdrawn.send_modify(|_| {
+            self.restarts.fetch_add(1, Ordering::Relaxed);
+        });
+    }
+
+    /// Reports when the actor is restarted or withdrawn, and when it has been removed.
     pub(crate) fn changes(&self) -> watch::Receiver<bool> {
         self.withdrawn.subscribe()
     }

@@ -367,7 +367,7 @@ impl Destination {
         })
     }
 
-    fn node(&self) -> &NodeAddr {
+    pub(super) fn node(&self) -> &NodeAddr {
         &self.target.node
     }
 

@@ -301,7 +301,9 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     pub fn supervised(name: impl Into<Text>, make: impl Fn(&Scope) -> A + Send + Sync + 'static) -> Offer<Created<A>> {
         let make = Arc::new(make);
         let start = move |scope: &Scope, name: &str, own_thread: bool| -> (Created<A>, End) {
-            let (actor, has_threads) = (Supervised::new(name), scope.caller().doors().has_threads);
+            let doors = scope.caller().doors();
+            let (actor, has_threads) =
+                (Supervised::observed(name, super::keeper::observer(doors, name.into())), doors.has_threads);
             let (make, scope) = (make.clone(), scope.clone());
             let make = move || make(&scope);
             if own_thread

@@ -1,16 +1,21 @@
 //! What a node does for its offers in the background: it withdraws actors that have stopped, and sends the messages whose results
 //! nobody waits for.
 //!
-//! actix does not report that an actor has stopped, so a node that offers any checks them once per second.
+//! A supervisor reports at once what becomes of an actor that the node has created. actix does not report that any other actor has stopped,
+//! so a node that offers any checks them once per second.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
-use chinwag_protocol::{call::CallError, value::Text};
+use chinwag_protocol::{call::CallError, monitor::Down, value::Text};
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::sync::mpsc;
 
 use crate::{
     cluster::providers::{is_unlisted, offer_key},
+    runtime::supervise::Observer,
     wiring::{
         doors::Doors,
         messages::{Posted, RemoveOffer},
@@ -29,13 +34,49 @@ impl Doors {
 }
 
 /// Withdraws an actor: first from what the node says of itself, so that no member calls it in between.
-pub(super) async fn withdraw(doors: &Doors, service: Text) -> Result<(), CallError> {
-    let stated = match is_unlisted(&service) {
-        true => Ok(()),
-        false => doors.set_fact(&offer_key(&service), None).await,
-    };
+pub(super) async fn withdraw(doors: &Arc<Doors>, service: Text) -> Result<(), CallError> {
+    let offered = doors.offers.find(&service);
+    let has_stopped = offered.as_ref().is_some_and(|offered| !offered.is_connected());
+    offered.iter().for_each(|offered| offered.has_stopped.store(has_stopped, Ordering::Relaxed));
+    let why = if has_stopped { Down::Stopped } else { Down::Withdrawn };
+    if is_unlisted(&service) {
+        doors.lifecycle.deliver(RemoveOffer(service.clone())).await?;
+        // not before, because a monitor can ask for the actor until it is removed
+        if offered.is_some_and(|offered| offered.is_monitored.load(Ordering::Relaxed)) {
+            doors.tell_monitors(|endings| endings.add(&service, why));
+        }
+        return Ok(());
+    }
+    // both facts leave together
+    offered.iter().for_each(|_| doors.facts.change_endings(doors.me.key(), |endings| endings.add(&service, why)));
+    let stated = doors.set_fact(&offer_key(&service), None).await;
     doors.lifecycle.deliver(RemoveOffer(service)).await?;
     stated
+}
+
+/// Withdraws an actor if it has stopped.
+async fn withdraw_stopped(doors: &Arc<Doors>, service: Text) {
+    if doors.offers.find(&service).is_some_and(|offered| !offered.is_connected()) {
+        log::info!(target: "chinwag::offers", "{service} has stopped and is no longer offered");
+        if let Err(why) = withdraw(doors, service).await {
+            log::warn!(target: "chinwag::offers", "an actor that has stopped was not withdrawn: {why}");
+        }
+    }
+}
+
+/// Returns what takes the reports of the supervisor of an offered actor.
+pub(super) fn observer(doors: &Arc<Doors>, service: Text) -> Observer {
+    let doors = Arc::downgrade(doors);
+    Box::new(move |why| {
+        let Some(doors) = doors.upgrade() else { return };
+        if why == Down::Restarted {
+            doors.offers.find(&service).inspect(|offered| offered.note_restart());
+            return doors.tell_monitors(|endings| endings.add(&service, why));
+        }
+        let (node, service) = (doors.clone(), service.clone());
+        // an error means that the node has ended
+        let _ = doors.post(Box::pin(async move { withdraw_stopped(&node, service).await }));
+    })
 }
 
 /// Runs until the node ends.
@@ -52,10 +93,7 @@ pub(crate) async fn keep(doors: Arc<Doors>, mut posted: mpsc::UnboundedReceiver<
             },
             () = &mut look, if !doors.offers.is_empty() => {
                 for stopped in doors.offers.stopped() {
-                    log::info!(target: "chinwag::offers", "{stopped} has stopped and is no longer offered");
-                    if let Err(why) = withdraw(&doors, stopped).await {
-                        log::warn!(target: "chinwag::offers", "an actor that has stopped was not withdrawn: {why}");
-                    }
+                    withdraw_stopped(&doors, stopped).await;
                 }
                 look = Box::pin(doors.clock.sleep(LOOK));
             }

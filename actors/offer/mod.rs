@@ -17,7 +17,7 @@
 //! program keep sending it messages as before.
 //!
 //! Each node knows what the others offer, so a call on an actor that nobody offers fails at once. What a node offers disappears with
-//! the node, and an actor that has stopped is withdrawn within a second.
+//! the node, and an actor that has stopped is withdrawn: at once if the node has created it, and otherwise within a second.
 //!
 //! In short examples below, `node` is in the group `shop`, and offers an actor `inventory` with the methods `total` and `restock`.
 

@@ -1,20 +1,31 @@
 //! Whether the actor behind a [`RemoteRecipient`] still runs.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use chinwag_protocol::{
     call::{Call, DEFAULT_DEADLINE, ErrorKind},
     identity::Gid,
+    monitor::{Down, Endings, News},
     value::Value,
 };
 
-use super::{address::RemoteRecipient, receiver::RemoteMessage};
+use super::{
+    address::{Destination, RemoteRecipient},
+    receiver::RemoteMessage,
+};
 use crate::{
-    cluster::providers::{is_unlisted, offer_key},
+    cluster::{
+        facts::endings,
+        offered::Offered,
+        providers::{is_unlisted, offer_key},
+    },
     wiring::caller::Caller,
 };
 
-/// How often a node is asked whether it still has an actor that was not offered under a name. A guess.
+/// How often a node is asked whether it still has an actor, if it would not tell: it is no member, or runs an earlier release. A guess.
 const INQUIRY: Duration = Duration::from_secs(1);
 
 /// After how many such questions in a row without an answer a node that is no member counts as gone. A guess: each takes up to five
@@ -51,8 +62,13 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         member.is_some_and(|member| member.entries.contains_key(offer_key(self.to.service()).as_str()))
     }
 
-    /// Waits until the actor has stopped or is no longer offered, or its node is gone. The membership decides whether a member is gone;
-    /// any other node is gone once it has left several questions in a row unanswered.
+    /// Monitors the actor from now on. The future returns why it is gone: it has stopped, was restarted or withdrawn, or its node is gone.
+    ///
+    /// A member tells its monitors, which make no requests while they wait. The membership decides whether a member is gone. Any other node
+    /// is asked once a second, tells of no restarts, and is gone once it has left several questions in a row unanswered.
+    ///
+    /// actix does not report that an actor has stopped. A node notices it at once if it has [created](super::Offer::supervised) the actor,
+    /// and otherwise within a second.
     ///
     /// ```
     /// # use actix::{Actor, ActorContext, Context, Handler, Message};
@@ -73,67 +89,134 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # node.offer(Offer::new("guest", Guest.start()).handles::<Leave>("leave")).await?;
     /// let guest = node.recipient::<Leave>(node.addr(), "guest", "leave");
     /// assert!(guest.connected());
+    /// let down = guest.monitor();
     /// guest.send(Leave).await?;
-    /// guest.closed().await;
+    /// assert_eq!(down.await, chinwag_actors::prelude::Down::Stopped);
     /// assert!(!guest.connected());
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
-    pub async fn closed(&self) {
-        let Ok(caller) = self.caller() else { return };
-        match self.local(caller) {
-            // another actor may have its name by now
-            Some(local) if local.offered.is_withdrawn() => return Box::pin(self.anew().closed()).await,
-            Some(local) => return local.offered.withdrawn().await,
-            None => {}
+    pub fn monitor(&self) -> impl Future<Output = Down> + Send + use<M> {
+        let watch = self.caller().ok().map(|caller| Watch::new(caller.clone(), self.to.clone()));
+        async move {
+            match watch {
+                Some(watch) => Box::pin(watch.until_down()).await,
+                None => Down::Absent,
+            }
         }
+    }
+
+    /// Does what [`monitor`](Self::monitor) does, from its first poll on and without the reason.
+    pub async fn closed(&self) {
+        self.monitor().await;
+    }
+}
+
+/// A monitor.
+struct Watch {
+    caller: Caller,
+    to: Arc<Destination>,
+    /// The actor if it is one of this node, with its restarts when the monitor began.
+    here: Option<(Arc<Offered>, usize)>,
+    /// The count of the endings of its node that this monitor has read.
+    seen: Option<u64>,
+    /// Whether its node said that it offers the actor when the monitor began.
+    was_listed: bool,
+}
+
+impl Watch {
+    fn new(caller: Caller, to: Arc<Destination>) -> Watch {
         let doors = caller.doors();
+        let here = doors.offers.find(to.service()).filter(|_| to.node().is_same_node(&doors.me));
+        let here = here.map(|offered| (offered.clone(), offered.restarts()));
+        let mut watch = Watch { caller, to, here, seen: None, was_listed: false };
+        let (is_listed, endings) = watch.read_facts();
+        (watch.was_listed, watch.seen) = (is_listed, endings.map(|endings| endings.count()));
+        watch
+    }
+
+    /// Returns whether the node of the actor says that it offers it, and its endings.
+    fn read_facts(&self) -> (bool, Option<Endings>) {
+        let known = self.caller.doors().facts.known();
+        let Some(member) = known.members.get(&self.to.node().key()) else { return (false, None) };
+        (member.entries.contains_key(offer_key(self.to.service()).as_str()), endings(member))
+    }
+
+    async fn until_down(mut self) -> Down {
+        let Some((offered, restarts)) = self.here.take() else {
+            let why = self.until_told().await;
+            self.to.gone.store(why != Down::Restarted, Ordering::Relaxed);
+            return why;
+        };
+        // this cannot fail, because `offered` has the sender
+        let _ = offered.changes().wait_for(|withdrawn| *withdrawn || offered.restarts() != restarts).await;
+        match () {
+            () if offered.restarts() != restarts => Down::Restarted,
+            () if offered.has_stopped.load(Ordering::Relaxed) => Down::Stopped,
+            () if self.caller.doors().has_ended() => Down::NodeGone,
+            () => Down::Withdrawn,
+        }
+    }
+
+    /// Waits for the end of an actor of another node.
+    async fn until_told(&mut self) -> Down {
+        let doors = self.caller.doors().clone();
         let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
-        let (mut was_listed, mut was_member, mut unanswered) = (false, false, 0);
+        let (mut was_member, mut has_asked, mut unanswered) = (false, false, 0);
         loop {
             facts.mark_unchanged();
-            let (is_listed, is_member) = (self.is_listed(caller), self.is_on_a_member(caller, was_member).await);
-            if doors.has_ended() {
-                return;
+            let ((is_listed, endings), is_member) = (self.read_facts(), self.is_on_a_member(was_member).await);
+            match endings.as_ref().map(|endings| endings.since(self.seen.unwrap_or(0), self.to.service())) {
+                Some(News::Down(why)) => return why,
+                Some(News::Nothing) => {}
+                Some(News::Unknown) | None => has_asked &= self.seen.is_none(),
             }
-            if was_listed && !is_listed || was_member && !is_member {
-                return self.to.gone.store(true, Ordering::Relaxed);
+            if doors.has_ended() || was_member && !is_member {
+                return Down::NodeGone;
             }
-            (was_listed, was_member) = (is_listed, is_member);
-            // an actor that was not offered under a name, or a node that is no member
-            if !is_listed {
-                unanswered = match self.ask_whether_it_runs(caller).await {
-                    Some(true) => 0,
-                    Some(false) => return,
-                    None => unanswered + 1,
+            if self.was_listed && !is_listed {
+                // the facts of a member can vanish before it leaves the groups, and a node of an earlier release states no endings
+                let has_facts = doors.facts.known().members.contains_key(&self.to.node().key());
+                return if has_facts { Down::Absent } else { Down::NodeGone };
+            }
+            (self.was_listed, was_member, self.seen) = (is_listed, is_member, endings.map(|endings| endings.count()));
+            // a node tells of an actor without a name once it has been asked for it
+            let mut is_told = is_listed || has_asked && self.seen.is_some();
+            if !is_told {
+                (has_asked, unanswered) = match self.ask_whether_it_runs().await {
+                    Some(true) => (true, 0),
+                    Some(false) => return Down::Absent,
+                    None => (false, unanswered + 1),
                 };
                 // the membership decides whether a silent member is gone
                 if unanswered >= MAX_UNANSWERED && !is_member {
-                    return self.to.gone.store(true, Ordering::Relaxed);
+                    return Down::NodeGone;
                 }
+                is_told = has_asked && self.seen.is_some();
             }
             // an error means that this node has ended
             tokio::select! {
                 biased;
-                changed = facts.changed() => if changed.is_err() { return },
-                changed = groups.changed() => if changed.is_err() { return },
-                () = doors.clock.sleep(INQUIRY), if !is_listed => {}
+                changed = facts.changed() => if changed.is_err() { return Down::NodeGone },
+                changed = groups.changed() => if changed.is_err() { return Down::NodeGone },
+                () = doors.clock.sleep(INQUIRY), if !is_told => {}
             }
         }
     }
 
     /// Returns whether the node of the actor is a member, as far as a membership watches it. `before` is the last answer, which
     /// holds if this node cannot tell now.
-    async fn is_on_a_member(&self, caller: &Caller, before: bool) -> bool {
+    async fn is_on_a_member(&self, before: bool) -> bool {
+        let caller = &self.caller;
         let is_watched = caller.doors().membership.is_some();
-        is_watched && caller.members(&Gid::all()).await.map_or(before, |all| all.contains(&self.node().key()))
+        is_watched && caller.members(&Gid::all()).await.map_or(before, |all| all.contains(&self.to.node().key()))
     }
 
     /// Asks the node whether it has the actor. Returns `None` if it does not answer, because it may still have it.
-    async fn ask_whether_it_runs(&self, caller: &Caller) -> Option<bool> {
+    async fn ask_whether_it_runs(&self) -> Option<bool> {
         // how long calls of the application may take says nothing of the node
-        let caller = caller.on_its_own().with_deadline(DEFAULT_DEADLINE);
+        let caller = self.caller.on_its_own().with_deadline(DEFAULT_DEADLINE);
         let call = Call::new(Gid::local(), "routes", "get", vec![Value::from(self.to.service().as_str())]);
-        let runs = match caller.call_on(self.node(), call).await {
+        let runs = match caller.call_on(self.to.node(), call).await {
             Err(why) if why.is_refusal() => false,
             Err(why) => match why.kind {
                 ErrorKind::UnknownService | ErrorKind::Stopping => false,
@@ -145,7 +228,6 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
             },
             Ok(_) => true,
         };
-        self.to.gone.store(!runs, Ordering::Relaxed);
         Some(runs)
     }
 }

@@ -20,7 +20,10 @@ use std::{
 };
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, dev::ToEnvelope, prelude::Request};
-use chinwag_protocol::call::{CallError, ErrorKind};
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    monitor::Down,
+};
 use futures_util::{FutureExt as _, future::BoxFuture};
 use tokio::task::{AbortHandle, JoinHandle};
 
@@ -52,12 +55,16 @@ pub(crate) trait Deliver<M: Message>: Send + Sync {
 /// Starts an actor that is only started when it is first needed. Resolves when the actor has started or never will.
 pub(crate) type StartOnDemand = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
+/// Hears that an actor has stopped or has been replaced, on the thread of the actor.
+pub(crate) type Observer = Box<dyn Fn(Down) + Send + Sync>;
+
 /// The address of a supervised actor. It stays valid when the actor is replaced.
 pub(crate) struct Supervised<A: Actor>(Arc<Slot<A>>);
 
 struct Slot<A: Actor> {
     name: Arc<str>,
     on_demand: Option<StartOnDemand>,
+    observer: Option<Observer>,
     /// Empty until the actor has been started.
     instance: OnceLock<Mutex<Instance<A>>>,
 }
@@ -66,6 +73,8 @@ struct Instance<A: Actor> {
     addr: Addr<A>,
     /// Ends the actor, and the task that would replace it.
     task: AbortHandle,
+    /// Set before the observer hears of it, when the task has not finished yet.
+    has_stopped: bool,
 }
 
 impl<A: Actor> Clone for Supervised<A> {
@@ -83,13 +92,28 @@ impl<A: Actor> fmt::Debug for Supervised<A> {
 impl<A: Actor> Supervised<A> {
     /// The address of an actor that has yet to be started.
     pub(crate) fn new(name: impl Into<Arc<str>>) -> Supervised<A> {
-        Supervised(Arc::new(Slot { name: name.into(), on_demand: None, instance: OnceLock::new() }))
+        Supervised(Arc::new(Slot { name: name.into(), on_demand: None, observer: None, instance: OnceLock::new() }))
+    }
+
+    /// The same, for an actor whose fate somebody has to hear of.
+    pub(crate) fn observed(name: impl Into<Arc<str>>, observer: Observer) -> Supervised<A> {
+        Supervised(Arc::new(Slot {
+            name: name.into(),
+            on_demand: None,
+            observer: Some(observer),
+            instance: OnceLock::new(),
+        }))
     }
 
     /// The address of an actor that its first message starts. Only the node's own thread can start actors, so
     /// `start` asks that thread.
     pub(crate) fn on_demand(name: impl Into<Arc<str>>, start: StartOnDemand) -> Supervised<A> {
-        Supervised(Arc::new(Slot { name: name.into(), on_demand: Some(start), instance: OnceLock::new() }))
+        Supervised(Arc::new(Slot {
+            name: name.into(),
+            on_demand: Some(start),
+            observer: None,
+            instance: OnceLock::new(),
+        }))
     }
 
     fn instance(&self) -> Option<MutexGuard<'_, Instance<A>>> {
@@ -118,7 +142,7 @@ impl<A: Actor> Supervised<A> {
 
     /// Whether the actor has stopped or was closed, so that it is not replaced.
     pub(crate) fn has_ended(&self) -> bool {
-        self.instance().is_some_and(|instance| instance.task.is_finished())
+        self.instance().is_some_and(|instance| instance.has_stopped || instance.task.is_finished())
     }
 
     /// Ends the actor at once, and does not replace it. Tasks that it has spawned continue.
@@ -207,8 +231,8 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
                 // Boxes keep the task small: a task takes the memory of all that it holds at different times.
                 let actor = AssertUnwindSafe(Box::pin(async { context.into_future(make()).await }));
                 if actor.catch_unwind().await.is_ok() {
-                    // it stopped
-                    break;
+                    address.instance().iter_mut().for_each(|instance| instance.has_stopped = true);
+                    break address.0.observer.iter().for_each(|observer| observer(Down::Stopped));
                 }
                 (panics, pauses) =
                     if since.elapsed() > CALM { (1, PAUSES) } else { (panics.saturating_add(1), pauses) };
@@ -222,10 +246,12 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
 
                 let Some(mut instance) = address.instance() else { break };
                 instance.addr = addr;
+                drop(instance);
+                address.0.observer.iter().for_each(|observer| observer(Down::Restarted));
             }
         });
         // this cannot fail: only the node's thread asks for actors to start
-        let _ = self.0.instance.set(Mutex::new(Instance { addr, task: running.abort_handle() }));
+        let _ = self.0.instance.set(Mutex::new(Instance { addr, task: running.abort_handle(), has_stopped: false }));
         running
     }
 }

@@ -12,6 +12,7 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, Rights},
     identity::{Nid, NodeAddr},
     lifecycle::{Lifecycle, Phase},
+    monitor::Endings,
     packed::Packed,
     peer,
     value::Value,
@@ -236,6 +237,14 @@ impl Doors {
             self.spread_facts().await;
         }
         Ok(())
+    }
+
+    /// Changes what this node tells the monitors of its actors, from any thread.
+    pub(crate) fn tell_monitors(self: &Arc<Doors>, change: impl FnOnce(&mut Endings)) {
+        self.facts.change_endings(self.me.key(), change);
+        let doors = self.clone();
+        // an error means that the node has ended, which its monitors hear from their membership
+        let _ = self.post(Box::pin(async move { doors.spread_facts().await }));
     }
 
     /// Makes the membership notice that a fact of this node has changed.

@@ -23,6 +23,7 @@ mod gossip;
 mod joining;
 mod lifecycle;
 mod limits;
+mod monitors;
 mod order;
 mod partitions;
 mod resting;

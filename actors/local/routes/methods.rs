@@ -1,6 +1,6 @@
 //! The methods of `local.routes`.
 
-use std::{cell::RefCell, rc::Rc};
+use std::{cell::RefCell, rc::Rc, sync::atomic::Ordering};
 
 use chinwag_protocol::{
     call::{Answer, Call, CallError, ErrorKind, Reply, Rights},
@@ -11,7 +11,7 @@ use chinwag_protocol::{
 
 use super::functions::Functions;
 use crate::{
-    cluster::providers::{name_in, offer_key, offered_in},
+    cluster::providers::{is_unlisted, name_in, offer_key, offered_in},
     dispatch::{
         pipeline::Pipeline,
         route::{Kind, Route},
@@ -72,6 +72,13 @@ impl RouteMethods {
                 let (gid, name) = service_name("get", 1, argument(0))?;
                 if argument(0).get("schema") == Some(&Value::Boolean(true)) {
                     return self.schemas(&gid, &name);
+                }
+                // this is how a monitor asks for an actor that has only an address
+                let doors = self.caller.doors();
+                if let Some(offered) = doors.offers.find(&name).filter(|_| is_unlisted(&name))
+                    && !offered.is_monitored.swap(true, Ordering::Relaxed)
+                {
+                    doors.tell_monitors(|_| {});
                 }
                 match self.table.borrow().find(&gid, &name) {
                     Ok(route) => self.describe(&gid, &name, route),
