@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use actix::{Actor, ActorContext, Context, Handler, Message};
-use chinwag::{Down, Named, NodeHandle, Offer, RemoteRecipient};
+use chinwag::{Down, Named, NodeHandle, Offer, RemoteRecipient, actors::meters::Metered};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
@@ -89,10 +89,14 @@ fn monitors_of_addresses_make_no_requests_while_they_wait_and_miss_none_of_many_
         }
         let (staying, _) = guests.pop().unwrap();
         sleep(Duration::from_secs(3)).await;
-        let served = async || host.status().get("counts").await.unwrap().as_f64().unwrap();
-        let before = served().await;
+        let questions = async || {
+            let calls: Metered = host.status().get("calls").await.unwrap().deserialize().unwrap();
+            calls.methods.iter().filter(|of| of.service == "routes").map(|of| of.calls).sum::<u64>()
+        };
+        let before = questions().await;
         sleep(Duration::from_secs(30)).await;
-        assert_eq!(served().await, before + 1.0);
+        assert!(before >= 40);
+        assert_eq!(questions().await, before);
 
         for (_, guest) in &guests {
             guest.send(Order::Stop).await.unwrap();
