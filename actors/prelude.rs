@@ -5,7 +5,7 @@ pub use chinwag_protocol::prelude::*;
 pub use crate::{
     self as actors,
     handle::{Answers, Group, Health, Lasting, Member, NodeHandle, TagMap, Tags},
-    lifecycle::{Part, Phase, Progress},
+    lifecycle::{Part, PartReport, Phase, Progress},
     local::membership::{self, Event, Events},
     offer::{
         AllMembers, AnyOffer, GroupActor, Idempotent, Incoming, Named, Offer, OfferChanges, OneMember, Provider,

@@ -45,7 +45,7 @@
 //! | publish and subscribe | [`Topic`] | [`Subscription`], [`WhenSlow`], [`Tracked`] |
 //! | share values | [`Map`], [`Counter`] | [`MapChanges`] |
 //! | watch the members | [`Events`] | [`Member`], [`Tags`], [`Health`] |
-//! | take part in readiness and draining | [`Part`] | [`Phase`], [`Progress`] |
+//! | take part in readiness and draining | [`Part`] | [`Phase`], [`Progress`], [`PartReport`] |
 //!
 //! # Crates and features
 //!

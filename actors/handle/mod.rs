@@ -14,6 +14,7 @@ mod members;
 mod node;
 mod phases;
 mod running;
+mod surroundings;
 
 pub use self::{
     answers::Answers,

@@ -39,7 +39,7 @@ use crate::{
 /// ```
 #[derive(Clone)]
 pub struct NodeHandle {
-    caller: Caller,
+    pub(super) caller: Caller,
 }
 
 impl fmt::Debug for NodeHandle {

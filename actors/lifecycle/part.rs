@@ -1,9 +1,11 @@
 //! [`Part`]: whatever holds state on a node, and so has a say in when the node is ready and when it may go.
 
-use std::{fmt, future::ready};
+use std::{cell::RefCell, fmt, future::ready, rc::Rc};
 
-use chinwag_protocol::call::CallError;
+use chinwag_protocol::{call::CallError, value::Text};
 use futures_util::future::LocalBoxFuture;
+
+use super::report::PartReport;
 
 /// Something that holds state on a node. The node is ready only when each part has caught up, and a drain waits until each has handed over.
 /// Gossip, topics and shared values are parts, and [`NodeHandle::add_part`](crate::handle::NodeHandle::add_part) adds one of yours.
@@ -52,6 +54,11 @@ pub trait Part: 'static {
         let _ = progress;
         ready(Ok(()))
     }
+
+    /// Says how full the part is, what it has done, and what is wrong with it. It is called whenever somebody looks at the node.
+    fn report(&self, report: &mut PartReport) {
+        let _ = report;
+    }
 }
 
 /// Lets a [`Part`] say what it waits for.
@@ -83,11 +90,15 @@ impl Progress {
     }
 }
 
+/// The parts of a node, with their names.
+pub(crate) type Parts = RefCell<Vec<(Text, Rc<dyn AnyPart>)>>;
+
 /// A [`Part`] of any type.
 pub(crate) trait AnyPart {
     fn catch_up<'a>(&'a self, progress: &'a Progress) -> LocalBoxFuture<'a, ()>;
 
     fn hand_over<'a>(&'a self, progress: &'a Progress) -> LocalBoxFuture<'a, Result<(), CallError>>;
+    fn report(&self) -> PartReport;
 }
 
 impl<P: Part> AnyPart for P {
@@ -97,5 +108,11 @@ impl<P: Part> AnyPart for P {
 
     fn hand_over<'a>(&'a self, progress: &'a Progress) -> LocalBoxFuture<'a, Result<(), CallError>> {
         Box::pin(Part::hand_over(self, progress))
+    }
+
+    fn report(&self) -> PartReport {
+        let mut report = PartReport::default();
+        Part::report(self, &mut report);
+        report
     }
 }

@@ -32,6 +32,7 @@
 //! | `http.streams` | connections that read server-sent events | three quarters of the connections |
 //! | `http.peerBytes` | the memory of large answers that arrive, and of large requests of gossip under way | 32 of the largest bodies |
 //! | `membership.members` … `membership.subscribers` | this node's view | [`swim::SwimConfig`](chinwag_protocol::swim::SwimConfig) |
+//! | `PART.NAME`, `PART.trouble` | what a part of the application [reports](crate::lifecycle::PartReport); 1 while it has trouble | the part |
 //! | `tls.secondsLeft` | with TLS: how long the node's certificate is still valid | its whole lifetime |
 //!
 //! Not every entry is a [limit](is_limit). Those that are none have `limit: false`.
@@ -106,7 +107,10 @@ const CACHES: [&str; 14] = [
 /// assert!(!is_limit("gossip.retained"));
 /// ```
 pub fn is_limit(name: &str) -> bool {
-    !CACHES.contains(&name) && !name.starts_with("data.") && !["unauthorizedRequests", CERTIFICATE].contains(&name)
+    !CACHES.contains(&name)
+        && !name.contains(".cached")
+        && !name.starts_with("data.")
+        && !["unauthorizedRequests", CERTIFICATE].contains(&name)
 }
 
 /// The entry of the [`Load`] that has the seconds for which the node's certificate is still valid, out of those of its lifetime.

@@ -1,6 +1,10 @@
 //! Collects how full the bounded parts of a node are.
 
-use std::{cell::RefCell, rc::Rc, sync::Arc};
+use std::{
+    cell::RefCell,
+    rc::{Rc, Weak},
+    sync::Arc,
+};
 
 use chinwag_protocol::{
     group::{MAX_GROUPS, MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES},
@@ -10,6 +14,7 @@ use chinwag_protocol::{
 use super::{gossip::GossipState, membership::SharedMembership};
 use crate::{
     dispatch::table::Table,
+    lifecycle::{PartReport, part::Parts},
     limits::load::{Fill, Load, is_limit},
     outbound::lanes::Lanes,
     wiring::{doors::Doors, state::NodeState},
@@ -23,9 +28,16 @@ pub(crate) struct LoadSources {
     pub membership: Option<SharedMembership>,
     pub doors: Arc<Doors>,
     pub lanes: Rc<Lanes>,
+    pub parts: Weak<Parts>,
 }
 
 impl LoadSources {
+    /// Returns what each part of the lifecycle reports, with its name.
+    pub(crate) fn reports(&self) -> Vec<(String, PartReport)> {
+        let Some(parts) = self.parts.upgrade() else { return Vec::new() };
+        parts.borrow().iter().map(|(name, part)| (name.to_string(), part.report())).collect()
+    }
+
     /// Reads the load. Of a figure that every group has, the fullest group counts.
     pub(crate) fn read(&self, state: &NodeState) -> Load {
         let mut load = Load::new();
@@ -78,6 +90,11 @@ impl LoadSources {
         }
         for (name, fill) in state.saving.iter().flat_map(|saving| saving.load()) {
             put(name, fill);
+        }
+        for (part, report) in self.reports() {
+            for (name, held, most) in report.held.into_iter().chain(report.trouble.map(|_| ("trouble", 1, 1))) {
+                put(&format!("{part}.{name}"), Fill::new(held, most));
+            }
         }
         load
     }

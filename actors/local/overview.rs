@@ -45,7 +45,11 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         }
         changes = membership.changes();
     }
-    let heap = (state.heap)();
+    let (heap, mut part_counts, mut troubles) = ((state.heap)(), BTreeMap::new(), BTreeMap::new());
+    for (part, report) in sources.reports() {
+        part_counts.extend(report.counts.into_iter().map(|(name, count)| (format!("{part}.{name}"), count)));
+        troubles.extend(report.trouble.map(|what| (part, what)));
+    }
     Metrics {
         started: state.time_of_start,
         phase: Some(sources.doors.phase()),
@@ -57,6 +61,8 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         values: sources.doors.hubs.value_figures(),
         slow_subscribers: slow_subscribers(&sources.doors.hubs),
         refusing: sources.doors.reports.refusing(),
+        part_counts,
+        troubles,
         members,
         changes,
         scripts: state.scripts.interpreter.as_ref().map(|interpreter| interpreter.counts()).unwrap_or_default(),

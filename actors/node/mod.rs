@@ -39,6 +39,7 @@ use crate::{
     },
     dispatch::{inbox::Inbox, pipeline::Pipeline, route::Kind, table::Table},
     handle::NodeHandle,
+    lifecycle::part::Parts,
     local::{
         comm,
         gossip::{self, Gossip, GossipPart, GossipState},
@@ -64,6 +65,7 @@ use crate::{
     },
     request::{Invoke, Request, Response},
     runtime::{
+        extensions::Extensions,
         owner::{Owner, Published},
         random::SharedRandom,
         supervise::{Deliver as _, StartOnDemand, Supervised},
@@ -174,6 +176,8 @@ pub fn start(environment: Environment) -> NodeHandle {
         budgets: state.budgets.clone(),
         reports: Reports::default(),
         has_threads: environment.threads,
+        extensions: Extensions::default(),
+        memory: state.settings.memory,
         posted: PostQueue::default(),
         standing: state.standing.clone(),
         stage: stage.publish(),
@@ -197,7 +201,9 @@ pub fn start(environment: Environment) -> NodeHandle {
     let lanes = Rc::new(Lanes::new(state.transport.clone(), caller.clone()));
     let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
     state.scripts.interpreter.iter().for_each(|interpreter| interpreter.attach(Rc::new(functions.clone())));
+    let parts = Rc::<Parts>::default();
     let sources = LoadSources {
+        parts: Rc::downgrade(&parts),
         table: table.clone(),
         gossip: gossip_state.clone(),
         membership: membership_state.clone(),
@@ -227,24 +233,25 @@ pub fn start(environment: Environment) -> NodeHandle {
     gossip_methods.extend(membership_state.iter().flat_map(|_| membership::wire::METHODS));
     add("gossip", &gossip_methods, through_mailbox(&gossip, Rc::new(|| {})));
 
+    *parts.borrow_mut() = vec![
+        (
+            "gossip".into(),
+            Rc::new(GossipPart {
+                state: state.clone(),
+                doors: doors.clone(),
+                gossip: gossip_state.clone(),
+                inbox: inbox.clone(),
+            }),
+        ),
+        ("topics".into(), Rc::new(TopicsPart(doors.clone()))),
+        ("values".into(), Rc::new(ValuesPart { state: state.clone(), doors: doors.clone() })),
+    ];
     let phases = Phases::new(
         state.clone(),
         doors.clone(),
         stage,
         Rc::new(MembershipPart { state: state.clone(), doors: doors.clone(), membership: membership_state.clone() }),
-        vec![
-            (
-                "gossip".into(),
-                Rc::new(GossipPart {
-                    state: state.clone(),
-                    doors: doors.clone(),
-                    gossip: gossip_state.clone(),
-                    inbox: inbox.clone(),
-                }),
-            ),
-            ("topics".into(), Rc::new(TopicsPart(doors.clone()))),
-            ("values".into(), Rc::new(ValuesPart { state: state.clone(), doors: doors.clone() })),
-        ],
+        parts,
     );
 
     let (owner, own_services) = (TableOwner(methods), RefCell::new(own_services));
@@ -340,6 +347,7 @@ impl TableOwner {
 impl Drop for TableOwner {
     fn drop(&mut self) {
         self.0.state.scripts.close();
+        self.0.caller.doors().extensions.close();
         if let Ok(mut table) = self.0.table.try_borrow_mut() {
             table.clear();
         }

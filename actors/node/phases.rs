@@ -18,7 +18,10 @@ use tokio::{sync::oneshot, task::AbortHandle};
 
 use super::draining::{self, Acknowledged};
 use crate::{
-    lifecycle::{Progress, part::AnyPart},
+    lifecycle::{
+        Progress,
+        part::{AnyPart, Parts},
+    },
     request::{Invoke, Request, Response},
     runtime::{errors::stopping, owner::Owner, task::spawn},
     wiring::{doors::Doors, messages::Stop, stage::Stage, state::NodeState},
@@ -30,7 +33,7 @@ pub(crate) struct Phases {
     doors: Arc<Doors>,
     stage: Owner<Stage>,
     membership: Rc<dyn AnyPart>,
-    parts: RefCell<Vec<(Text, Rc<dyn AnyPart>)>>,
+    parts: Rc<Parts>,
     acknowledged: Acknowledged,
     /// The key `None` is that of the timer.
     tasks: RefCell<BTreeMap<Option<Task>, Running>>,
@@ -59,11 +62,12 @@ impl Phases {
         doors: Arc<Doors>,
         stage: Owner<Stage>,
         membership: Rc<dyn AnyPart>,
-        parts: Vec<(Text, Rc<dyn AnyPart>)>,
+        parts: Rc<Parts>,
     ) -> Rc<Phases> {
-        stage.change(|machine| *machine = Lifecycle::new(parts.iter().map(|(name, _)| name.clone()).collect()));
+        stage
+            .change(|machine| *machine = Lifecycle::new(parts.borrow().iter().map(|(name, _)| name.clone()).collect()));
         let (acknowledged, tasks) = Default::default();
-        Rc::new(Phases { state, doors, stage, membership, parts: RefCell::new(parts), acknowledged, tasks })
+        Rc::new(Phases { state, doors, stage, membership, parts, acknowledged, tasks })
     }
 
     /// Adds a part.

@@ -456,6 +456,11 @@ impl AnyOffer {
         AnyOffer { name: name.into(), gid: Gid::local(), each_group: false, methods, start: Arc::new(start) }
     }
 
+    /// Does what [`Offer::only_in`] does.
+    pub fn only_in(self, gid: Gid) -> AnyOffer {
+        AnyOffer { gid, each_group: false, ..self }
+    }
+
     /// Checks what does not depend on the node.
     pub(super) fn check(&self) -> Result<(), CallError> {
         if self.methods.is_empty() {
@@ -491,11 +496,6 @@ impl AnyOffer {
     /// Whether every group gets an instance.
     pub(super) fn is_in_each_group(&self) -> bool {
         self.each_group
-    }
-
-    /// Returns the offer of the instance that belongs to a group.
-    pub(super) fn of_group(&self, gid: &Gid) -> AnyOffer {
-        AnyOffer { gid: gid.clone(), each_group: false, ..self.clone() }
     }
 
     /// Starts the actor if the node creates it, adds it to the node's services, and states that the node offers it.

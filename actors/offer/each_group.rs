@@ -109,7 +109,7 @@ impl Instances {
         let mut outcome = Ok(());
         let new: Vec<Gid> = groups.difference(&self.running).cloned().collect();
         for gid in new {
-            match self.offer.of_group(&gid).begin(&self.doors).await {
+            match self.offer.clone().only_in(gid.clone()).begin(&self.doors).await {
                 Ok(()) => drop(self.running.insert(gid)),
                 Err(why) => outcome = Err(why),
             }

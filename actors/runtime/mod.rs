@@ -3,6 +3,7 @@
 pub(crate) mod backoff;
 pub mod clock;
 pub(crate) mod errors;
+pub(crate) mod extensions;
 pub(crate) mod hedge;
 pub(crate) mod owner;
 pub(crate) mod random;

@@ -57,6 +57,12 @@ pub struct Metrics {
     /// The offered functions and programs that have [refused](crate::offer::Incoming::refuse) their last message, each with its reason.
     #[serde(default)]
     pub refusing: BTreeMap<String, String>,
+    /// What the parts of the application have [counted](crate::lifecycle::PartReport::count), as `PART.NAME`.
+    #[serde(default)]
+    pub part_counts: BTreeMap<String, u64>,
+    /// What keeps parts from working, by part.
+    #[serde(default)]
+    pub troubles: BTreeMap<String, String>,
     /// How many nodes have each status, this node included. Statuses have the names that `membership.list` returns.
     pub members: BTreeMap<String, u64>,
     /// What happened to members.

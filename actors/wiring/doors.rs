@@ -28,6 +28,7 @@ use crate::{
     runtime::{
         clock::{Clock, WallClock},
         errors::{stopping, unknown_method},
+        extensions::Extensions,
         random::SharedRandom,
         supervise::{Deliver, Delivery},
         thread_bound::ThreadBound,
@@ -144,6 +145,9 @@ pub(crate) struct Doors {
     pub has_threads: bool,
     /// Messages that the program sends without waiting for their results.
     pub posted: PostQueue,
+    pub extensions: Extensions,
+    /// The memory to which the node's bounds are fitted.
+    pub memory: Option<usize>,
     pub standing: Arc<Standing>,
     pub stage: Arc<Stage>,
     /// Wakes the hubs after a change of the groups or the phase. A `watch` would wake them in a random order, which no seed repeats.

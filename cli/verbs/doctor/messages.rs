@@ -39,6 +39,12 @@ pub(super) fn examine(members: Vec<(String, Value)>, findings: &mut Findings) {
                 ),
             }
         }
+        for (part, what) in &metrics.troubles {
+            findings.wrong(
+                format!("{part} on {sid} has trouble: {what}"),
+                "It is a part of the application, whose log may say more.",
+            );
+        }
         for (method, why) in &metrics.refusing {
             findings.wrong(
                 format!("{method} on {sid} has refused its last message: {why}"),

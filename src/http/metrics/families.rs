@@ -177,6 +177,8 @@ impl Families {
     }
 
     fn load(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let counts = self.metrics.part_counts.iter().map(|(name, count)| (vec![("name", name.clone())], *count));
+        counter(to, "chinwag_part_events", "What the parts of the application have counted.", None, counts)?;
         let load = &self.metrics.load;
         let refused = load.get(UNAUTHORIZED).map_or(0, |fill| fill.held);
         let help = "Requests without a valid signature, on a node with a secret.";

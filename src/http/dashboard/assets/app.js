@@ -142,7 +142,7 @@ async function holds() {
   await frame();
   const make = () => h("tr", {}, h("td"), h("td", { class: "n" }), h("td", { class: "n still" }), h("td", { class: "n" }));
   // what is counted in bytes or has a large bound is never quite empty
-  const isUsed = ([name, { held, most, limit }]) => held > 0 && (name.startsWith("data.") || name.startsWith("http.") || (limit !== false && held / most >= 0.001));
+  const isUsed = ([name, { held, most, limit }]) => held > 0 && (name.startsWith("data.") || name.startsWith("http.") || name.includes(".cached") || (limit !== false && held / most >= 0.001));
   list($("#holds tbody"), Object.entries(load).filter(isUsed), ([name]) => name, make, (row, [name, { held, most, limit }]) => {
     const [label, now, bound, share] = row.children;
     const written = (count) => (/bytes/i.test(name) ? bytes(count) : whole(count));

@@ -1,0 +1,54 @@
+//! What a library on top of a node takes from it, so that it has no process-wide state and also runs in the simulator.
+
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use super::{group::Group, node::NodeHandle};
+
+impl NodeHandle {
+    /// Returns the node's one value of the type `T`, which it keeps until it ends. The first call makes it, and `make` gets a handle with the
+    /// default deadline.
+    ///
+    /// ```
+    /// use std::sync::atomic::{AtomicU64, Ordering};
+    /// struct Visits(AtomicU64);
+    /// # chinwag_actors::example::run(async |node, _| {
+    /// let visit = || node.extension(|_| Visits(0.into())).0.fetch_add(1, Ordering::Relaxed);
+    /// assert_eq!([visit(), visit()], [0, 1]);
+    /// # Ok(()) });
+    /// ```
+    pub fn extension<T: Send + Sync + 'static>(&self, make: impl FnOnce(NodeHandle) -> T) -> Arc<T> {
+        self.doors().extensions.find_or_add(|| make(NodeHandle::new(self.doors().clone())))
+    }
+
+    /// Returns how much time a call of this handle has that begins now.
+    pub fn deadline(&self) -> Duration {
+        let caller = self.caller();
+        caller.time_to_answer().map_or(caller.deadline(), |left| left.min(caller.deadline()))
+    }
+
+    /// Returns the time of day on this node. It can be wrong, and it can jump.
+    pub fn time_of_day(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_micros(self.doors().time_of_day())
+    }
+
+    /// Draws a number that depends on the node's seed alone. It is not fit for secrets.
+    pub fn random(&self) -> u64 {
+        self.doors().random.draw()
+    }
+
+    /// Returns the memory to which the node is [fitted](crate::settings::Settings::fit_memory), in bytes. The node's own bounds take five
+    /// eighths of it.
+    pub fn memory(&self) -> Option<usize> {
+        self.doors().memory
+    }
+}
+
+impl Group {
+    /// Returns the node that makes the calls of this handle, with the same deadline.
+    pub fn node(&self) -> NodeHandle {
+        NodeHandle { caller: self.caller().clone() }
+    }
+}

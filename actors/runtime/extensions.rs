@@ -1,0 +1,39 @@
+//! [`Extensions`]: what libraries keep with a node, one value of each type.
+
+use std::{
+    any::Any,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+type Values = Vec<Arc<dyn Any + Send + Sync>>;
+
+/// `None` once the node has ended. The values hold handles, and would otherwise keep the node in memory.
+pub(crate) struct Extensions(Mutex<Option<Values>>);
+
+impl Default for Extensions {
+    fn default() -> Extensions {
+        Extensions(Mutex::new(Some(Vec::new())))
+    }
+}
+
+impl Extensions {
+    pub(crate) fn find_or_add<T: Send + Sync + 'static>(&self, make: impl FnOnce() -> T) -> Arc<T> {
+        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let find = |values: &Option<Values>| values.iter().flatten().find_map(|value| value.clone().downcast().ok());
+        if let Some(found) = find(&lock()) {
+            return found;
+        }
+        // without the lock, because `make` may need another extension
+        let made = Arc::new(make());
+        let mut values = lock();
+        find(&values).unwrap_or_else(|| {
+            values.iter_mut().for_each(|values| values.push(made.clone()));
+            made
+        })
+    }
+
+    pub(crate) fn close(&self) {
+        let values = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        drop(values);
+    }
+}
