@@ -1,58 +1,57 @@
-//! An actor that caches the accounts whose keys it gets, and loses no write when keys move.
-//!
-//! Two members can own a key for a moment, and a key can return to a member that still has an old copy. So the store decides each
-//! write, and the cache only saves the read before it. An answer from the cache alone could be stale.
+//! An account is an entity: one actor for each name, whose state is in a database.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
-
-use actix::{Actor, Context, Handler, Message, ResponseFuture};
+use chinwag_entities::{Context, Entity, Handle, Message};
 use serde::{Deserialize, Serialize};
 
-use super::store::{Row, Store};
-
-/// Adds to an account. The result is the new balance. If sending fails, the deposit may still have been made.
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "u64")]
-pub struct Deposit {
-    pub account: String,
-    pub amount: u64,
+#[derive(Default, Serialize, Deserialize)]
+pub struct Account {
+    balance: u64,
 }
 
-pub struct Accounts {
-    store: Store,
-    /// Any entry can be evicted at any time.
-    cache: Rc<RefCell<BTreeMap<String, Row>>>,
+impl Entity for Account {
+    const KIND: &str = "account";
 }
 
-impl Accounts {
-    pub fn new(store: Store) -> Accounts {
-        Accounts { store, cache: Rc::default() }
+/// Adds money. The answer is the balance.
+#[derive(Serialize, Deserialize)]
+pub struct Deposit(pub u32);
+
+impl Message for Deposit {
+    const NAME: &str = "deposit";
+    type Reply = u64;
+}
+
+impl Handle<Deposit> for Account {
+    async fn handle(&mut self, Deposit(amount): Deposit, _: &mut Context<Self>) -> u64 {
+        self.balance += u64::from(amount);
+        self.balance
     }
 }
 
-impl Actor for Accounts {
-    type Context = Context<Accounts>;
+/// Moves money to another account. The answer is what is left.
+#[derive(Serialize, Deserialize)]
+pub struct Transfer {
+    pub to: String,
+    pub amount: u32,
 }
 
-impl Handler<Deposit> for Accounts {
-    type Result = ResponseFuture<u64>;
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TooLittle;
 
-    fn handle(&mut self, Deposit { account, amount }: Deposit, _: &mut Context<Accounts>) -> Self::Result {
-        let (store, cache) = (self.store.clone(), self.cache.clone());
-        Box::pin(async move {
-            let mut cached = cache.borrow().get(&account).copied();
-            loop {
-                let old = match cached.take() {
-                    Some(row) => row,
-                    None => store.read(&account).await,
-                };
-                let new = Row { balance: old.balance + amount, version: old.version + 1 };
-                if store.compare_and_set(&account, old.version, new).await {
-                    cache.borrow_mut().insert(account, new);
-                    return new.balance;
-                }
-                // another write came first, so the next round reads the account again
-            }
-        })
+impl Message for Transfer {
+    const NAME: &str = "transfer";
+    type Reply = Result<u64, TooLittle>;
+}
+
+impl Handle<Transfer> for Account {
+    async fn handle(
+        &mut self,
+        Transfer { to, amount }: Transfer,
+        context: &mut Context<Self>,
+    ) -> Result<u64, TooLittle> {
+        self.balance = self.balance.checked_sub(amount.into()).ok_or(TooLittle)?;
+        // the message is committed with the new balance, so no crash loses the money
+        context.entity::<Account>(to).tell(Deposit(amount));
+        Ok(self.balance)
     }
 }

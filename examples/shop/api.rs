@@ -4,7 +4,7 @@
 //! POST /orders {"item": "nut", "count": 2}                   from any warehouse
 //! POST /orders {"item": "nut", "count": 2, "city": "bern"}   from a warehouse in this city
 //! GET  /stock/nut                                            of all warehouses
-//! POST /carts/ada  nut                                       in the process that the customer belongs to
+//! POST /carts/ada  nut                                       the cart outlasts every process
 //! POST /invoices                                             the number of a new invoice
 //! GET  /healthz, /readyz                                     for whatever starts the processes and sends them requests
 //! ```
@@ -15,11 +15,12 @@ use actix_web::{
     HttpResponse, Responder,
     web::{Data, Json, Path, ServiceConfig, get, post},
 };
-use chinwag::{CallError, GroupActor, NodeHandle};
+use chinwag::{CallError, Group, GroupActor, NodeHandle};
+use chinwag_entities::GroupExt;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    carts::Put,
+    carts::{Cart, Put},
     inventory::{Count, Reserve},
     invoices::Next,
 };
@@ -29,8 +30,8 @@ use super::{
 pub struct Shop {
     reserve: GroupActor<Reserve>,
     count: GroupActor<Count>,
-    put: GroupActor<Put>,
     next: GroupActor<Next>,
+    group: Group,
 }
 
 impl Shop {
@@ -39,8 +40,8 @@ impl Shop {
         Shop {
             reserve: group.actor_for("inventory"),
             count: group.actor_for("inventory"),
-            put: group.actor_for("carts"),
             next: group.actor_for("invoices"),
+            group,
         }
     }
 }
@@ -100,8 +101,7 @@ async fn stock(shop: Data<Shop>, item: Path<String>) -> HttpResponse {
 }
 
 async fn put_in_cart(shop: Data<Shop>, customer: Path<String>, item: String) -> HttpResponse {
-    let customer = customer.into_inner();
-    match shop.put.by_key(&customer).send(Put { customer, item }).await {
+    match shop.group.entity::<Cart>(customer.as_str()).send(Put(item)).await {
         Ok(cart) => HttpResponse::Ok().json(cart),
         Err(why) => unavailable(why),
     }

@@ -1,39 +1,29 @@
-//! The carts of the customers that belong to one process.
+//! The cart of a customer, which is an entity.
 
-use std::collections::BTreeMap;
-
-use actix::{Actor, Context, Handler, Message};
-use chinwag::Named;
+use chinwag_entities::{Context, Entity, Handle, Message};
 use serde::{Deserialize, Serialize};
 
-/// Puts an item into a customer's cart. The result is what the cart holds.
-#[derive(Clone, Debug, Message, Serialize, Deserialize)]
-#[rtype(result = "Vec<String>")]
-pub struct Put {
-    pub customer: String,
-    pub item: String,
+#[derive(Default, Serialize, Deserialize)]
+pub struct Cart {
+    items: Vec<String>,
 }
 
-impl Named for Put {
+impl Entity for Cart {
+    const KIND: &str = "cart";
+}
+
+/// Puts an item into the cart. The answer is what the cart holds.
+#[derive(Serialize, Deserialize)]
+pub struct Put(pub String);
+
+impl Message for Put {
     const NAME: &str = "put";
+    type Reply = Vec<String>;
 }
 
-/// The actor.
-#[derive(Default)]
-pub struct Carts {
-    items: BTreeMap<String, Vec<String>>,
-}
-
-impl Actor for Carts {
-    type Context = Context<Carts>;
-}
-
-impl Handler<Put> for Carts {
-    type Result = Vec<String>;
-
-    fn handle(&mut self, Put { customer, item }: Put, _: &mut Context<Carts>) -> Vec<String> {
-        let cart = self.items.entry(customer).or_default();
-        cart.push(item);
-        cart.clone()
+impl Handle<Put> for Cart {
+    async fn handle(&mut self, Put(item): Put, _: &mut Context<Self>) -> Vec<String> {
+        self.items.push(item);
+        self.items.clone()
     }
 }

@@ -56,7 +56,7 @@ fn sources(folders: &[&str]) -> Vec<(String, String)> {
 #[test]
 fn every_test_that_a_document_names_exists() {
     let mut tests = BTreeSet::new();
-    for (file, source) in sources(&["tests", "protocol", "actors", "src", "simulation", "cli"]) {
+    for (file, source) in sources(&["tests", "protocol", "actors", "scripts", "src", "simulation", "entities", "cli"]) {
         let mut is_test = false;
         for line in source.lines().map(str::trim) {
             if line.starts_with("#[") {

@@ -16,7 +16,7 @@ use chinwag::NodeAddr;
 
 use crate::{
     documents::unindented,
-    support::{free, process::OwnedChild, raw, until},
+    support::{folder::Folder, free, process::OwnedChild, raw, until},
 };
 
 /// The environment variable that holds the arguments of a process of the shop.
@@ -40,11 +40,11 @@ struct Shop {
 
 impl Shop {
     /// Starts a process, and waits until it is ready.
-    async fn start(at: &NodeAddr, city: &str, seed: Option<&NodeAddr>) -> Shop {
+    async fn start(at: &NodeAddr, city: &str, seed: Option<&NodeAddr>, store: &str) -> Shop {
         let seed = seed.map(|seed| format!(" {seed}")).unwrap_or_default();
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["--exact", "shop::process", "--ignored"]).env(SHOP, format!("{at} {city}{seed}"));
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
+        let child = command.env("SHOP_STORE", store).stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
         let process = Shop { child: child.into(), at: at.to_string().parse().unwrap() };
         until("it is ready", async || {
             TcpStream::connect(process.at).is_ok() && process.ask("GET", "/readyz", "").await.0 == 200
@@ -97,9 +97,10 @@ fn the_guide_quotes_the_example_as_it_is() {
 
 #[tokio::test]
 async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
-    let (in_bern, in_basel) = (free(), free());
-    let mut bern = Shop::start(&in_bern, "bern", None).await;
-    let basel = Shop::start(&in_basel, "basel", Some(&in_bern)).await;
+    let (in_bern, in_basel, folder) = (free(), free(), Folder::new("shop"));
+    let store = format!("sqlite:{}/shop.db", folder.path());
+    let mut bern = Shop::start(&in_bern, "bern", None, &store).await;
+    let basel = Shop::start(&in_basel, "basel", Some(&in_bern), &store).await;
     bern.until_stock(20).await;
     basel.until_stock(20).await;
 
@@ -120,7 +121,7 @@ async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
     // one actor numbers the invoices of both
     let mut invoices = vec![bern.invoice().await, basel.invoice().await, bern.invoice().await];
 
-    // a process that is killed takes its stock and its carts with it
+    // a process that is killed takes its stock with it, and no cart
     bern.child.kill().unwrap();
     bern.child.wait().unwrap();
     basel.until_stock(10).await;
@@ -129,13 +130,13 @@ async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
     assert_eq!(basel.ask("POST", "/orders", r#"{"item": "nut", "count": 1}"#).await, (200, "9".into()));
     for customer in ["ada", "ben", "cleo", "dan"] {
         let (status, cart) = basel.ask("POST", &format!("/carts/{customer}"), "screw").await;
-        assert!(status == 200 && cart.ends_with(r#""screw"]"#), "{status} {cart}");
+        assert_eq!((status, &*cart), (200, r#"["nut","bolt","screw"]"#));
     }
 
     // the numbers go on, whichever process had the actor
     invoices.push(basel.invoice().await);
     // it joins again at the same address, with a new stock
-    let bern = Shop::start(&in_bern, "bern", Some(&in_basel)).await;
+    let bern = Shop::start(&in_bern, "bern", Some(&in_basel), &store).await;
     bern.until_stock(19).await;
     basel.until_stock(19).await;
     invoices.extend([bern.invoice().await, basel.invoice().await]);

@@ -1,10 +1,10 @@
-//! State behind `by_key` while keys move: the recipe of `examples/accounts` loses no acknowledged write, and an actor that trusts
+//! State behind `by_key` while keys move: an actor that writes by compare-and-set loses no acknowledged write, and an actor that trusts
 //! its cache does.
 
-#[path = "../../examples/accounts/accounts.rs"]
+#[path = "../released/065608ac/examples/accounts/accounts.rs"]
 #[allow(unreachable_pub, reason = "it is a module of an example")]
 mod accounts;
-#[path = "../../examples/accounts/store.rs"]
+#[path = "../released/065608ac/examples/accounts/store.rs"]
 #[allow(unreachable_pub, reason = "the same")]
 mod store;
 

@@ -19,12 +19,13 @@ use syn::{
 };
 
 /// The folders of the crates, each with its root file.
-const CRATES: [(&str, &str); 6] = [
+const CRATES: [(&str, &str); 7] = [
     ("protocol", "lib.rs"),
     ("actors", "lib.rs"),
     ("scripts", "lib.rs"),
     ("src", "lib.rs"),
     ("simulation", "lib.rs"),
+    ("entities", "lib.rs"),
     ("cli", "main.rs"),
 ];
 

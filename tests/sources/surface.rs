@@ -12,7 +12,7 @@ use syn::{
 };
 
 /// The folders of the libraries.
-const LIBRARIES: [&str; 5] = ["protocol", "actors", "scripts", "src", "simulation"];
+const LIBRARIES: [&str; 6] = ["protocol", "actors", "scripts", "src", "simulation", "entities"];
 
 /// Crates before version 1 whose types may be public: applications offer the actors and messages of `actix` to other nodes.
 const PUBLIC: [&str; 1] = ["actix"];
@@ -39,9 +39,14 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
 fn unstable() -> BTreeSet<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut unstable = BTreeSet::new();
-    for manifest in
-        ["protocol/Cargo.toml", "actors/Cargo.toml", "scripts/Cargo.toml", "Cargo.toml", "simulation/Cargo.toml"]
-    {
+    for manifest in [
+        "protocol/Cargo.toml",
+        "actors/Cargo.toml",
+        "scripts/Cargo.toml",
+        "Cargo.toml",
+        "simulation/Cargo.toml",
+        "entities/Cargo.toml",
+    ] {
         let text = fs::read_to_string(root.join(manifest)).unwrap();
         let mut is_shipped = false;
         for line in text.lines() {

@@ -1,0 +1,105 @@
+//! [`Effects`]: what a handler asks for beside its state, and the calls that it awaits.
+
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+
+use chinwag::{CallError, ErrorKind};
+use sha2::{Digest, Sha256};
+use tokio::time::Instant;
+
+use crate::{
+    record::Letter,
+    sender::Sender,
+    wire::{CallNumber, Envelope},
+};
+
+/// The most entities in a chain of calls.
+const LONGEST_CHAIN: usize = 16;
+
+/// One run of a handler.
+pub(crate) struct Effects {
+    /// The sender for the entity's own kind.
+    pub sender: Arc<Sender>,
+    pub call: Rc<Envelope>,
+    /// The time of the alarm, if that is the cause.
+    pub alarm: Option<i64>,
+    pub end: Instant,
+    pub wanted: RefCell<Wanted>,
+}
+
+/// What is committed with the state.
+#[derive(Default)]
+pub(crate) struct Wanted {
+    /// `Some(None)` cancels the alarm.
+    pub alarm: Option<Option<Duration>>,
+    pub deletes: bool,
+    pub letters: Vec<Letter>,
+    /// Why a one-way message cannot be sent. The call then fails.
+    pub failure: Option<CallError>,
+    /// Whether a call has failed because this node stops. The handler then runs again on another host.
+    pub is_cut_off: bool,
+    /// How often the handler has made each call.
+    calls: BTreeMap<String, u32>,
+}
+
+impl Wanted {
+    /// Whether the handler has called another entity, which no failure undoes.
+    pub(crate) fn has_called(&self) -> bool {
+        !self.calls.is_empty()
+    }
+}
+
+impl Effects {
+    /// Returns the id of a call that the handler makes. Another run of the handler gives the same call the same id.
+    fn id_of(&self, kind: &str, call: &Envelope) -> String {
+        let CallNumber { sender, number, .. } = self.call.number;
+        let cause = match (&self.call.id, self.alarm) {
+            (_, Some(time)) => format!("alarm {time}"),
+            (Some(id), None) => format!("id {id}"),
+            (None, None) => format!("call {sender} {number}"),
+        };
+        let mut hash = Sha256::new();
+        for part in [&self.sender.kind, &self.call.key, &cause, kind, &call.key, &call.method, &call.body] {
+            hash.update((part.len() as u64).to_be_bytes());
+            hash.update(part);
+        }
+        let digest: String = hash.finalize().iter().take(12).map(|byte| format!("{byte:02x}")).collect();
+        let mut wanted = self.wanted.borrow_mut();
+        let count = wanted.calls.entry(digest.clone()).or_default();
+        *count += 1;
+        format!("{digest}.{count}")
+    }
+
+    /// Calls another entity, within the deadline of the handler.
+    pub(crate) async fn send(&self, kind: &str, mut call: Envelope) -> Result<String, CallError> {
+        if self.call.is_cached {
+            return Err(CallError::new(ErrorKind::Unsupported, "a cached read cannot call other entities"));
+        }
+        call.chain.clone_from(&self.call.chain);
+        call.chain.push(format!("{}/{}", self.sender.kind, self.call.key));
+        let target = format!("{kind}/{}", call.key);
+        if call.chain.contains(&target) || call.chain.len() >= LONGEST_CHAIN {
+            let fault = if call.chain.contains(&target) { "form a circle" } else { "are nested too deep" };
+            return Err(CallError::new(
+                ErrorKind::TooDeep,
+                format!("the calls {:?} and {target:?} {fault}", call.chain),
+            ));
+        }
+        call.id = Some(self.id_of(kind, &call));
+        // the handler keeps an eighth of its time to deal with a failure
+        let time = self.end.saturating_duration_since(Instant::now()).mul_f64(0.875);
+        let answer = Sender::of(&self.sender.node, &self.sender.gid, kind).call(call, time).await;
+        self.wanted.borrow_mut().is_cut_off |= answer.is_err() && self.sender.node.is_stopping();
+        answer
+    }
+
+    /// Adds a one-way message. The host gives it an id.
+    pub(crate) fn tell(&self, kind: &str, call: Result<Envelope, CallError>) {
+        let mut wanted = self.wanted.borrow_mut();
+        match call.and_then(|call| call.check().map(|()| call)) {
+            Ok(Envelope { key, method, body, .. }) => {
+                wanted.letters.push(Letter { id: String::new(), kind: kind.to_owned(), key, method, body });
+            }
+            Err(why) => wanted.failure = Some(why),
+        }
+    }
+}

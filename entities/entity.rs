@@ -1,0 +1,124 @@
+//! What an application implements: [`Entity`], its [`Message`]s, and a [`Handle`] for each.
+
+use std::{fmt, marker::PhantomData, rc::Rc, time::Duration};
+
+use chinwag::{CallError, Group};
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::{
+    effects::Effects,
+    wire::{Envelope, read_answer},
+};
+
+/// The state behind one key. It begins as the default, and is stored as JSON.
+///
+/// Each call gets a value that is read from that JSON, so a field that serde skips does not outlast the call. A type can gain fields that
+/// are an `Option` or have `#[serde(default)]`.
+pub trait Entity: Default + Serialize + DeserializeOwned + 'static {
+    /// The name of the type in the store and in paths: ASCII letters, digits, `_` and `-`.
+    const KIND: &'static str;
+
+    /// Handles the [alarm](Context::wake_after). It runs at least once, and its changes are committed once.
+    fn wake(&mut self, context: &mut Context<Self>) -> impl Future<Output = ()> {
+        let _ = context;
+        async {}
+    }
+}
+
+/// A message for entities.
+pub trait Message: Serialize + DeserializeOwned + 'static {
+    /// The name by which the message is sent, also over HTTP: ASCII letters, digits, `_` and `-`.
+    const NAME: &'static str;
+
+    /// The answer. If it is a `Result`, an `Err` discards all that the handler has changed.
+    type Reply: Serialize + DeserializeOwned;
+}
+
+/// Handles a message. An entity handles one at a time, also while a handler awaits something.
+///
+/// The answer leaves once the change is committed. A handler that panics, or has not ended by the deadline, changes nothing.
+///
+/// **A handler can run more than once for one call,** on a state that turns out to be outdated. Only one run is committed, but the I/O of
+/// each happens. Give such I/O an id, or do it in the handler of a message that you [`tell`](Other::tell).
+pub trait Handle<M: Message>: Entity {
+    /// Runs on the node's thread, and must not block it.
+    fn handle(&mut self, message: M, context: &mut Context<Self>) -> impl Future<Output = M::Reply>;
+}
+
+/// What a handler can do beside changing its state.
+pub struct Context<E>(pub(crate) Rc<Effects>, pub(crate) PhantomData<E>);
+
+impl<E: Entity> Context<E> {
+    /// Returns the key of this entity.
+    pub fn key(&self) -> &str {
+        &self.0.call.key
+    }
+
+    /// Returns the group that hosts the entity. Do not call entities through it, because such calls are not recognized when the handler
+    /// runs again. Use [`entity`](Context::entity).
+    pub fn group(&self) -> Group {
+        self.0.sender.group()
+    }
+
+    /// Sets the one alarm of this entity, which calls [`Entity::wake`]. It follows the clock of the store.
+    pub fn wake_after(&mut self, time: Duration) {
+        self.0.wanted.borrow_mut().alarm = Some(Some(time));
+    }
+
+    /// Removes the alarm.
+    pub fn cancel_alarm(&mut self) {
+        self.0.wanted.borrow_mut().alarm = Some(None);
+    }
+
+    /// Deletes the state and the alarm when the handler ends. The next call finds the default. One-way messages still leave.
+    pub fn delete(&mut self) {
+        self.0.wanted.borrow_mut().deletes = true;
+    }
+
+    /// Returns the address of an entity of the same group.
+    pub fn entity<T: Entity>(&self, key: impl Into<String>) -> Other<T> {
+        Other { effects: self.0.clone(), key: key.into(), entity: PhantomData }
+    }
+}
+
+impl<E: Entity> fmt::Debug for Context<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Context({} {:?})", E::KIND, self.key())
+    }
+}
+
+/// An entity as the handler of another one addresses it.
+pub struct Other<E> {
+    effects: Rc<Effects>,
+    key: String,
+    entity: PhantomData<E>,
+}
+
+impl<E: Entity> Other<E> {
+    /// Sends a one-way message. It is committed with the state of the handler, and then delivered at least once, after the earlier ones to
+    /// the same entity. A key or a message that exceeds its limit fails the call of the handler.
+    pub fn tell<M: Message>(&self, message: M)
+    where
+        E: Handle<M>,
+    {
+        self.effects.tell(E::KIND, Envelope::new(&self.key, M::NAME, &message));
+    }
+
+    /// Calls the entity now, and waits for its answer. The call is **not undone** if the handler fails later. If the handler runs again
+    /// and makes the same call, it gets the first answer.
+    ///
+    /// # Errors
+    /// `TooDeep` at once if the entity waits for this handler, and the errors of [`EntityRef::send`](crate::EntityRef::send).
+    pub async fn send<M: Message>(&self, message: M) -> Result<M::Reply, CallError>
+    where
+        E: Handle<M>,
+    {
+        read_answer(&self.effects.send(E::KIND, Envelope::new(&self.key, M::NAME, &message)?).await?)
+    }
+}
+
+impl<E: Entity> fmt::Debug for Other<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Other({} {:?})", E::KIND, self.key)
+    }
+}

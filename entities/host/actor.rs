@@ -1,0 +1,93 @@
+//! [`HostActor`]: the actor by which a node offers a kind.
+
+use std::{future::ready, rc::Rc, sync::Arc, time::Duration};
+
+use actix::{Actor, Context, Handler, ResponseFuture};
+use chinwag::{CallError, ErrorKind, protocol::call::MAX_DEADLINE};
+use futures_util::future::join3;
+use tokio::{
+    sync::{oneshot, watch},
+    time::Instant,
+};
+
+use super::{
+    job::{Call, Job},
+    setup::Setup,
+    state::Host,
+    status::{STORE, count},
+    sweep, turn,
+};
+use crate::wire::{Envelope, Ping, Reply};
+
+pub(crate) struct HostActor {
+    host: Rc<Host>,
+    _alive: watch::Sender<()>,
+}
+
+impl HostActor {
+    pub(crate) fn new(setup: Arc<Setup>) -> HostActor {
+        let alive = watch::Sender::new(());
+        HostActor { host: Rc::new(Host::new(setup, alive.subscribe())), _alive: alive }
+    }
+
+    fn take(&self, envelope: Envelope) -> Result<ResponseFuture<Reply>, CallError> {
+        let (host, Setup { sender, status, .. }) = (&self.host, &*self.host.setup);
+        envelope.check()?;
+        if let Some(why) = &sender.hosts().mismatch {
+            return Err(CallError::new(ErrorKind::Unsupported, why));
+        }
+        let busy =
+            || CallError::new(ErrorKind::Busy, format!("too many calls wait for the entities of {}", sender.kind));
+        let room = status.admit(envelope.body.len()).ok_or_else(busy)?;
+        let end = Instant::now() + Duration::from_millis(envelope.left).min(MAX_DEADLINE);
+        let envelope = Rc::new(envelope);
+        if let Some(stored) = envelope.is_cached.then(|| host.keys.borrow().stored(&envelope.key)).flatten() {
+            let running = host.run(envelope, stored.and_then(|row| row.state.clone()), None, end);
+            return Ok(Box::pin(async move {
+                let _room = room;
+                running.await.handled.map_or_else(Reply::Failed, |handled| Reply::Answer(handled.answer))
+            }));
+        }
+        let (caller, reply) = oneshot::channel();
+        let call = Call { envelope: envelope.clone(), end, caller, may_have_run: false, _room: room };
+        turn::enqueue(host, &envelope.key, Job::Call(call));
+        let ended = |_| Reply::Away { why: "the host has ended".to_owned(), may_have_run: true };
+        Ok(Box::pin(async move { reply.await.unwrap_or_else(ended) }))
+    }
+}
+
+impl Actor for HostActor {
+    type Context = Context<HostActor>;
+
+    fn started(&mut self, _: &mut Context<HostActor>) {
+        self.host.spawn(run_batches(self.host.clone()));
+        self.host.spawn(sweep::run(self.host.clone()));
+    }
+}
+
+async fn run_batches(host: Rc<Host>) {
+    let (setup, store, kind) = (&host.setup, host.setup.store.backend(), &host.setup.sender.kind);
+    let commits = host.commits.run(async |changes| {
+        count(&setup.status.counts.commits);
+        setup.ask(store.commit(kind, changes)).await
+    });
+    let loads = host.loads.run(async |keys| setup.ask(store.load(kind, keys)).await);
+    let checks = host.checks.run(async |keys| setup.ask(store.tokens(kind, keys)).await);
+    join3(commits, loads, checks).await;
+}
+
+impl Handler<Envelope> for HostActor {
+    type Result = ResponseFuture<Reply>;
+
+    fn handle(&mut self, envelope: Envelope, _: &mut Context<HostActor>) -> ResponseFuture<Reply> {
+        self.take(envelope).unwrap_or_else(|why| Box::pin(ready(Reply::Failed(why))))
+    }
+}
+
+impl Handler<Ping> for HostActor {
+    type Result = bool;
+
+    fn handle(&mut self, _: Ping, _: &mut Context<HostActor>) -> bool {
+        !self.host.setup.status.has_trouble(STORE)
+    }
+}

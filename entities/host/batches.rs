@@ -1,0 +1,75 @@
+//! [`Batches`]: one batch is under way in the store, and the next one collects meanwhile.
+//!
+//! No timer is involved, so a lone call waits for nothing. Each key has at most one request in all, so the calls of the host bound the queues.
+
+use std::{cell::RefCell, collections::VecDeque};
+
+use tokio::sync::{Notify, oneshot};
+
+use crate::store::StoreError;
+
+/// The most requests in a batch, and the bytes from which on it takes no more.
+const MOST: usize = 512;
+const MOST_BYTES: usize = 4 << 20;
+
+/// Why a request has no result.
+pub(super) struct Failure {
+    pub why: StoreError,
+    /// Whether the store may have got it.
+    pub was_sent: bool,
+}
+
+type Waiting<T> = oneshot::Sender<Result<T, Failure>>;
+
+pub(super) struct Batches<R, T> {
+    queue: RefCell<VecDeque<(R, usize, Waiting<T>)>>,
+    added: Notify,
+}
+
+impl<R, T> Batches<R, T> {
+    pub(super) fn new() -> Batches<R, T> {
+        Batches { queue: RefCell::default(), added: Notify::new() }
+    }
+
+    /// Adds a request to a batch that has not begun, and waits for its result.
+    pub(super) async fn ask(&self, request: R, bytes: usize) -> Result<T, Failure> {
+        let (waiting, result) = oneshot::channel();
+        self.queue.borrow_mut().push_back((request, bytes, waiting));
+        self.added.notify_one();
+        let why = || StoreError::new("the store has not returned one result for each row");
+        result.await.unwrap_or_else(|_| Err(Failure { why: why(), was_sent: true }))
+    }
+
+    /// Performs the batches, and does not return.
+    pub(super) async fn run(&self, perform: impl AsyncFn(&[R]) -> Result<Vec<T>, StoreError>) {
+        loop {
+            let (requests, waiting) = self.take();
+            if requests.is_empty() {
+                self.added.notified().await;
+                continue;
+            }
+            match perform(&requests).await {
+                Ok(results) if results.len() != requests.len() => {}
+                Ok(results) => waiting.into_iter().zip(results).for_each(|(to, result)| drop(to.send(Ok(result)))),
+                Err(why) => {
+                    // what has collected meanwhile would wait as long for the same failure
+                    let unsent = self.queue.take().into_iter().map(|(.., to)| (to, false));
+                    for (to, was_sent) in waiting.into_iter().map(|to| (to, true)).chain(unsent) {
+                        drop(to.send(Err(Failure { why: why.clone(), was_sent })));
+                    }
+                }
+            }
+        }
+    }
+
+    fn take(&self) -> (Vec<R>, Vec<Waiting<T>>) {
+        let (mut queue, mut total) = (self.queue.borrow_mut(), 0);
+        let fits = |(_, bytes, _): &&(R, usize, Waiting<T>)| {
+            let has_room = total < MOST_BYTES;
+            total += bytes;
+            has_room
+        };
+        let count = queue.iter().take(MOST).take_while(fits).count();
+        queue.drain(..count).map(|(request, _, waiting)| (request, waiting)).unzip()
+    }
+}

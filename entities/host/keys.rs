@@ -1,0 +1,115 @@
+//! [`Keys`]: the entities that a host has in memory. An idle one is only its row, as text.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{job::Job, status::Status};
+use crate::store::Row;
+
+/// What a store has said of a key: its row, or that it has none.
+pub(super) type Stored = Option<Arc<Row>>;
+
+/// The bytes of an idle entity beside its texts: two entries in trees, a row, and five allocations.
+const OVERHEAD: usize = 440;
+
+pub(super) struct Keys {
+    slots: BTreeMap<Arc<str>, Slot>,
+    /// The idle keys, in the order in which they became idle.
+    idle: BTreeMap<u64, (Instant, Arc<str>)>,
+    last_turn: u64,
+    bytes: usize,
+    status: Arc<Status>,
+}
+
+struct Slot {
+    /// `None` until it is loaded, and after a conflict.
+    stored: Option<Stored>,
+    activity: Activity,
+}
+
+enum Activity {
+    /// It has this place in `Keys::idle`.
+    Idle(u64),
+    /// A task serves it.
+    Busy(VecDeque<Job>),
+}
+
+fn bytes_of(key: &str, stored: Option<&Stored>) -> usize {
+    OVERHEAD + key.len() + stored.and_then(Option::as_deref).map_or(0, Row::bytes)
+}
+
+impl Keys {
+    pub(super) fn new(status: Arc<Status>) -> Keys {
+        Keys { slots: BTreeMap::new(), idle: BTreeMap::new(), last_turn: 0, bytes: 0, status }
+    }
+
+    pub(super) fn stored(&self, key: &str) -> Option<Stored> {
+        self.slots.get(key)?.stored.clone()
+    }
+
+    /// Sets the row of a busy key.
+    pub(super) fn set_stored(&mut self, key: &str, stored: Option<Stored>) {
+        if let Some(slot) = self.slots.get_mut(key) {
+            slot.stored = stored;
+        }
+    }
+
+    /// Adds a job. Returns the key if it now needs a task.
+    pub(super) fn push(&mut self, key: &str, job: Job) -> Option<Arc<str>> {
+        let Some(slot) = self.slots.get_mut(key) else {
+            let key = Arc::<str>::from(key);
+            self.slots.insert(key.clone(), Slot { stored: None, activity: Activity::Busy([job].into()) });
+            return Some(key);
+        };
+        match &mut slot.activity {
+            Activity::Busy(queue) => {
+                queue.push_back(job);
+                None
+            }
+            Activity::Idle(turn) => {
+                let idle = self.idle.remove(turn);
+                self.bytes -= bytes_of(key, slot.stored.as_ref());
+                slot.activity = Activity::Busy([job].into());
+                idle.map(|(_, key)| key)
+            }
+        }
+    }
+
+    /// Takes the jobs that wait for a busy key.
+    pub(super) fn take_jobs(&mut self, key: &str) -> VecDeque<Job> {
+        match self.slots.get_mut(key).map(|slot| &mut slot.activity) {
+            Some(Activity::Busy(queue)) => std::mem::take(queue),
+            _ => VecDeque::new(),
+        }
+    }
+
+    /// Notes that the task of a key has ended.
+    pub(super) fn rest(&mut self, key: Arc<str>) {
+        let Some(slot) = self.slots.get_mut(&key).filter(|slot| slot.stored.is_some()) else {
+            return drop(self.slots.remove(&key));
+        };
+        self.last_turn += 1;
+        slot.activity = Activity::Idle(self.last_turn);
+        self.bytes += bytes_of(&key, slot.stored.as_ref());
+        self.idle.insert(self.last_turn, (Instant::now(), key));
+        self.evict(Duration::MAX, 0);
+    }
+
+    /// Drops the entities that exceed the memory, and up to `most` of those that have been idle for this long.
+    pub(super) fn evict(&mut self, idle: Duration, mut most: usize) {
+        while let Some(oldest) = self.idle.first_entry()
+            && (self.bytes > self.status.memory || most > 0 && oldest.get().0.elapsed() >= idle)
+        {
+            let (_, key) = oldest.remove();
+            self.bytes -= self.slots.remove(&key).map_or(0, |slot| bytes_of(&key, slot.stored.as_ref()));
+            most = most.saturating_sub(1);
+        }
+        self.status.cached.store(self.slots.len(), Relaxed);
+        self.status.cached_bytes.store(self.bytes, Relaxed);
+    }
+}

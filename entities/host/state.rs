@@ -1,0 +1,133 @@
+//! [`Host`]: what the tasks of a host share.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    panic::AssertUnwindSafe,
+    rc::Rc,
+    sync::Arc,
+};
+
+use chinwag::{
+    CallError, ErrorKind,
+    protocol::routing::{STEP, mix},
+};
+use futures_util::{FutureExt, future::LocalBoxFuture};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout_at},
+};
+
+use super::{batches::Batches, keys::Keys, setup::Setup, status::count};
+use crate::{
+    effects::{Effects, Wanted},
+    method::Handled,
+    sender::unique,
+    store::{Change, Row},
+    wire::{Envelope, bad_argument},
+};
+
+pub(super) struct Host {
+    pub setup: Arc<Setup>,
+    pub keys: RefCell<Keys>,
+    pub loads: Batches<Arc<str>, Option<Row>>,
+    pub checks: Batches<Arc<str>, Option<i64>>,
+    pub commits: Batches<Change, bool>,
+    /// The keys whose one-way messages are on their way.
+    pub delivering: RefCell<BTreeSet<Arc<str>>>,
+    last_token: Cell<u64>,
+    /// Closes when the actor ends.
+    alive: watch::Receiver<()>,
+}
+
+/// One run of a handler.
+pub(super) struct Run {
+    pub handled: Result<Handled, CallError>,
+    pub wanted: Wanted,
+}
+
+impl Host {
+    pub(super) fn new(setup: Arc<Setup>, alive: watch::Receiver<()>) -> Host {
+        Host {
+            keys: RefCell::new(Keys::new(setup.status.clone())),
+            loads: Batches::new(),
+            checks: Batches::new(),
+            commits: Batches::new(),
+            delivering: RefCell::default(),
+            last_token: Cell::new(unique(&setup.sender.node)),
+            setup,
+            alive,
+        }
+    }
+
+    /// Runs a task until it or the actor ends.
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        let (mut alive, task): (_, LocalBoxFuture<'static, ()>) = (self.alive.clone(), Box::pin(task));
+        actix::spawn(async move {
+            tokio::select! {
+                biased;
+                () = task => {}
+                _ = alive.changed() => {}
+            }
+        });
+    }
+
+    /// Returns a token. It is drawn and not counted, so that a row which was restored from a backup does not get a former one again.
+    pub(super) fn token(&self) -> i64 {
+        self.last_token.set(self.last_token.get().wrapping_add(STEP));
+        mix(self.last_token.get()) as i64
+    }
+
+    /// Runs the handler of a call on a state, until the `end` at the latest.
+    pub(super) fn run(
+        &self,
+        call: Rc<Envelope>,
+        state: Option<String>,
+        alarm: Option<i64>,
+        end: Instant,
+    ) -> impl Future<Output = Run> + use<> {
+        let setup = self.setup.clone();
+        async move {
+            let (sender, method) = (setup.sender.clone(), setup.methods.get(call.method.as_str()));
+            let effects = Rc::new(Effects { sender, call, alarm, end, wanted: RefCell::default() });
+            let name = || format!("{} of the {} {:?}", effects.call.method, setup.sender.kind, effects.call.key);
+            let handling = async {
+                let unknown =
+                    || CallError::new(ErrorKind::UnknownMethod, format!("this host does not take {}", name()));
+                method.ok_or_else(unknown)?(state, effects.clone()).await
+            };
+            let handled = match timeout_at(end, AssertUnwindSafe(handling).catch_unwind()).await {
+                Ok(Ok(handled)) => handled,
+                Ok(Err(_)) => {
+                    count(&setup.status.counts.panics);
+                    Err(CallError::new(
+                        ErrorKind::Crashed,
+                        format!("the handler {} has panicked, and has changed nothing", name()),
+                    ))
+                }
+                Err(_) => Err(CallError::new(
+                    ErrorKind::DeadlineExceeded,
+                    format!("the handler {} has not ended in time", name()),
+                )),
+            };
+            let mut wanted = effects.wanted.take();
+            let handled = handled.and_then(|handled| match wanted.failure.take() {
+                Some(why) => Err(why),
+                None if effects.call.is_cached && changes(&handled, &wanted) => {
+                    Err(bad_argument(format!("{} changes the entity, so it cannot be a cached read", name())))
+                }
+                None => Ok(handled),
+            });
+            if let Err(why @ CallError { kind: ErrorKind::Crashed | ErrorKind::Unsupported, .. }) = &handled {
+                setup.status.note("entities", why.to_string());
+            }
+            Run { handled, wanted }
+        }
+    }
+}
+
+/// Whether a handler that has not refused has changed anything.
+pub(super) fn changes(handled: &Handled, wanted: &Wanted) -> bool {
+    let wants = wanted.alarm.is_some() || wanted.deletes || !wanted.letters.is_empty();
+    !crate::wire::is_refusal(&handled.answer) && (handled.state.is_some() || wants)
+}

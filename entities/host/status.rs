@@ -1,0 +1,139 @@
+//! [`Status`]: what a host publishes of itself, for its bounds and for operators.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use chinwag::PartReport;
+use tokio::{sync::Notify, time::Instant};
+
+/// The most calls that a host holds, and the most bytes of their messages.
+const MOST_CALLS: usize = 16_384;
+const MOST_CALL_BYTES: usize = 64 << 20;
+
+/// For how long a trouble is reported after it has last happened.
+const TROUBLE_TIME: Duration = Duration::from_secs(60);
+
+/// The subject of the trouble of a store that fails.
+pub(super) const STORE: &str = "store";
+
+#[derive(Default)]
+pub(crate) struct Status {
+    kind: &'static str,
+    /// The most bytes of idle entities.
+    pub(super) memory: usize,
+    pub(super) cached: AtomicUsize,
+    pub(super) cached_bytes: AtomicUsize,
+    calls: AtomicUsize,
+    call_bytes: AtomicUsize,
+    no_calls: Notify,
+    pub(super) counts: Counts,
+    troubles: Mutex<BTreeMap<&'static str, (String, Instant)>>,
+}
+
+#[derive(Default)]
+pub(super) struct Counts {
+    pub loads: AtomicU64,
+    pub checks: AtomicU64,
+    pub writes: AtomicU64,
+    /// The batches of writes.
+    pub commits: AtomicU64,
+    pub conflicts: AtomicU64,
+    pub repeats: AtomicU64,
+    pub alarms: AtomicU64,
+    pub panics: AtomicU64,
+    pub store_failures: AtomicU64,
+}
+
+pub(super) fn count(counter: &AtomicU64) {
+    counter.fetch_add(1, Relaxed);
+}
+
+/// The room of one call, which is free again when this is dropped.
+pub(super) struct Room(Arc<Status>, usize);
+
+impl Drop for Room {
+    fn drop(&mut self) {
+        self.0.call_bytes.fetch_sub(self.1, Relaxed);
+        if self.0.calls.fetch_sub(1, Relaxed) == 1 {
+            self.0.no_calls.notify_waiters();
+        }
+    }
+}
+
+impl Status {
+    pub(crate) fn new(kind: &'static str, memory: usize) -> Arc<Status> {
+        Arc::new(Status { kind, memory, ..Status::default() })
+    }
+
+    pub(super) fn admit(self: &Arc<Status>, bytes: usize) -> Option<Room> {
+        if self.calls.load(Relaxed) >= MOST_CALLS || self.call_bytes.load(Relaxed) + bytes > MOST_CALL_BYTES {
+            return None;
+        }
+        self.calls.fetch_add(1, Relaxed);
+        self.call_bytes.fetch_add(bytes, Relaxed);
+        Some(Room(self.clone(), bytes))
+    }
+
+    pub(crate) async fn until_no_calls(&self) {
+        loop {
+            let none = self.no_calls.notified();
+            if self.calls.load(Relaxed) == 0 {
+                return;
+            }
+            none.await;
+        }
+    }
+
+    fn troubles(&self) -> MutexGuard<'_, BTreeMap<&'static str, (String, Instant)>> {
+        let mut troubles = self.troubles.lock().unwrap_or_else(PoisonError::into_inner);
+        troubles.retain(|_, (_, last)| last.elapsed() < TROUBLE_TIME);
+        troubles
+    }
+
+    /// Notes a trouble, and logs the first one of its subject.
+    pub(crate) fn note(&self, subject: &'static str, what: String) {
+        let mut troubles = self.troubles();
+        if !troubles.contains_key(subject) {
+            log::warn!("the host of {} has trouble: {what}", self.kind);
+        }
+        troubles.insert(subject, (what, Instant::now()));
+    }
+
+    pub(crate) fn clear(&self, subject: &'static str) {
+        if self.troubles().remove(subject).is_some() {
+            log::info!("the host of {} no longer has trouble with its {subject}", self.kind);
+        }
+    }
+
+    pub(super) fn has_trouble(&self, subject: &'static str) -> bool {
+        self.troubles().contains_key(subject)
+    }
+
+    pub(crate) fn report(&self, report: &mut PartReport) {
+        report.holds("calls", self.calls.load(Relaxed), MOST_CALLS);
+        report.holds("callBytes", self.call_bytes.load(Relaxed), MOST_CALL_BYTES);
+        report.holds("cached", self.cached.load(Relaxed), usize::MAX >> 11);
+        report.holds("cachedBytes", self.cached_bytes.load(Relaxed), self.memory);
+        let Counts { loads, checks, writes, commits, conflicts, repeats, alarms, panics, store_failures } =
+            &self.counts;
+        let of_store = [
+            ("loads", loads),
+            ("checks", checks),
+            ("writes", writes),
+            ("commits", commits),
+            ("storeFailures", store_failures),
+        ];
+        let of_calls = [("conflicts", conflicts), ("repeats", repeats), ("alarms", alarms), ("panics", panics)];
+        of_store.into_iter().chain(of_calls).for_each(|(name, count)| report.count(name, count.load(Relaxed)));
+        let troubles: Vec<String> = self.troubles().values().map(|(what, _)| what.clone()).collect();
+        if !troubles.is_empty() {
+            report.trouble(troubles.join("; "));
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! [`Hosts`]: the members that host a kind, and which of them a sender avoids.
+//!
+//! A sender does not wait for the membership to remove a host. It pings a host that has said nothing for a while, and avoids it until it
+//! answers. A host whose handlers are slow answers pings, and so keeps its keys.
+
+use std::{
+    sync::{
+        Arc, Mutex, PoisonError, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use chinwag::{
+    Group, Nid, NodeHandle, Provider, RemoteRecipient,
+    protocol::routing::{hash_key, of_key},
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+use crate::wire::{Envelope, Ping, STORE, host_name};
+
+/// For how long a host may say nothing until it is pinged, and how long it has for its answer. Both are guesses.
+pub(crate) const QUIET: Duration = Duration::from_millis(500);
+const PING_TIME: Duration = Duration::from_millis(1_500);
+
+/// The pause between two pings of a host that is avoided.
+const PING_PAUSE: Duration = Duration::from_millis(250);
+
+/// The members that host a kind.
+#[derive(Default)]
+pub(crate) struct Hosts {
+    peers: Vec<(Provider, Arc<Peer>)>,
+    /// Why they do not serve together.
+    pub mismatch: Option<String>,
+}
+
+/// One host, as a sender sees it.
+pub(crate) struct Peer {
+    pub key: Nid,
+    pub calls: RemoteRecipient<Envelope>,
+    pings: RemoteRecipient<Ping>,
+    heard: Mutex<Instant>,
+    is_pinged: AtomicBool,
+    is_avoided: AtomicBool,
+}
+
+impl Hosts {
+    /// Returns the hosts now, with what the sender has learned of those that it knew.
+    pub(crate) fn after(&self, group: &Group, kind: &str, providers: Vec<Provider>) -> Hosts {
+        let (calls, pings) = (group.actor_for(host_name(kind)), group.actor_for(host_name(kind)));
+        let stated = providers.first().and_then(store_of).map(str::to_owned);
+        let mismatch = stated.and_then(|store| mismatch(&providers, &providers[0].node.to_string(), &store, kind));
+        let with_peer = |provider: Provider| {
+            let key = provider.node.key();
+            let known = self.peers.iter().find(|(_, peer)| peer.key == key).map(|(_, peer)| peer.clone());
+            let peer = known.unwrap_or_else(|| {
+                Arc::new(Peer {
+                    key,
+                    calls: calls.on(&provider.node),
+                    pings: pings.on(&provider.node).with_deadline(PING_TIME),
+                    heard: Mutex::new(Instant::now()),
+                    is_pinged: false.into(),
+                    is_avoided: false.into(),
+                })
+            });
+            (provider, peer)
+        };
+        Hosts { peers: providers.into_iter().map(with_peer).collect(), mismatch }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.peers.len()
+    }
+
+    /// Returns the host of a key, among those that are neither avoided nor draining if there are any. It is the one that `by_key` chooses.
+    pub(crate) fn choose(&self, key: &str) -> Option<&Arc<Peer>> {
+        let rank = |(provider, peer): &(Provider, Arc<Peer>)| (peer.is_avoided(), provider.draining);
+        let best = self.peers.iter().map(rank).min()?;
+        let fit: Vec<_> = self.peers.iter().filter(|host| rank(host) == best).map(|(_, peer)| peer).collect();
+        of_key(hash_key(key).ok()?, fit.iter().map(|peer| &peer.key)).map(|index| fit[index])
+    }
+
+    /// Whether a call should leave this host for another one.
+    pub(crate) fn has_better_than(&self, host: &Peer) -> bool {
+        let is_gone = || self.peers.iter().all(|(_, peer)| peer.key != host.key);
+        (host.is_avoided() || is_gone()) && self.peers.iter().any(|(_, peer)| !peer.is_avoided())
+    }
+}
+
+fn store_of(provider: &Provider) -> Option<&str> {
+    provider.methods.iter().find_map(|method| method.strip_prefix(STORE))
+}
+
+/// Says so if one of the providers has another store than `host`.
+pub(crate) fn mismatch(providers: &[Provider], host: &str, store: &str, kind: &str) -> Option<String> {
+    let other = providers.iter().find(|provider| store_of(provider) != Some(store))?;
+    Some(format!(
+        "{host} and {} host {kind} with different stores, and do not serve together; give all hosts the same PostgreSQL database, or on one \
+         machine the same SQLite file",
+        other.node
+    ))
+}
+
+impl Peer {
+    pub(crate) fn is_avoided(&self) -> bool {
+        self.is_avoided.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_answer(&self) {
+        *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+    }
+
+    /// Pings the host if it has been quiet. `hosts` is told when the host is avoided.
+    pub(crate) fn watch(self: &Arc<Peer>, node: &NodeHandle, hosts: &watch::Sender<Arc<Hosts>>) {
+        if self.heard.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= QUIET {
+            self.start_pings(node, hosts);
+        }
+    }
+
+    /// Avoids the host until it answers a ping.
+    pub(crate) fn avoid(self: &Arc<Peer>, node: &NodeHandle, hosts: &watch::Sender<Arc<Hosts>>) {
+        self.is_avoided.store(true, Ordering::SeqCst);
+        self.start_pings(node, hosts);
+    }
+
+    fn start_pings(self: &Arc<Peer>, node: &NodeHandle, hosts: &watch::Sender<Arc<Hosts>>) {
+        if !self.is_pinged.swap(true, Ordering::SeqCst) {
+            // an error means that the node has ended
+            let _ = node.spawn_task(ping(Arc::downgrade(self), hosts.clone()));
+        }
+    }
+}
+
+/// Pings a host until it says that it serves, or is no longer listed.
+async fn ping(host: Weak<Peer>, hosts: watch::Sender<Arc<Hosts>>) {
+    while let Some(peer) = host.upgrade() {
+        if peer.pings.send(Ping).await == Ok(true) {
+            peer.note_answer();
+            // in this order, a host that is avoided meanwhile is never left without pings
+            peer.is_pinged.store(false, Ordering::SeqCst);
+            return peer.is_avoided.store(false, Ordering::SeqCst);
+        }
+        if !peer.is_avoided.swap(true, Ordering::SeqCst) {
+            hosts.send_modify(|_| {});
+        }
+        drop(peer);
+        sleep(PING_PAUSE).await;
+    }
+}

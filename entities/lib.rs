@@ -1,0 +1,89 @@
+//! Entities: one actor for each key, which loses no write and is never stale.
+//!
+//! ```
+//! use chinwag_entities::{Context, Entities, Entity, GroupExt, Handle, Message, Store};
+//! use serde::{Deserialize, Serialize};
+//!
+//! #[derive(Default, Serialize, Deserialize)]
+//! struct Cart { items: Vec<String> }
+//!
+//! impl Entity for Cart { const KIND: &str = "cart"; }
+//!
+//! #[derive(Serialize, Deserialize)]
+//! struct Add { item: String }
+//!
+//! impl Message for Add {
+//!     const NAME: &str = "add";
+//!     type Reply = usize;
+//! }
+//!
+//! impl Handle<Add> for Cart {
+//!     async fn handle(&mut self, add: Add, _: &mut Context<Self>) -> usize {
+//!         self.items.push(add.item);
+//!         self.items.len()
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let node = chinwag::Node::builder().port(0).group("shop").start().await?;
+//! let (shop, store) = (node.group("shop"), Store::open("memory:").await?);
+//! Entities::<Cart>::new(store).takes::<Add>().host(&shop).await?;
+//! assert_eq!(shop.entity::<Cart>("ada").send(Add { item: "nut".into() }).await?, 1);
+//! # node.stop().await;
+//! # Ok(()) }
+//! ```
+//!
+//! The page "Entities" of the manual has the guarantees and the limits.
+//!
+//! # How it works
+//!
+//! ```text
+//! sender   numbers the call, chooses a host by the hash of the key, and repeats the call on the next host if need be
+//! host     loads the row -> runs the handlers of the calls that wait -> commits the row, or checks its token -> answers
+//! store    takes a row only if it still has the token that the host has read
+//! ```
+//!
+//! Safety rests on that last step alone, and needs no lease, directory or clock. Two hosts for one key cost retries. The models are the ETags
+//! of Orleans and the output gates of Durable Objects.
+//!
+//! | files | job |
+//! |---|---|
+//! | `entity.rs`, `address.rs`, `hosting.rs` | what applications use |
+//! | `wire.rs`, `hosts.rs`, `numbers.rs`, `sender.rs` | the side of the caller |
+//! | `ledger.rs`, `record.rs` | what a row holds, and which calls it recognizes |
+//! | `effects.rs`, `method.rs`, `host/` | the side of the host |
+//! | `plain.rs` | calls in plain JSON |
+//! | [`store`] | the stores, and what one has to do |
+//!
+//! The crate uses only the public handles of chinwag, so it runs in the simulator as any application does.
+
+#![forbid(unsafe_code)]
+
+mod address;
+mod effects;
+mod entity;
+mod host;
+mod hosting;
+mod hosts;
+mod ledger;
+mod method;
+mod numbers;
+mod plain;
+mod record;
+mod sender;
+pub mod store;
+mod wire;
+
+pub use self::{
+    address::{EntityRef, GroupExt},
+    entity::{Context, Entity, Handle, Message, Other},
+    hosting::Entities,
+    store::{Store, StoreError},
+    wire::{MAX_BYTES, MAX_KEY_BYTES},
+};
+
+/// The examples of the manual.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/entities.md")]
+struct Manual;

@@ -1,0 +1,82 @@
+//! [`Method`]: a handler between JSON and JSON. The host knows no type of the application.
+
+use std::{marker::PhantomData, rc::Rc};
+
+use chinwag::{CallError, ErrorKind};
+use futures_util::future::LocalBoxFuture;
+use serde::Serialize;
+
+use crate::{
+    effects::Effects,
+    entity::{Context, Entity, Handle, Message},
+    wire::{bad_argument, check_size, is_refusal},
+};
+
+/// What a handler has done, both as JSON.
+pub(crate) struct Handled {
+    pub answer: String,
+    /// `None` if the state is as it was.
+    pub state: Option<String>,
+}
+
+pub(crate) type Handling = LocalBoxFuture<'static, Result<Handled, CallError>>;
+
+/// Runs a handler on a stored state. The handler works on a value of its own, so one that fails leaves nothing behind.
+pub(crate) type Method = fn(Option<String>, Rc<Effects>) -> Handling;
+
+pub(crate) fn handle<E: Handle<M>, M: Message>(state: Option<String>, effects: Rc<Effects>) -> Handling {
+    match serde_json::from_str::<M>(&effects.call.body) {
+        Ok(message) => run(state, effects, async |entity: &mut E, context| entity.handle(message, context).await),
+        Err(why) => Box::pin(async move { Err(bad_argument(format!("the message {}: {why}", M::NAME))) }),
+    }
+}
+
+pub(crate) fn wake<E: Entity>(state: Option<String>, effects: Rc<Effects>) -> Handling {
+    run(state, effects, async |entity: &mut E, context| entity.wake(context).await)
+}
+
+pub(crate) fn delete<E: Entity>(state: Option<String>, effects: Rc<Effects>) -> Handling {
+    run(state, effects, async |_: &mut E, context| context.delete())
+}
+
+fn run<E: Entity, R: Serialize>(
+    state: Option<String>,
+    effects: Rc<Effects>,
+    handler: impl AsyncFnOnce(&mut E, &mut Context<E>) -> R + 'static,
+) -> Handling {
+    Box::pin(async move {
+        let entity = state.as_deref().map(serde_json::from_str::<E>).transpose();
+        let mut entity = entity.map_err(|why| unreadable(E::KIND, &effects.call.key, &why))?.unwrap_or_default();
+        // The stored text can differ from this, for example by fields of a later version. A read must leave it alone.
+        let before = write("the state", &entity)?;
+        let answer = write("the answer", &handler(&mut entity, &mut Context(effects, PhantomData)).await)?;
+        check_size("the answer", &answer)?;
+        let after = if is_refusal(&answer) { None } else { Some(write("the state", &entity)?) };
+        let state = after.filter(|after| *after != before);
+        if let Some(state) = &state {
+            check_size("the new state", state)?;
+            // JSON has no NaN, for example, and the key would be lost with such a state
+            let fault =
+                |why| CallError::new(ErrorKind::Unsupported, format!("the new state could not be read again: {why}"));
+            serde_json::from_str::<E>(state).map_err(fault)?;
+        }
+        Ok(Handled { answer, state })
+    })
+}
+
+fn write(what: &str, value: &impl Serialize) -> Result<String, CallError> {
+    serde_json::to_string(value)
+        .map_err(|why| CallError::new(ErrorKind::Unsupported, format!("{what} is no JSON: {why}")))
+}
+
+/// The cause of the error for a row that cannot be read.
+const UNREADABLE: &str = "unreadable";
+
+pub(crate) fn unreadable(kind: &str, key: &str, why: &serde_json::Error) -> CallError {
+    let message = format!("the stored {kind} {key:?} cannot be read, and is left as it is: {why}");
+    CallError::new(ErrorKind::Unsupported, message).caused_by(UNREADABLE.into())
+}
+
+pub(crate) fn is_unreadable(why: &CallError) -> bool {
+    why.cause.as_str() == Some(UNREADABLE)
+}

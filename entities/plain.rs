@@ -1,0 +1,58 @@
+//! Calls in plain JSON, from HTTP, JavaScript and the shell. The host that gets one is its sender.
+//!
+//! ```text
+//! POST /shop/cart/add [{"key": "ada", "message": {"item": "nut"}, "id": "order-17"}]
+//! ```
+
+use std::sync::Arc;
+
+use chinwag::{AnyOffer, CallError, ErrorKind, Incoming, Performed, Value};
+use serde::Deserialize;
+
+use crate::{
+    sender::Sender,
+    wire::{DELETE, Envelope, bad_argument, read_answer},
+};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PlainCall {
+    key: String,
+    #[serde(default)]
+    message: serde_json::Value,
+    id: Option<String>,
+    #[serde(default)]
+    cached: bool,
+}
+
+/// Returns the offer that takes these messages, and `delete` unless that is one of them.
+pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>) -> AnyOffer {
+    let deletes = !methods.contains(&"delete");
+    methods.extend(deletes.then_some("delete"));
+    let (gid, kind) = (sender.gid.clone(), sender.kind.clone());
+    AnyOffer::from_fn(kind, methods, move |incoming| forward(sender.clone(), incoming, deletes)).only_in(gid)
+}
+
+async fn forward(sender: Arc<Sender>, incoming: Incoming, deletes: bool) -> Result<Value, CallError> {
+    let misread = |why| {
+        bad_argument(format!(r#"expected {{"key": TEXT, "message": JSON}}, and perhaps "id" or "cached": {why}"#))
+    };
+    let PlainCall { key, message, id, cached } = incoming.message.clone().deserialize().map_err(misread)?;
+    let method = if deletes && incoming.method == "delete" { DELETE } else { &incoming.method };
+    let call = Envelope { id, is_cached: cached, ..Envelope::new(&key, method, &message)? };
+    // the rest of the time lets the reason of a failure reach the caller
+    let answer = match sender.call(call, incoming.context.time_left.mul_f64(0.875)).await {
+        Err(why) if why.kind == ErrorKind::Stopping && why.performed() == Performed::No => {
+            Err(incoming.refuse(why.message))
+        }
+        answer => answer,
+    }?;
+    if !answer.starts_with(r#"{"Ok":"#) && !crate::wire::is_refusal(&answer) {
+        return Ok(Value::from_json(read_answer(&answer)?));
+    }
+    let result: Result<serde_json::Value, serde_json::Value> = read_answer(&answer)?;
+    result.map(Value::from_json).map_err(|refusal| {
+        CallError::new(ErrorKind::ActorError, format!("the entity has refused: {refusal}"))
+            .caused_by(Value::from_json(refusal))
+    })
+}

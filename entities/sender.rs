@@ -1,0 +1,196 @@
+//! [`Sender`]: brings a call to a host, and repeats it until it has an answer or its time is over.
+
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, SystemTime},
+};
+
+use chinwag::{CallError, ErrorKind, Gid, Group, NodeHandle, Performed, protocol::routing::mix};
+use tokio::{
+    runtime::Handle,
+    sync::{oneshot, watch},
+    time::{Instant, sleep_until, timeout_at},
+};
+
+use crate::{
+    hosts::{Hosts, Peer, QUIET},
+    numbers::{Numbers, OpenCall},
+    wire::{Envelope, Reply, host_name},
+};
+
+/// The first and the longest pause before a call goes to a host that has just failed it. Both are guesses.
+const PAUSES: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(200)];
+
+/// Makes the calls of one node on one kind in one group.
+pub(crate) struct Sender {
+    pub node: NodeHandle,
+    pub gid: Gid,
+    pub kind: String,
+    hosts: watch::Sender<Arc<Hosts>>,
+    numbers: Numbers,
+}
+
+/// The senders of a node, by group and kind.
+struct Senders(NodeHandle, Mutex<BTreeMap<Gid, BTreeMap<String, Arc<Sender>>>>);
+
+/// Returns a number that no other node and no other life of this node draws, also if their seeds are the same.
+pub(crate) fn unique(node: &NodeHandle) -> u64 {
+    let address = node.addr().to_string().bytes().fold(0, |hash, byte| mix(hash ^ u64::from(byte)));
+    node.random() ^ mix(micros(node) ^ address)
+}
+
+fn micros(node: &NodeHandle) -> u64 {
+    node.time_of_day().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_micros() as u64)
+}
+
+impl Sender {
+    /// Returns the sender of a node, which begins to follow the hosts when it is first needed.
+    pub(crate) fn of(node: &NodeHandle, gid: &Gid, kind: &str) -> Arc<Sender> {
+        let senders = node.extension(|node| Senders(node, Mutex::default()));
+        let (node, mut groups) = (&senders.0, senders.1.lock().unwrap_or_else(PoisonError::into_inner));
+        if let Some(sender) = groups.get(gid).and_then(|kinds| kinds.get(kind)) {
+            return sender.clone();
+        }
+        let (hosts, numbers) = (watch::Sender::default(), Numbers::new(unique(node)));
+        let sender = Arc::new(Sender { node: node.clone(), gid: gid.clone(), kind: kind.to_owned(), hosts, numbers });
+        // an error means that the node has ended, which each call then finds
+        let _ = node.spawn_task(sender.clone().follow_hosts());
+        groups.entry(gid.clone()).or_default().insert(kind.to_owned(), sender.clone());
+        sender
+    }
+
+    pub(crate) fn group(&self) -> Group {
+        self.node.group(self.gid.as_str())
+    }
+
+    pub(crate) fn hosts(&self) -> Arc<Hosts> {
+        self.hosts.borrow().clone()
+    }
+
+    async fn follow_hosts(self: Arc<Sender>) {
+        let group = self.group();
+        let Ok(mut changes) = group.offer_changes(&host_name(&self.kind)) else { return };
+        while let Some(providers) = changes.next().await {
+            self.hosts.send_replace(Arc::new(self.hosts().after(&group, &self.kind, providers)));
+        }
+    }
+
+    /// Makes a call, and returns its answer as JSON.
+    pub(crate) async fn call(self: Arc<Sender>, call: Envelope, time: Duration) -> Result<String, CallError> {
+        call.check()?;
+        if Handle::try_current().is_ok() {
+            return self.repeat(call, Instant::now() + time).await;
+        }
+        // a thread without a runtime has no timers
+        let (node, (answer, answered)) = (self.node.clone(), oneshot::channel());
+        node.spawn_task(async move { drop(answer.send(self.repeat(call, Instant::now() + time).await)) })?;
+        answered.await.unwrap_or_else(|_| Err(CallError::new(ErrorKind::Interrupted, "this node has ended")))
+    }
+
+    async fn open<'a>(&'a self, key: &'a str, least: u64, end: Instant) -> Result<OpenCall<'a>, CallError> {
+        let least = least.max(micros(&self.node));
+        let busy = |_| CallError::new(ErrorKind::Busy, format!("too many calls wait for the {} {key:?}", self.kind));
+        match self.numbers.try_open(key, least) {
+            Some(open) => Ok(open),
+            None => timeout_at(end, self.numbers.open(key, least)).await.map_err(busy),
+        }
+    }
+
+    async fn repeat(&self, call: Envelope, end: Instant) -> Result<String, CallError> {
+        let mut open = self.open(&call.key, 0, end).await?;
+        let (mut may_have_run, mut pause) = (false, PAUSES[0]);
+        let why = loop {
+            let mut changes = self.hosts.subscribe();
+            let hosts = changes.borrow_and_update().clone();
+            if let Some(why) = &hosts.mismatch {
+                break CallError::new(ErrorKind::Unsupported, why);
+            }
+            let why = match hosts.choose(&call.key) {
+                None => CallError::new(ErrorKind::NoOffer, format!("no member of {} hosts {}", self.gid, self.kind)),
+                Some(host) => {
+                    let attempt = Envelope { number: open.number(), is_repeat: may_have_run, ..call.clone() };
+                    let why = match self.attempt(host, attempt, end, &mut changes).await {
+                        Ok(Reply::Answer(answer)) => return Ok(answer),
+                        Ok(Reply::Failed(why)) if why.kind == ErrorKind::Busy => why,
+                        Ok(Reply::Failed(why)) => break why,
+                        Ok(Reply::Forgotten(_)) if may_have_run => {
+                            break CallError::other("the entity has forgotten it");
+                        }
+                        Ok(Reply::Forgotten(horizon)) => {
+                            drop(open);
+                            open = self.open(&call.key, horizon.saturating_add(1), end).await?;
+                            continue;
+                        }
+                        Ok(Reply::Away { why, may_have_run: has_begun }) => {
+                            may_have_run |= has_begun;
+                            CallError::new(ErrorKind::Unreachable, why)
+                        }
+                        Err(why) if is_final(&why) => break why,
+                        Err(why) => {
+                            may_have_run |= why.performed() != Performed::No;
+                            why
+                        }
+                    };
+                    // a full host keeps its keys, because a second one would add conflicts to the load
+                    if why.kind != ErrorKind::Busy && Instant::now() < end {
+                        host.avoid(&self.node, &self.hosts);
+                    }
+                    why
+                }
+            };
+            if self.node.is_stopping() || self.node.phase() == chinwag::Phase::Ended {
+                break CallError::stopping("this node is stopping");
+            }
+            if why.kind == ErrorKind::Busy || self.hosts().choose(&call.key).is_none_or(|next| next.is_avoided()) {
+                let _ = timeout_at(end.min(Instant::now() + pause), changes.changed()).await;
+                pause = (2 * pause).min(PAUSES[1]);
+            }
+            // an attempt without time could only turn a clear reason into an unknown outcome
+            if Instant::now() + PAUSES[0] >= end {
+                break why;
+            }
+        };
+        Err(if may_have_run { self.unknown(&call.key, &why, end) } else { why })
+    }
+
+    /// Sends a call to a host, and waits until it answers or another one is better.
+    async fn attempt(
+        &self,
+        host: &Arc<Peer>,
+        mut call: Envelope,
+        end: Instant,
+        changes: &mut watch::Receiver<Arc<Hosts>>,
+    ) -> Result<Reply, CallError> {
+        let left = end.saturating_duration_since(Instant::now());
+        call.left = left.as_millis() as u64;
+        let mut reply = pin!(host.calls.with_deadline(left).send(call));
+        loop {
+            tokio::select! {
+                biased;
+                reply = &mut reply => return reply.inspect(|_| host.note_answer()),
+                _ = changes.changed() => {}
+                () = sleep_until(Instant::now() + QUIET) => host.watch(&self.node, &self.hosts),
+            }
+            if self.hosts().has_better_than(host) {
+                return Err(CallError::new(ErrorKind::Interrupted, format!("{} is silent", host.calls.node())));
+            }
+        }
+    }
+
+    /// Returns the error of a call that an attempt may have performed, unless it is known to have been.
+    fn unknown(&self, key: &str, why: &CallError, end: Instant) -> CallError {
+        if why.kind == ErrorKind::BadAnswer && why.performed() == Performed::Yes {
+            return why.clone();
+        }
+        let kind = if Instant::now() + PAUSES[0] >= end { ErrorKind::DeadlineExceeded } else { ErrorKind::Interrupted };
+        CallError::new(kind, format!("the call on the {} {key:?} may or may not take effect: {why}", self.kind))
+    }
+}
+
+/// Whether a failure to reach a host is a fault of the call or of the configuration.
+fn is_final(why: &CallError) -> bool {
+    use ErrorKind::{BadArgument, BadCall, Forbidden, TooDeep, Unauthorized, Unsupported};
+    matches!(why.kind, BadArgument | BadCall | Forbidden | TooDeep | Unauthorized | Unsupported)
+}

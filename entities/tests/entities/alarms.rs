@@ -1,0 +1,59 @@
+//! Alarms and one-way messages, which outlast their hosts.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::sleep;
+
+use crate::bank::{Step::*, as_it_is, in_bank};
+
+#[test]
+fn an_alarm_fires_once_and_not_early_unless_it_is_cancelled() {
+    in_bank(
+        |entities| entities.idle_after(Duration::from_secs(1)),
+        async |bank| {
+            bank.perform("ada", [WakeAfter(3_000)]).await.unwrap();
+            bank.perform("bob", [WakeAfter(3_000)]).await.unwrap();
+            bank.perform("bob", [CancelAlarm]).await.unwrap();
+            sleep(Duration::from_millis(2_900)).await;
+            assert_eq!(bank.count("alarms").await, 0);
+            sleep(Duration::from_millis(500)).await;
+            assert_eq!(bank.count("alarms").await, 1);
+            sleep(Duration::from_secs(15)).await;
+            assert_eq!([bank.show("ada").await.alarms, bank.show("bob").await.alarms], [1, 0]);
+        },
+    );
+}
+
+#[test]
+fn alarms_that_came_due_while_no_host_ran_fire_at_a_bounded_rate() {
+    in_bank(
+        |entities| entities.alarms_per_second(20),
+        async |bank| {
+            let keys: Vec<String> = (0..100).map(|key| key.to_string()).collect();
+            join_all(keys.iter().map(|key| bank.perform(key, [WakeAfter(2_000)]))).await;
+            (0..3).for_each(|node| bank.net.crash(node));
+            sleep(Duration::from_secs(30)).await;
+            (0..3).for_each(|node| bank.net.restart(node));
+            sleep(Duration::from_secs(3)).await;
+            let early = bank.count("alarms").await;
+            assert!((1..=3 * 20).contains(&early), "{early} in 3 s");
+            bank.until(async || join_all(keys.iter().map(|key| bank.show(key))).await.iter().all(|of| of.alarms == 1))
+                .await;
+        },
+    );
+}
+
+#[test]
+fn one_way_messages_arrive_once_and_in_order_although_their_host_dies() {
+    in_bank(as_it_is, async |bank| {
+        let steps: Vec<_> = (1..=20).map(|amount| Tell("bob".into(), vec![Deposit(amount)])).collect();
+        bank.perform("ada", steps).await.unwrap();
+        sleep(Duration::from_millis(30)).await;
+        bank.net.vanish(bank.host_of("ada"));
+        bank.until(async || bank.show("bob").await.balance >= 210).await;
+        sleep(Duration::from_secs(10)).await;
+        assert_eq!(bank.show("bob").await.deposits, Vec::from_iter(1..=20));
+        assert!(bank.count("repeats").await > 0);
+    });
+}

@@ -1,0 +1,190 @@
+//! An entity that does all that entities can, and simulated nodes that host it.
+
+use std::{cell::Cell, time::Duration};
+
+use chinwag::{NodeHandle, actors::metrics::Metrics};
+use chinwag_entities::{Context, Entities, Entity, EntityRef, GroupExt, Handle, Message, Store, store::MemoryStore};
+use chinwag_simulation::{GROUP, Latency, Net, Simulation};
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Account {
+    pub balance: u64,
+    pub deposits: Vec<u64>,
+    pub alarms: u32,
+    pub rate: f64,
+}
+
+impl Entity for Account {
+    const KIND: &str = "account";
+
+    async fn wake(&mut self, _: &mut Context<Self>) {
+        self.alarms += 1;
+    }
+}
+
+/// One step of a handler.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Step {
+    Deposit(u64),
+    Withdraw(u64),
+    Tell(String, Vec<Step>),
+    Ask(String, Vec<Step>),
+    WakeAfter(u64),
+    CancelAlarm,
+    Sleep(u64),
+    Grow(usize),
+    MakeNan,
+    Delete,
+    Panic,
+}
+
+/// Performs steps. The answer is the balance, or why a step was refused.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Perform(pub Vec<Step>);
+
+impl Message for Perform {
+    const NAME: &str = "perform";
+    type Reply = Result<u64, String>;
+}
+
+thread_local! {
+    /// How often `Perform` has been handled. A simulation has one thread.
+    pub(crate) static RUNS: Cell<u32> = const { Cell::new(0) };
+}
+
+impl Handle<Perform> for Account {
+    async fn handle(&mut self, Perform(steps): Perform, context: &mut Context<Self>) -> Result<u64, String> {
+        RUNS.set(RUNS.get() + 1);
+        for step in steps {
+            match step {
+                Step::Deposit(amount) => {
+                    self.balance += amount;
+                    self.deposits.push(amount);
+                }
+                Step::Withdraw(amount) => self.balance = self.balance.checked_sub(amount).ok_or("too little")?,
+                Step::Tell(key, steps) => context.entity::<Account>(key).tell(Perform(steps)),
+                Step::Ask(key, steps) => {
+                    context
+                        .entity::<Account>(key)
+                        .send(Perform(steps))
+                        .await
+                        .map_err(|why| why.kind.name().to_owned())??;
+                }
+                Step::WakeAfter(time) => context.wake_after(Duration::from_millis(time)),
+                Step::CancelAlarm => context.cancel_alarm(),
+                Step::Sleep(time) => sleep(Duration::from_millis(time)).await,
+                Step::Grow(count) => self.deposits.resize(count, 0),
+                Step::MakeNan => self.rate = f64::NAN,
+                Step::Delete => context.delete(),
+                // this prints nothing
+                Step::Panic => std::panic::resume_unwind(Box::new(())),
+            }
+        }
+        Ok(self.balance)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Show;
+
+impl Message for Show {
+    const NAME: &str = "show";
+    type Reply = Account;
+}
+
+impl Handle<Show> for Account {
+    async fn handle(&mut self, _: Show, _: &mut Context<Self>) -> Account {
+        self.clone()
+    }
+}
+
+pub(crate) fn accounts(store: Store) -> Entities<Account> {
+    Entities::new(store).takes::<Perform>().takes::<Show>()
+}
+
+pub(crate) fn deposit(amount: u64) -> Perform {
+    Perform(vec![Step::Deposit(amount)])
+}
+
+/// The store of a simulation.
+pub(crate) struct Database(pub MemoryStore);
+
+impl Default for Database {
+    fn default() -> Database {
+        let store = MemoryStore::new(1);
+        store.set_latency(Duration::from_millis(2));
+        Database(store)
+    }
+}
+
+/// Runs a test on three hosts, and on node 3, which only calls.
+pub(crate) fn in_bank(adjust: fn(Entities<Account>) -> Entities<Account>, test: impl AsyncFnOnce(Bank)) {
+    let simulation =
+        Simulation::realistic(1).nodes(4).latency(Latency::Uniform(1, 3)).on_node_start(move |net, index| async move {
+            if index < 3 {
+                let store = Store::new(net.state::<Database>().0.clone());
+                adjust(accounts(store)).host(&net.node(index).group(GROUP)).await.unwrap();
+            }
+        });
+    let run = simulation.run(async |net| {
+        let store = net.state::<Database>().0.clone();
+        let bank = Bank { net, store };
+        bank.until(async || bank.net.node(3).group(GROUP).offers("account.host").await.unwrap().len() == 3).await;
+        test(bank).await;
+    });
+    run.unwrap();
+}
+
+pub(crate) fn as_it_is(entities: Entities<Account>) -> Entities<Account> {
+    entities
+}
+
+pub(crate) struct Bank {
+    pub net: Net,
+    pub store: MemoryStore,
+}
+
+impl Bank {
+    pub(crate) fn account(&self, key: &str) -> EntityRef<Account> {
+        self.net.node(3).group(GROUP).entity(key)
+    }
+
+    pub(crate) async fn show(&self, key: &str) -> Account {
+        self.account(key).send(Show).await.unwrap()
+    }
+
+    pub(crate) async fn perform(&self, key: &str, steps: impl Into<Vec<Step>>) -> Result<u64, String> {
+        self.account(key).send(Perform(steps.into())).await.unwrap()
+    }
+
+    /// Returns the node that hosts a key while all three are well.
+    pub(crate) fn host_of(&self, key: &str) -> usize {
+        use chinwag::protocol::routing::{hash_key, of_key};
+        of_key(hash_key(key).unwrap(), &[0, 1, 2].map(|node| self.net.addr(node).key())).unwrap()
+    }
+
+    /// Returns the sum of a count of all hosts that run.
+    pub(crate) async fn count(&self, name: &str) -> u64 {
+        let mut sum = 0;
+        for node in (0..3).filter(|node| self.net.is_up(*node)) {
+            sum += metrics(&self.net.node(node)).await.part_counts[&format!("entities.{GROUP}.account.{name}")];
+        }
+        sum
+    }
+
+    pub(crate) async fn until(&self, holds: impl AsyncFn() -> bool) {
+        for _ in 0..1_200 {
+            if holds().await {
+                return;
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+        panic!("the condition does not hold after a minute");
+    }
+}
+
+pub(crate) async fn metrics(node: &NodeHandle) -> Metrics {
+    node.status().get("metrics").await.unwrap().deserialize().unwrap()
+}

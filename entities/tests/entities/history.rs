@@ -1,0 +1,230 @@
+//! Clients that keep a history of their calls, and its check by `porcupine-rs`.
+//!
+//! The entity is a list, so its last state shows which calls with an unknown outcome have taken effect.
+
+use std::{
+    cell::{Cell, RefCell},
+    time::Duration,
+};
+
+use chinwag::{Group, Performed, protocol::routing::mix};
+use chinwag_entities::{Context, Entities, Entity, GroupExt, Handle, Message, Store};
+use porcupine_rs::{Model, Operation, check_operations};
+use serde::{Deserialize, Serialize};
+
+const KEYS: usize = 4;
+
+/// The length and a hash of a list.
+type Digest = (usize, u64);
+
+fn extended((length, hash): Digest, entry: u64) -> Digest {
+    (length + 1, mix(hash ^ entry))
+}
+
+/// Whether a list refuses an entry, which depends on its state.
+fn refuses((_, hash): Digest, entry: u64) -> bool {
+    mix(hash.wrapping_add(entry)).is_multiple_of(4)
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct List {
+    entries: Vec<u64>,
+    digest: Digest,
+    /// The length at the last alarm.
+    at_alarm: usize,
+}
+
+impl Entity for List {
+    const KIND: &str = "list";
+
+    async fn wake(&mut self, _: &mut Context<Self>) {
+        self.at_alarm = self.entries.len();
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Append(u64);
+
+impl Message for Append {
+    const NAME: &str = "append";
+    type Reply = Result<Digest, Digest>;
+}
+
+impl Handle<Append> for List {
+    async fn handle(&mut self, Append(entry): Append, context: &mut Context<Self>) -> Result<Digest, Digest> {
+        if refuses(self.digest, entry) {
+            return Err(self.digest);
+        }
+        self.entries.push(entry);
+        self.digest = extended(self.digest, entry);
+        context.entity::<List>(format!("copy of {}", context.key())).tell(Copy(entry));
+        context.wake_after(Duration::from_millis(300));
+        Ok(self.digest)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Copy(u64);
+
+impl Message for Copy {
+    const NAME: &str = "copy";
+    type Reply = ();
+}
+
+impl Handle<Copy> for List {
+    async fn handle(&mut self, Copy(entry): Copy, _: &mut Context<Self>) {
+        self.entries.push(entry);
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Read;
+
+impl Message for Read {
+    const NAME: &str = "read";
+    type Reply = List;
+}
+
+impl Handle<Read> for List {
+    async fn handle(&mut self, _: Read, _: &mut Context<Self>) -> List {
+        self.clone()
+    }
+}
+
+pub(crate) async fn host(store: Store, group: &Group) -> Result<(), chinwag::CallError> {
+    Entities::<List>::new(store).takes::<Append>().takes::<Copy>().takes::<Read>().host(group).await
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Call {
+    /// The outcome is unknown. It is `Took` if the entry turns out to be in the list.
+    Open(u64),
+    Took(u64, usize),
+    Appended(u64, Result<Digest, Digest>),
+    Read(Digest),
+    /// It has had no effect, and no answer.
+    Nothing,
+}
+
+#[derive(Clone)]
+struct ListModel;
+
+impl Model for ListModel {
+    type State = Digest;
+    type Op = Call;
+    type Metadata = ();
+
+    fn init() -> Digest {
+        (0, 0)
+    }
+
+    fn step(list: &Digest, call: &Call) -> (bool, Digest) {
+        let append = |entry| if refuses(*list, entry) { Err(*list) } else { Ok(extended(*list, entry)) };
+        match *call {
+            Call::Took(entry, place) => (place == list.0 && append(entry).is_ok(), extended(*list, entry)),
+            Call::Appended(entry, answer) => (answer == append(entry), answer.unwrap_or(*list)),
+            Call::Read(seen) => (seen == *list, *list),
+            Call::Open(_) | Call::Nothing => unreachable!("these are left out"),
+        }
+    }
+}
+
+/// The calls of all clients, by key. All clients run on one thread, so a counter orders their events.
+#[derive(Default)]
+pub(crate) struct History {
+    calls: [RefCell<Vec<Operation<ListModel>>>; KEYS],
+    events: Cell<i64>,
+    /// Makes reads skip the store, which the check has to notice.
+    pub reads_cached: Cell<bool>,
+    pub answered: Cell<usize>,
+    pub failed: Cell<usize>,
+}
+
+impl History {
+    fn tick(&self) -> i64 {
+        self.events.replace(self.events.get() + 1)
+    }
+
+    /// Records a call. It stays `open` if the future is dropped or returns `None`.
+    async fn record(&self, key: usize, open: Call, call: impl Future<Output = Option<Call>>) {
+        let calls = &self.calls[key];
+        let index = calls.borrow().len();
+        calls.borrow_mut().push(Operation {
+            client_id: None,
+            call_time: self.tick(),
+            return_time: i64::MAX,
+            op: open,
+            metadata: None,
+        });
+        let outcome = call.await;
+        let count = if matches!(outcome, None | Some(Call::Nothing)) { &self.failed } else { &self.answered };
+        count.set(count.get() + 1);
+        if let Some(outcome) = outcome {
+            let call = &mut calls.borrow_mut()[index];
+            (call.op, call.return_time) = (outcome, self.tick());
+        }
+    }
+
+    /// Makes a call that `draw` chooses: a read, an append, or an append with an id that is repeated after a failure.
+    pub(crate) async fn call(&self, group: &Group, draw: u64) {
+        let key = (draw >> 8) as usize % KEYS;
+        let (list, entry) = (group.entity::<List>(key.to_string()), self.tick() as u64);
+        if draw % 5 < 2 {
+            let read =
+                async { if self.reads_cached.get() { list.read_cached(Read).await } else { list.send(Read).await } };
+            return self.record(key, Call::Nothing, async { Some(Call::Read(read.await.ok()?.digest)) }).await;
+        }
+        let append = async {
+            if draw % 5 == 2 {
+                // the first attempt is often given up while it is under way
+                let hurried = list.with_deadline(Duration::from_millis(1 + (draw >> 16) % 20));
+                let first = hurried.send_with_id(&entry.to_string(), Append(entry)).await;
+                let second = list.send_with_id(&entry.to_string(), Append(entry)).await;
+                return second.or(first).ok().map(|answer| Call::Appended(entry, answer));
+            }
+            match list.send(Append(entry)).await {
+                Ok(answer) => Some(Call::Appended(entry, answer)),
+                Err(why) => (why.performed() == Performed::No).then_some(Call::Nothing),
+            }
+        };
+        self.record(key, Call::Open(entry), append).await;
+    }
+
+    /// Checks the history once the clients have ended. A list whose messages or alarm are still under way fails the check for now.
+    pub(crate) async fn check(&self, group: &Group) -> Result<(), String> {
+        let read = async |key: String| group.entity::<List>(key).send(Read).await.map_err(|why| why.to_string());
+        for key in 0..KEYS {
+            let began = self.tick();
+            let list = read(key.to_string()).await?;
+            let last = Operation {
+                client_id: None,
+                call_time: began,
+                return_time: self.tick(),
+                op: Call::Read(list.digest),
+                metadata: None,
+            };
+            let resolved = |call: Operation<ListModel>| match call.op {
+                Call::Nothing => None,
+                Call::Open(entry) => Some(Operation {
+                    op: Call::Took(entry, list.entries.iter().position(|held| *held == entry)?),
+                    ..call
+                }),
+                _ => Some(call),
+            };
+            let calls: Vec<_> = self.calls[key].borrow().iter().cloned().filter_map(resolved).chain([last]).collect();
+            if !check_operations(&calls) {
+                return Err(format!("the {} calls on the key {key} are not linearizable", calls.len()));
+            }
+            let copy = read(format!("copy of {key}")).await?.entries;
+            if copy != list.entries || list.at_alarm != copy.len() {
+                return Err(format!(
+                    "{key} has {} entries, its copy {}, and its alarm saw {}",
+                    list.digest.0,
+                    copy.len(),
+                    list.at_alarm
+                ));
+            }
+        }
+        Ok(())
+    }
+}

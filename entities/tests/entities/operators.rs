@@ -1,0 +1,117 @@
+//! What operators see of entities, and what bounds them.
+
+use std::{sync::Arc, time::Duration};
+
+use chinwag::{ErrorKind, Phase};
+use chinwag_entities::{
+    Store,
+    store::{Backend, Change, MemoryStore, Row},
+};
+use chinwag_simulation::{GROUP, Latency, Net, Simulation};
+use futures_util::future::join_all;
+use tokio::time::sleep;
+
+use crate::bank::{Bank, Show, Step::*, accounts, as_it_is, deposit, in_bank, metrics};
+
+async fn held(bank: &Bank, name: &str) -> u64 {
+    let loads = join_all((0..3).map(async |node| bank.net.node(node).status().load().await.unwrap())).await;
+    loads.iter().map(|load| load[&format!("entities.{GROUP}.account.{name}")].held).sum()
+}
+
+async fn troubles(net: &Net, node: usize) -> String {
+    metrics(&net.node(node)).await.troubles.into_values().collect()
+}
+
+#[test]
+fn entities_leave_memory_when_it_is_short_or_they_are_idle_and_deleted_ones_leave_the_store() {
+    in_bank(
+        |entities| entities.memory(10_000).idle_after(Duration::from_secs(5)),
+        async |bank| {
+            let keys: Vec<String> = (0..300).map(|key| key.to_string()).collect();
+            join_all(keys.iter().map(|key| bank.perform(key, [Deposit(1)]))).await;
+            assert!((15_000..=30_000).contains(&held(&bank, "cachedBytes").await));
+            assert!(join_all(keys.iter().map(|key| bank.show(key))).await.iter().all(|account| account.balance == 1));
+            bank.account("0").delete().await.unwrap();
+            bank.store.advance_clock(Duration::from_secs(24 * 3_600));
+            sleep(Duration::from_secs(61)).await;
+            assert_eq!([held(&bank, "cached").await, held(&bank, "cachedBytes").await], [0, 0]);
+            let tokens = bank.store.tokens("account", &["0".into(), "1".into()]).await.unwrap();
+            assert!(matches!(tokens[..], [None, Some(_)]));
+        },
+    );
+}
+
+#[test]
+fn a_row_that_cannot_be_read_fails_its_key_alone_and_is_not_written() {
+    in_bank(as_it_is, async |bank| {
+        let row = |state: &str, calls: &str| Row {
+            token: 1,
+            state: Some(state.into()),
+            calls: calls.into(),
+            ..Row::default()
+        };
+        let due = Row { alarm: Some(0), due: Some(0), ..row(r#"{"balance": "many"}"#, "{}") };
+        for (key, row) in [("ada", due), ("bob", row("{}", "?"))] {
+            bank.store
+                .commit("account", &[Change { key: key.into(), expected: None, row: Arc::new(row.clone()) }])
+                .await
+                .unwrap();
+            sleep(Duration::from_secs(1)).await;
+            let account = bank.account(key);
+            for why in [account.send_with_id("id", deposit(1)).await.unwrap_err(), account.delete().await.unwrap_err()]
+            {
+                assert!(why.message.contains("cannot be read"), "{why}");
+            }
+            assert_eq!(bank.store.load("account", &[key.into()]).await.unwrap(), [Some(row)]);
+            assert!(troubles(&bank.net, bank.host_of(key)).await.contains("cannot be read"));
+        }
+        assert_eq!(bank.perform("cleo", [Deposit(1)]).await, Ok(1));
+    });
+}
+
+#[test]
+fn a_host_is_ready_only_with_its_store_and_reports_when_that_fails() {
+    in_bank(as_it_is, async |bank| {
+        bank.net.crash(1);
+        bank.store.set_away(true);
+        bank.net.restart(1);
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(bank.net.node(1).phase(), Phase::CatchingUp);
+        assert!(bank.net.node(1).waits_for().into_values().collect::<String>().contains("it is away"));
+        assert!(troubles(&bank.net, 0).await.contains("it is away"));
+        bank.store.set_away(false);
+        assert!(bank.net.until_ready(1, Duration::from_secs(1)).await);
+        bank.until(async || troubles(&bank.net, 0).await.is_empty()).await;
+    });
+}
+
+#[test]
+fn a_node_with_another_store_does_not_become_a_host() {
+    in_bank(as_it_is, async |bank| {
+        let other = accounts(Store::new(MemoryStore::new(2)));
+        let why = other.host(&bank.net.node(3).group(GROUP)).await.unwrap_err();
+        assert!(why.message.contains("different stores"), "{why}");
+        assert_eq!(bank.perform("ada", [Deposit(1)]).await, Ok(1));
+        let twice = accounts(Store::new(bank.store.clone())).host(&bank.net.node(0).group(GROUP)).await;
+        assert_eq!(twice.unwrap_err().kind, ErrorKind::Reserved);
+    });
+}
+
+#[test]
+fn hosts_with_different_stores_that_meet_later_refuse_calls_until_one_is_gone() {
+    let run = Simulation::realistic(1).nodes(2).latency(Latency::Constant(5)).run(async |net| {
+        use chinwag_entities::GroupExt;
+        let host = async |node| {
+            accounts(Store::new(MemoryStore::new(node as u64))).host(&net.node(node).group(GROUP)).await.unwrap()
+        };
+        join_all([0, 1].map(host)).await;
+        sleep(Duration::from_secs(2)).await;
+        let show = || net.node(0).group(GROUP).entity::<crate::bank::Account>("ada").send(Show);
+        assert!(show().await.unwrap_err().message.contains("different stores"));
+        assert!(troubles(&net, 1).await.contains("different stores"));
+        net.stop(1);
+        sleep(Duration::from_secs(2)).await;
+        assert!(show().await.is_ok());
+    });
+    run.unwrap();
+}

@@ -1,0 +1,137 @@
+//! The histories of entities in a swarm: an operator's day, with a store that is slow, away or in doubt.
+//!
+//! `CHINWAG_SEEDS=0..2000 cargo test --release --test entities swarm::every -- --nocapture` runs other seeds.
+
+use std::{cell::Cell, ops::Range, rc::Rc, sync::Arc, time::Duration};
+
+use chinwag::{Phase, protocol::routing::mix};
+use chinwag_entities::{
+    Store,
+    store::{Backend, Change, DueRow, DueRows, MemoryStore, Pending, Row},
+};
+use chinwag_simulation::{GROUP, Net, Swarm};
+use tokio::time::sleep;
+
+use crate::{
+    bank::Database,
+    history::{self, History},
+};
+
+/// A mistake that the check has to find.
+#[derive(Clone, Copy, PartialEq)]
+enum Flaw {
+    ReadsSkipTheStore,
+    RepeatsAreNotRecognized,
+}
+
+/// A store that loses the calls which rows remember.
+struct Forgetful(MemoryStore);
+
+impl Backend for Forgetful {
+    fn id(&self) -> u64 {
+        self.0.id()
+    }
+
+    fn load<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>]) -> Pending<'a, Vec<Option<Row>>> {
+        let forget = |row: Option<Row>| row.map(|row| Row { calls: "{}".into(), ..row });
+        Box::pin(async move { Ok(self.0.load(kind, keys).await?.into_iter().map(forget).collect()) })
+    }
+
+    fn commit<'a>(&'a self, kind: &'a str, changes: &'a [Change]) -> Pending<'a, Vec<bool>> {
+        self.0.commit(kind, changes)
+    }
+
+    fn due<'a>(&'a self, kind: &'a str, after: Option<&'a DueRow>, most: usize) -> Pending<'a, DueRows> {
+        self.0.due(kind, after, most)
+    }
+
+    fn purge<'a>(&'a self, kind: &'a str, most: usize) -> Pending<'a, usize> {
+        self.0.purge(kind, most)
+    }
+}
+
+/// Makes a node a host, and gives it a client that ends with it.
+async fn start(net: Net, index: usize, flaw: Option<Flaw>, end: Duration) {
+    let (node, store, history) = (net.node(index), net.state::<Database>().0.clone(), net.state::<History>());
+    let store =
+        if flaw == Some(Flaw::RepeatsAreNotRecognized) { Store::new(Forgetful(store)) } else { Store::new(store) };
+    history.reads_cached.set(flaw == Some(Flaw::ReadsSkipTheStore));
+    let group = node.group(GROUP);
+    // it fails only if the node is stopped meanwhile
+    let _ = history::host(store, &group).await;
+    actix::spawn(async move {
+        while net.now() < end {
+            let draw = node.random();
+            history.call(&group, draw).await;
+            // mostly in bursts, in which the calls of the nodes overlap
+            sleep(Duration::from_millis(if mix(draw).is_multiple_of(4) {
+                1_000 - net.now().subsec_millis() as u64
+            } else {
+                1
+            }))
+            .await;
+        }
+    });
+}
+
+async fn disturb_store(net: Net, index: usize) {
+    let (store, draw) = (net.state::<Database>().0.clone(), net.node(index).random());
+    match draw % 3 {
+        0 => store.set_away(true),
+        1 => store.set_doubt(0.4),
+        _ => store.set_latency(Duration::from_millis(1 << ((draw >> 8) % 12))),
+    }
+    sleep(Duration::from_millis((draw >> 16) % 3_000)).await;
+    store.set_away(false);
+    store.set_doubt(0.0);
+    store.set_latency(Duration::from_millis(2));
+}
+
+/// Runs a seed. Returns what is wrong, and the calls that were answered and that failed.
+fn run(seed: u64, flaw: Option<Flaw>) -> (Vec<String>, [usize; 2]) {
+    let swarm = Swarm::realistic().action("disturb the store", disturb_store);
+    let scenario = swarm.scenario(seed);
+    let (end, calls) = (Duration::from_millis(scenario.events.last().unwrap().at), Rc::new(Cell::new([0; 2])));
+    let counted = calls.clone();
+    let check = move |net: Net| {
+        let counted = counted.clone();
+        async move {
+            let is_ready = |node: &usize| net.is_up(*node) && net.node(*node).phase() == Phase::Ready;
+            let (node, history) = ((0..net.len()).find(is_ready).ok_or("no node is ready")?, net.state::<History>());
+            counted.set([history.answered.get(), history.failed.get()]);
+            history.check(&net.node(node).group(GROUP)).await
+        }
+    };
+    let swarm = swarm.on_node_start(move |net, index| start(net, index, flaw, end)).check("entities", check);
+    let violations = swarm.replay(&scenario, false).unwrap().violations;
+    (violations.iter().map(|found| format!("seed {seed}: {}: {}", found.check, found.what)).collect(), calls.get())
+}
+
+fn seeds() -> Range<u64> {
+    let Ok(range) = std::env::var("CHINWAG_SEEDS") else { return 0..6 };
+    let (first, end) = range.split_once("..").expect("CHINWAG_SEEDS is a range, such as 0..2000");
+    first.parse().unwrap()..end.parse().unwrap()
+}
+
+#[test]
+fn every_history_of_a_swarm_is_linearizable_and_its_messages_and_alarms_arrive() {
+    let (wrong, calls): (Vec<_>, Vec<_>) = seeds().map(|seed| run(seed, None)).unzip();
+    let [answered, failed] = [0, 1].map(|index| calls.iter().map(|calls| calls[index]).sum::<usize>());
+    println!("seeds {:?}: {answered} calls were answered, and {failed} failed", seeds());
+    assert_eq!(wrong.concat(), [""; 0]);
+    assert!(answered > 100 * calls.len() && answered > 2 * failed);
+}
+
+fn is_found(flaw: Flaw) -> bool {
+    (0..40).any(|seed| run(seed, Some(flaw)).0.iter().any(|wrong| wrong.contains("not linearizable")))
+}
+
+#[test]
+fn the_check_fails_when_reads_skip_the_store() {
+    assert!(is_found(Flaw::ReadsSkipTheStore));
+}
+
+#[test]
+fn the_check_fails_when_repeats_are_not_recognized() {
+    assert!(is_found(Flaw::RepeatsAreNotRecognized));
+}
