@@ -95,7 +95,13 @@ fn nodes_are_cut_off_reunited_paused_and_killed() {
 /// The program `chinwag up` with four nodes, and the address of the first one.
 async fn up_4() -> Process {
     let mut command = Command::new(PROGRAM);
-    let mut child = command.args(["up", "4"]).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = command
+        .args(["up", "4"])
+        .stderr(crate::support::process::captured())
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let said = StreamReader::start(child.stdout.take().unwrap());
     until("four nodes are up", async || said.text().contains(" in a browser")).await;
     let text = said.text();

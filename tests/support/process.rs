@@ -24,6 +24,16 @@ pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// Returns a stream for a child, whose lines the harness shows only if the test fails.
+pub fn captured() -> Stdio {
+    let (lines, stream) = std::io::pipe().expect("a pipe");
+    // a thread prints where the test does that has started it
+    std::thread::spawn(|| {
+        BufReader::new(lines).split(b'\n').map_while(Result::ok).for_each(|line| eprintln!("{}", text(&line)))
+    });
+    stream.into()
+}
+
 /// A node in a process of its own, killed when dropped.
 pub struct Process {
     pub child: OwnedChild,
@@ -41,7 +51,7 @@ pub fn limited(line: &str, arguments: &[&str]) -> Command {
 impl Process {
     /// Starts the program with these arguments, and waits until its node listens.
     pub fn start(arguments: &[&str]) -> Process {
-        Process::up(&mut node_command(arguments))
+        Process::up(node_command(arguments).stderr(captured()))
     }
 
     /// Starts a node by a command that prints the node's address as JSON, and waits until it listens.
