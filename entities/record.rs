@@ -56,7 +56,8 @@ impl Record {
         Row {
             token,
             state: self.state.clone(),
-            calls: serde_json::to_string(&self.ledger).unwrap_or_default(),
+            // a copy has no spare room, which an idle entity would keep
+            calls: serde_json::to_string(&self.ledger).unwrap_or_default().as_str().to_owned(),
             outbox,
             alarm: self.alarm,
             due,

@@ -1,7 +1,8 @@
 //! [`Keys`]: the entities that a host has in memory. An idle one is only its row, as text.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
+    hash::{BuildHasher, DefaultHasher, Hasher},
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -14,16 +15,29 @@ use crate::store::Row;
 /// What a store has said of a key: its row, or that it has none.
 pub(super) type Stored = Option<Arc<Row>>;
 
-/// The bytes of an idle entity beside its texts: two entries in trees, a row, and five allocations.
+/// The bytes of an idle entity beside its texts: its entries in the two maps, a row, and five allocations.
 const OVERHEAD: usize = 440;
 
 pub(super) struct Keys {
-    slots: BTreeMap<Arc<str>, Slot>,
+    slots: HashMap<Arc<str>, Slot, Seeded>,
     /// The idle keys, in the order in which they became idle.
     idle: BTreeMap<u64, (Instant, Arc<str>)>,
     last_turn: u64,
     bytes: usize,
     status: Arc<Status>,
+}
+
+/// Hashes with a seed of the node, so that callers cannot choose keys that collide, and a simulation repeats.
+struct Seeded(u64);
+
+impl BuildHasher for Seeded {
+    type Hasher = DefaultHasher;
+
+    fn build_hasher(&self) -> DefaultHasher {
+        let mut hasher = DefaultHasher::new();
+        hasher.write_u64(self.0);
+        hasher
+    }
 }
 
 struct Slot {
@@ -44,8 +58,8 @@ fn bytes_of(key: &str, stored: Option<&Stored>) -> usize {
 }
 
 impl Keys {
-    pub(super) fn new(status: Arc<Status>) -> Keys {
-        Keys { slots: BTreeMap::new(), idle: BTreeMap::new(), last_turn: 0, bytes: 0, status }
+    pub(super) fn new(status: Arc<Status>, seed: u64) -> Keys {
+        Keys { slots: HashMap::with_hasher(Seeded(seed)), idle: BTreeMap::new(), last_turn: 0, bytes: 0, status }
     }
 
     pub(super) fn stored(&self, key: &str) -> Option<Stored> {
@@ -108,6 +122,9 @@ impl Keys {
             let (_, key) = oldest.remove();
             self.bytes -= self.slots.remove(&key).map_or(0, |slot| bytes_of(&key, slot.stored.as_ref()));
             most = most.saturating_sub(1);
+        }
+        if self.slots.capacity() > 1_024.max(8 * self.slots.len()) {
+            self.slots.shrink_to_fit();
         }
         self.status.cached.store(self.slots.len(), Relaxed);
         self.status.cached_bytes.store(self.bytes, Relaxed);

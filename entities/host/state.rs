@@ -49,7 +49,7 @@ pub(super) struct Run {
 impl Host {
     pub(super) fn new(setup: Arc<Setup>, alive: watch::Receiver<()>) -> Host {
         Host {
-            keys: RefCell::new(Keys::new(setup.status.clone())),
+            keys: RefCell::new(Keys::new(setup.status.clone(), setup.sender.node.random())),
             loads: Batches::new(),
             checks: Batches::new(),
             commits: Batches::new(),

@@ -1,7 +1,6 @@
 //! The store in PostgreSQL.
 //!
-//! Each operation is one statement outside of a transaction block, so a host that is paused holds no lock. The statements have no names, and
-//! so also pass a pooler that shares connections by transaction.
+//! Each operation is one statement outside of a transaction block, so a host that is paused holds no lock.
 
 use std::{error::Error, sync::Arc, time::Duration};
 
@@ -28,24 +27,27 @@ const TABLES: &str = r#"
             INSERT INTO chinwag_store VALUES (1, (random() * 9e18)::bigint);
             CREATE TABLE chinwag_entities (
                 kind text COLLATE "C", key text COLLATE "C", token bigint NOT NULL, state json, calls text NOT NULL DEFAULT '{}',
-                outbox text, alarm bigint, due bigint, expires bigint, former_token bigint, PRIMARY KEY (kind, key)
+                outbox text, alarm bigint, due bigint, expires bigint, PRIMARY KEY (kind, key)
             ) WITH (fillfactor = 70);
             CREATE INDEX chinwag_entities_due ON chinwag_entities (kind, due, key) WHERE due IS NOT NULL;
             CREATE INDEX chinwag_entities_expires ON chinwag_entities (kind, expires) WHERE expires IS NOT NULL;
-            CREATE OR REPLACE FUNCTION chinwag_new_token() RETURNS trigger LANGUAGE plpgsql
-                AS 'BEGIN new.token = (random() * 9e18)::bigint; RETURN new; END';
-            CREATE TRIGGER chinwag_entities_edited BEFORE UPDATE ON chinwag_entities FOR EACH ROW WHEN (new.token = old.token)
+            CREATE OR REPLACE FUNCTION chinwag_new_token() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS 'BEGIN
+                UPDATE chinwag_entities SET token = (random() * 9e18)::bigint WHERE kind = new.kind AND key = new.key; RETURN NULL; END';
+            CREATE TRIGGER chinwag_entities_edited AFTER UPDATE ON chinwag_entities FOR EACH ROW WHEN (new.token = old.token)
                 EXECUTE PROCEDURE chinwag_new_token();
         END IF;
     END $$"#;
 
 /// A commit must be durable, a statement that its host has given up must end, and one that has waited for a row must see its new token.
+/// Each statement is planned once, and looks up its keys one by one and in their order, whatever the statistics say of the table.
 const SESSION: &str = "
     SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off';
     SET statement_timeout = '10s';
-    SET default_transaction_isolation = 'read committed'";
+    SET default_transaction_isolation = 'read committed';
+    SET plan_cache_mode = force_generic_plan; SET jit = off;
+    SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off";
 
-/// `OFFSET 0` keeps the planner to one look into the index for each key, also while its statistics say that the table is empty.
+/// `OFFSET 0` keeps the planner from turning a subquery into a join, which could read all rows of the kind.
 const LOAD: &str = "
     SELECT e.* FROM unnest($2) WITH ORDINALITY k (key, place) LEFT JOIN LATERAL (
         SELECT token, state::text, calls, outbox, alarm, due, expires FROM chinwag_entities WHERE kind = $1 AND key = k.key OFFSET 0
@@ -53,21 +55,25 @@ const LOAD: &str = "
 const TOKENS: &str = "
     SELECT (SELECT token FROM chinwag_entities WHERE kind = $1 AND key = k.key) FROM unnest($2) WITH ORDINALITY k (key, place) ORDER BY place";
 
-/// An upsert locks its rows in the order of its input, which an update with a join does not promise. `former_token` brings the expected token
-/// to its condition. The answer is one small row, because the server could otherwise wait for a paused host before it commits.
+/// All hosts first insert and then update, both in the order of the keys, so no two wait for each other. The answer is one small row, because
+/// the server could otherwise wait for a paused host before it commits.
 const COMMIT: &str = "
-    WITH written AS (
-        INSERT INTO chinwag_entities AS e (kind, key, former_token, token, state, calls, outbox, alarm, due, expires)
-        SELECT $1, key, expected, token, state::json, calls, outbox, alarm, due, expires
-        FROM unnest($2, $3, $4, $5, $6, $7, $8, $9, $10) c (key, expected, token, state, calls, outbox, alarm, due, expires)
-        WHERE expected IS NULL OR expected = (SELECT token FROM chinwag_entities WHERE kind = $1 AND key = c.key)
-        ON CONFLICT (kind, key) DO UPDATE SET
-            token = excluded.token, state = excluded.state, calls = excluded.calls, outbox = excluded.outbox, alarm = excluded.alarm,
-            due = excluded.due, expires = excluded.expires, former_token = excluded.former_token
-        WHERE e.token = excluded.former_token
-        RETURNING token
+    WITH changes AS (
+        SELECT * FROM unnest($2, $3, $4, $5, $6, $7, $8, $9, $10) c (key, expected, token, state, calls, outbox, alarm, due, expires)
+    ), inserted AS (
+        INSERT INTO chinwag_entities (kind, key, token, state, calls, outbox, alarm, due, expires)
+        SELECT $1, key, token, state::json, calls, outbox, alarm, due, expires FROM changes WHERE expected IS NULL
+        ON CONFLICT DO NOTHING RETURNING token
+    ), updated AS (
+        UPDATE chinwag_entities e
+        SET (token, state, calls, outbox, alarm, due, expires) = (c.token, c.state::json, c.calls, c.outbox, c.alarm, c.due, c.expires)
+        FROM (
+            SELECT *, (SELECT ctid FROM chinwag_entities WHERE kind = $1 AND key = changes.key) AS place
+            FROM changes WHERE expected IS NOT NULL OFFSET 0
+        ) c
+        WHERE e.ctid = c.place AND e.token = c.expected RETURNING e.token
     )
-    SELECT ARRAY(SELECT token FROM written ORDER BY token)";
+    SELECT ARRAY(SELECT token FROM inserted UNION ALL SELECT token FROM updated ORDER BY token)";
 
 const DUE: &str = "
     SELECT clock.now, due, key FROM (SELECT (extract(epoch FROM now()) * 1000)::bigint AS now) clock LEFT JOIN LATERAL (
@@ -133,7 +139,7 @@ impl Postgres {
         let client = Object::take(pool.get().await.map_err(described)?);
         client.batch_execute(TABLES).await.map_err(described)?;
         let stated = "SELECT version, id, current_setting('server_encoding') FROM chinwag_store";
-        let stated = client.query_typed(stated, &[]).await.map_err(described)?;
+        let stated = client.query(stated, &[]).await.map_err(described)?;
         let [stated] = &stated[..] else { return Err(StoreError::new("the table chinwag_store must have one row")) };
         check_version(stated.try_get(0).map_err(described)?)?;
         match stated.try_get(2).map_err(described)? {
@@ -151,7 +157,9 @@ impl Postgres {
     ) -> Result<Vec<T>, StoreError> {
         let mut in_use = InUse(None);
         let client = in_use.0.insert(self.pool.get().await.map_err(described)?);
-        let rows = client.query_typed(statement, values).await.map_err(described)?;
+        let (values, types): (Vec<_>, Vec<_>) = values.iter().cloned().unzip();
+        let statement = client.prepare_typed_cached(statement, &types).await.map_err(described)?;
+        let rows = client.query(&statement, &values).await.map_err(described)?;
         in_use.0 = None;
         rows.iter().map(read).collect::<Result<_, _>>().map_err(described)
     }
