@@ -566,7 +566,7 @@ async fn a_node_spawns_a_bounded_number_of_nodes_and_these_fewer() {
 #[tokio::test]
 async fn spawned_nodes_end_with_their_parent_unless_they_are_detached() {
     let detached = Process::start(&["--port", "0", "--detach"]);
-    let bound = Process::up(node_command(&["--port", "0"]).stderr(crate::support::process::captured()));
+    let bound = Process::up(node_command(&["--port", "0"]).stderr(process::captured()));
     let (staying, ending) = (free().port(), free().port());
     assert!(spawn(&detached.node, staying).contains(&staying.to_string()));
     assert!(spawn(&bound.node, ending).contains(&ending.to_string()));

@@ -1,10 +1,10 @@
 //! The four steps of a call.
 
 use std::{
-    cell::RefCell,
     fmt,
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
+    sync::Arc,
 };
 
 use chinwag_protocol::{
@@ -32,6 +32,7 @@ use crate::{
     },
     runtime::{
         errors::{crashed, deadline_exceeded, unknown_method},
+        owner::Published,
         time_limit::{TimeLimit, wait},
     },
     telemetry::{meters::Meter, reports::is_missing},
@@ -45,7 +46,7 @@ pub(crate) type Explain = Box<dyn Fn(&str) -> Option<CallError>>;
 pub(crate) struct Pipeline {
     pub state: Rc<NodeState>,
     pub caller: Caller,
-    pub table: Rc<RefCell<Table>>,
+    pub table: Arc<Published<Table>>,
     explain: Explain,
 }
 
@@ -77,7 +78,12 @@ impl Ingress for Pipeline {
 }
 
 impl Pipeline {
-    pub(crate) fn new(state: Rc<NodeState>, caller: Caller, table: Rc<RefCell<Table>>, explain: Explain) -> Pipeline {
+    pub(crate) fn new(
+        state: Rc<NodeState>,
+        caller: Caller,
+        table: Arc<Published<Table>>,
+        explain: Explain,
+    ) -> Pipeline {
         Pipeline { state, caller, table, explain }
     }
 

@@ -1,7 +1,6 @@
 //! Collects how full the bounded parts of a node are.
 
 use std::{
-    cell::RefCell,
     rc::{Rc, Weak},
     sync::Arc,
 };
@@ -17,13 +16,14 @@ use crate::{
     lifecycle::{PartReport, part::Parts},
     limits::load::{Fill, Load, is_limit},
     outbound::lanes::Lanes,
+    runtime::owner::Published,
     wiring::{doors::Doors, state::NodeState},
 };
 
 /// The parts of a node that hold something bounded.
 #[derive(Clone)]
 pub(crate) struct LoadSources {
-    pub table: Rc<RefCell<Table>>,
+    pub table: Arc<Published<Table>>,
     pub gossip: Rc<GossipState>,
     pub membership: Option<SharedMembership>,
     pub doors: Arc<Doors>,
@@ -64,15 +64,15 @@ impl LoadSources {
         for (name, fill) in self.table.borrow().load() {
             put(name, fill);
         }
-        for (gid, group) in self.gossip.groups.borrow().iter() {
+        for (gid, group) in self.gossip.groups().iter() {
             let members = state.groups.borrow().get(gid).map_or(0, |members| members.len());
             for (name, fill) in group.load(members) {
                 put(name, fill);
             }
         }
         put("gossip.totalBytes", self.gossip.load());
-        put("gossip.deletedGroupBytes", self.gossip.deleted_groups.borrow().load());
-        for (name, fill) in self.gossip.outcomes.borrow().load() {
+        put("gossip.deletedGroupBytes", self.gossip.deleted_groups().load());
+        for (name, fill) in self.gossip.outcomes().load() {
             put(name, fill);
         }
         if let Some(membership) = &self.membership {

@@ -40,7 +40,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     let mut changes = Vec::new();
     if let Some(membership) = &sources.membership {
         let membership = membership.borrow();
-        for (_, status, _) in membership.swim.peers() {
+        for (_, status, _) in membership.swim().peers() {
             *members.entry(status_name(status).to_owned()).or_default() += 1;
         }
         changes = membership.changes();
@@ -54,7 +54,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         started: state.time_of_start,
         phase: Some(sources.doors.phase()),
         calls: state.meters.read(),
-        gossip: sources.gossip.heard.borrow().traffic(),
+        gossip: sources.gossip.heard().traffic(),
         requests: state.meters.requests(),
         message_failures: sources.doors.reports.failures(),
         topics: sources.doors.hubs.topic_figures(),

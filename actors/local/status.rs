@@ -92,11 +92,9 @@ impl Status {
             Some("groups") => value(overview::groups(state)),
             Some("services") => value(overview::services(&self.load_sources.table.borrow())),
             Some("offers") => value(overview::offers(state, &self.load_sources.doors.facts.known())),
-            Some("rumors") => value(overview::rumors(
-                state,
-                &self.load_sources.gossip.heard.borrow(),
-                argument.and_then(Value::as_str),
-            )),
+            Some("rumors") => {
+                value(overview::rumors(state, &self.load_sources.gossip.heard(), argument.and_then(Value::as_str)))
+            }
             Some("topics") if is_free("topics") => overview::topics(&self.load_sources.doors.hubs, argument),
             Some("values") if is_free("values") => overview::values(&self.load_sources.doors.hubs, argument),
             Some("links") if is_free("links") => overview::written(&self.load_sources.lanes.transport.links()),

@@ -17,7 +17,7 @@ use crate::{
     },
     offer::keep,
     runtime::{
-        owner::Owner,
+        owner::{Owner, Published},
         supervise::{Deliver, Supervised},
     },
     service::{AnyService, Scope},
@@ -33,7 +33,7 @@ use crate::{
 pub(crate) struct Lifecycle {
     state: Rc<NodeState>,
     node: NodeHandle,
-    table: Rc<RefCell<Table>>,
+    table: Rc<Owner<Published<Table>>>,
     /// The services of every group, and its fallbacks.
     services: [Arc<[AnyService]>; 2],
     running: Rc<RefCell<Running>>,
@@ -74,7 +74,7 @@ impl Lifecycle {
     pub(crate) fn new(
         state: Rc<NodeState>,
         node: NodeHandle,
-        table: Rc<RefCell<Table>>,
+        table: Rc<Owner<Published<Table>>>,
         services: [Arc<[AnyService]>; 2],
         running: Rc<RefCell<Running>>,
         phases: Rc<Phases>,

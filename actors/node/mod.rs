@@ -132,7 +132,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         group_services: group_services.names,
     };
     let state = Rc::new(NodeState::new(me, settings, seed, clock, given));
-    let table = Rc::new(RefCell::new(Table::new(state.scripts.directory.clone(), (&state.settings).into())));
+    let table = Rc::new(Published::owned(Table::new(state.scripts.directory.clone(), (&state.settings).into())));
     table.borrow_mut().open_group(&Gid::local());
     let known_facts = facts.publish();
     let membership_state = membership::create_state(&state, Owned { standing, facts, groups: group_map.clone() });
@@ -194,7 +194,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let pipeline = Rc::new(Pipeline::new(
         state.clone(),
         caller.clone(),
-        table.clone(),
+        table.publish(),
         Box::new(move |name| interpreter.as_ref()?.take_lost(name)),
     ));
     let inbox = Rc::new(Inbox::new(pipeline.clone()));
@@ -204,7 +204,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let parts = Rc::<Parts>::default();
     let sources = LoadSources {
         parts: Rc::downgrade(&parts),
-        table: table.clone(),
+        table: table.publish(),
         gossip: gossip_state.clone(),
         membership: membership_state.clone(),
         doors: doors.clone(),
@@ -322,8 +322,9 @@ pub fn start(environment: Environment) -> NodeHandle {
     }
 
     for service in services {
-        // a service with the name of a built-in one is not installed
-        let _ = installer.install(service.prepare(Scope::new(node.clone(), Gid::local())));
+        if let Err(why) = installer.install(service.prepare(Scope::new(node.clone(), Gid::local()))) {
+            log::error!(target: "chinwag::node", cause:% = why; "this node starts without a service: {why}");
+        }
     }
     for NewPart { name, make } in environment.parts {
         if let Err(why) = phases.add(name, make(node.clone())) {
@@ -348,7 +349,7 @@ impl Drop for TableOwner {
     fn drop(&mut self) {
         self.0.state.scripts.close();
         self.0.caller.doors().extensions.close();
-        if let Ok(mut table) = self.0.table.try_borrow_mut() {
+        if let Some(mut table) = self.0.table.try_borrow_mut() {
             table.clear();
         }
     }

@@ -98,11 +98,11 @@ pub(super) fn keep_saving(
         let Some(state) = weak.upgrade().filter(|_| !is_frozen) else { return };
         recorder.life(state.standing.life());
         let membership = membership.as_ref().map(|membership| membership.borrow());
-        for gid in recorder.groups(&state.groups.borrow(), membership.as_ref().map(|membership| &membership.list)) {
+        for gid in recorder.groups(&state.groups.borrow(), membership.as_ref().map(|membership| membership.list())) {
             log::error!(target: "chinwag::data", "the group {gid} is too large to be saved");
         }
         if let Some(membership) = membership {
-            recorder.members(&membership.swim);
+            recorder.members(membership.swim());
         }
         if let Some(own) = doors.facts.known().members.get(&state.nid) {
             recorder.tags(own, &state.settings.membership.tags);

@@ -4,19 +4,20 @@
 //! service that panics is replaced by its own [`supervise`](crate::runtime::supervise) task. If the supervisor itself panics, its
 //! replacement starts the services anew.
 
-use std::{cell::RefCell, rc::Rc, sync::Arc};
+use std::{rc::Rc, sync::Arc};
 
 use actix::{Actor, Context, Handler, Message};
 
 use crate::{
     dispatch::{route::Kind, table::Table},
+    runtime::owner::{Owner, Published},
     service::{AnyService, Scope},
     wiring::messages::Install,
 };
 
 /// Runs one group's services for as long as it lives.
 pub(crate) struct Supervisor {
-    table: Rc<RefCell<Table>>,
+    table: Rc<Owner<Published<Table>>>,
     /// The services, and the fallbacks.
     services: [Arc<[AnyService]>; 2],
     scope: Scope,
@@ -24,7 +25,11 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
-    pub(crate) fn new(table: Rc<RefCell<Table>>, services: [Arc<[AnyService]>; 2], scope: Scope) -> Supervisor {
+    pub(crate) fn new(
+        table: Rc<Owner<Published<Table>>>,
+        services: [Arc<[AnyService]>; 2],
+        scope: Scope,
+    ) -> Supervisor {
         Supervisor { table, services, scope, running: Vec::new() }
     }
 }

@@ -58,4 +58,9 @@ impl<T> Owner<Published<T>> {
     pub(crate) fn borrow_mut(&self) -> RefMut<'_, T> {
         self.0.0.borrow_mut()
     }
+
+    /// Does the same, unless the value is borrowed.
+    pub(crate) fn try_borrow_mut(&self) -> Option<RefMut<'_, T>> {
+        self.0.0.try_borrow_mut().ok()
+    }
 }

@@ -45,7 +45,7 @@ fn quick_command(arguments: &[&str]) -> Command {
 }
 
 fn quick_process() -> Process {
-    Process::up(quick_command(&["--port", "0"]).stderr(crate::support::process::captured()))
+    Process::up(quick_command(&["--port", "0"]).stderr(process::captured()))
 }
 
 /// An address where nobody listens, now or later. Another test could take a port that is merely free.
@@ -201,8 +201,7 @@ async fn a_restarted_node_rejoins_with_a_higher_incarnation() {
     // restarted after the others removed it
     drop(first);
     events.include(nid, "failed").await;
-    let second =
-        Process::up(quick_command(&["--port", &port, "--join", &seed]).stderr(crate::support::process::captured()));
+    let second = Process::up(quick_command(&["--port", &port, "--join", &seed]).stderr(process::captured()));
     events.include(nid, "rejoined").await;
     for node in &nodes {
         until("it is back", async || sees(node, "g", nid).await).await;
@@ -219,8 +218,7 @@ async fn a_restarted_node_rejoins_with_a_higher_incarnation() {
 
     // restarted before the others notice
     drop(second);
-    let _third =
-        Process::up(quick_command(&["--port", &port, "--join", &seed]).stderr(crate::support::process::captured()));
+    let _third = Process::up(quick_command(&["--port", &port, "--join", &seed]).stderr(process::captured()));
     until("it has a new incarnation", async || lives().last() > before.last()).await;
     until_alive(&nodes, nid).await;
     stop(nodes).await;

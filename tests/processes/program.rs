@@ -94,12 +94,8 @@ fn a_node_takes_its_limits_from_the_environment_and_from_a_file() {
 
 #[test]
 fn a_node_prints_its_sid_and_address_when_it_listens() {
-    let mut child = Command::new(PROGRAM)
-        .args(["--port", "0"])
-        .stdout(Stdio::piped())
-        .stderr(crate::support::process::captured())
-        .spawn()
-        .unwrap();
+    let mut child =
+        Command::new(PROGRAM).args(["--port", "0"]).stdout(Stdio::piped()).stderr(process::captured()).spawn().unwrap();
     let mut line = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
     let (sid, address) = line.trim_end().split_once(" listens on ").expect("SID and address");
@@ -293,11 +289,7 @@ async fn a_configuration_larger_than_an_argument_reaches_the_spawned_node() {
 #[test]
 fn a_configuration_is_read_from_standard_input() {
     let config = "{\n  // a comment\n  port: 0,\n  ip: 'localhost'\n}\n";
-    let mut child = node_command(&["--config", "-"])
-        .stdin(Stdio::piped())
-        .stderr(crate::support::process::captured())
-        .spawn()
-        .unwrap();
+    let mut child = node_command(&["--config", "-"]).stdin(Stdio::piped()).stderr(process::captured()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(config.as_bytes()).unwrap();
     let process = Process::listening(child);
     let address = ([127, 0, 0, 1], process.node.port()).into();

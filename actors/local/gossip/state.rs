@@ -1,7 +1,7 @@
 //! The gossip state of one node, which outlives the actor that drives it.
 
 use std::{
-    cell::{Cell, OnceCell, RefCell},
+    cell::{Cell, OnceCell, Ref, RefCell},
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
     time::Duration,
@@ -43,23 +43,23 @@ const MAX_RETAINED_BYTES: usize = 256 << 20;
 pub(crate) struct GossipState {
     /// The groups that the node has been in since their beginning.
     pub(super) founded: Owner<Published<Vec<Gid>>>,
-    pub groups: RefCell<BTreeMap<Gid, Box<GroupGossip>>>,
+    pub(super) groups: RefCell<BTreeMap<Gid, Box<GroupGossip>>>,
     /// The requests to peers that have not been answered yet.
-    pub requests: RefCell<FuturesUnordered<PendingRequest>>,
-    pub deleted_groups: RefCell<DeletedGroups>,
-    pub outcomes: RefCell<Outcomes>,
+    pub(super) requests: RefCell<FuturesUnordered<PendingRequest>>,
+    pub(super) deleted_groups: RefCell<DeletedGroups>,
+    pub(super) outcomes: RefCell<Outcomes>,
     /// How the last messages came to this node.
-    pub heard: RefCell<Heard>,
-    pub transits: RefCell<Transits<Nid>>,
+    pub(super) heard: RefCell<Heard>,
+    pub(super) transits: RefCell<Transits<Nid>>,
     /// The rumors that have not begun, on a node with a folder for its state.
-    pub backlog: OnceCell<Rc<Backlog>>,
+    pub(super) backlog: OnceCell<Rc<Backlog>>,
     former: RefCell<FormerGossip>,
     /// When the node started, in microseconds since 1970, if it stores what it sees.
     epoch: i64,
     /// Whether the rumors that still have to be spread take more than [`MAX_RETAINED_BYTES`], so that no group accepts more.
-    pub is_full: Cell<bool>,
+    pub(super) is_full: Cell<bool>,
     /// [`MAX_RETAINED_BYTES`], fitted to the memory of the node.
-    pub most_bytes: usize,
+    pub(super) most_bytes: usize,
     /// The instance number of the state machine that was created last.
     last_instance: Cell<u64>,
 }
@@ -98,6 +98,22 @@ impl GossipState {
             most_bytes: settings.fitted(MAX_RETAINED_BYTES),
             last_instance: Cell::default(),
         }
+    }
+
+    pub(crate) fn groups(&self) -> Ref<'_, BTreeMap<Gid, Box<GroupGossip>>> {
+        self.groups.borrow()
+    }
+
+    pub(crate) fn deleted_groups(&self) -> Ref<'_, DeletedGroups> {
+        self.deleted_groups.borrow()
+    }
+
+    pub(crate) fn outcomes(&self) -> Ref<'_, Outcomes> {
+        self.outcomes.borrow()
+    }
+
+    pub(crate) fn heard(&self) -> Ref<'_, Heard> {
+        self.heard.borrow()
     }
 
     /// Creates the state machine of a group, with what this node remembers of a deleted group of the same name.

@@ -101,43 +101,43 @@ pub(crate) struct Owned {
 /// The membership state of one node.
 pub(crate) struct MembershipState {
     pub(super) owned: Owned,
-    pub swim: Swim<Nid>,
+    pub(super) swim: Swim<Nid>,
     /// Whether the state machine has been started.
-    pub started: bool,
+    pub(super) started: bool,
     /// Updates that gossip has to bring to every node.
-    pub news: Bulletin<Entry>,
-    pub facts: FactsState,
+    pub(super) news: Bulletin<Entry>,
+    pub(super) facts: FactsState,
     /// The joins and farewells that wait to be logged.
-    pub bursts: RefCell<Bursts>,
+    pub(super) bursts: RefCell<Bursts>,
     /// The addresses of the members, and the groups that they belong to.
-    pub list: MemberList,
+    pub(super) list: MemberList,
     /// Whether a warning was logged that the member list is full.
-    pub warned_full: bool,
+    pub(super) warned_full: bool,
     /// Whether gossip was told to enter `all`.
-    pub entered_all: bool,
+    pub(super) entered_all: bool,
     /// The hash of the view and the cluster when this node last looked whether they have to be saved.
-    pub saved: (u64, Option<ClusterId>),
+    pub(super) saved: (u64, Option<ClusterId>),
     /// The seed that this node last asked to join through.
-    pub seed: Option<Nid>,
+    pub(super) seed: Option<Nid>,
     /// How far this node has come with joining.
-    pub join: Join<NodeAddr>,
+    pub(super) join: Join<NodeAddr>,
     /// Whether the node has created its groups, and has joined or has tried once.
-    pub has_attempted: bool,
+    pub(super) has_attempted: bool,
     /// The node from which this one has last taken the members and their facts, and when that began, until it is settled.
-    pub joined_through: Option<(NodeAddr, Duration)>,
+    pub(super) joined_through: Option<(NodeAddr, Duration)>,
     /// The member that has last welcomed this node, until it is settled.
-    pub welcomed_by: Option<NodeAddr>,
-    pub settling: Settling,
+    pub(super) welcomed_by: Option<NodeAddr>,
+    pub(super) settling: Settling,
     /// What keeps this node from being settled, for the operator.
-    pub waits_for: Option<String>,
+    pub(super) waits_for: Option<String>,
     /// The task that asks other nodes until this one is settled.
-    pub asking: Option<Task>,
+    pub(super) asking: Option<Task>,
     /// The keys of the seeds, and since when none of them is a member any more.
     seeds: Box<[Nid]>,
-    pub seeds_lost: Option<Duration>,
+    pub(super) seeds_lost: Option<Duration>,
     advanced: Rc<Notify>,
     /// Why this node has just declared a peer dead, until the event follows.
-    pub verdict: Cell<Option<(Nid, Evidence<Nid>)>>,
+    pub(super) verdict: Cell<Option<(Nid, Evidence<Nid>)>>,
     /// How often each event happened to members, by its name and its cause.
     changes: RefCell<BTreeMap<(&'static str, &'static str), u64>>,
     /// The timers, by the time since the node's start. A number distinguishes timers that are due at the same time.
@@ -148,19 +148,19 @@ pub(crate) struct MembershipState {
     subscribers: Limiter,
     event_capacity: usize,
     /// Whether the node has stopped.
-    pub ended: bool,
+    pub(super) ended: bool,
     /// The tasks that call subscribed functions, by the id of the subscription.
-    pub subscriptions: BTreeMap<String, Task>,
-    pub joining: Option<Task>,
+    pub(super) subscriptions: BTreeMap<String, Task>,
+    pub(super) joining: Option<Task>,
     /// The task that watches the seeds.
-    pub watching: Option<Task>,
+    pub(super) watching: Option<Task>,
     /// The changes of groups that wait for members that are away, and the task that delivers them.
-    pub handoff: Handoff,
-    pub delivering: Option<Task>,
+    pub(super) handoff: Handoff,
+    pub(super) delivering: Option<Task>,
     /// Bounds the probes for other nodes that run at once.
-    pub relays: Limiter,
+    pub(super) relays: Limiter,
     /// Resolves when the farewell has reached the first peers.
-    pub farewell: Option<oneshot::Receiver<()>>,
+    pub(super) farewell: Option<oneshot::Receiver<()>>,
 }
 
 impl MembershipState {
@@ -207,6 +207,14 @@ impl MembershipState {
             relays: Limiter::new(defaults::RELAYS),
             farewell: None,
         }
+    }
+
+    pub(crate) fn swim(&self) -> &Swim<Nid> {
+        &self.swim
+    }
+
+    pub(crate) fn list(&self) -> &MemberList {
+        &self.list
     }
 
     /// Makes a change that tasks [wait](until) for.
@@ -263,7 +271,7 @@ impl MembershipState {
     }
 
     /// Returns the changes that operators have made to `all` since the last call, as inputs of the state machine.
-    pub(crate) fn operator_changes(&mut self, state: &NodeState) -> Vec<Input<Nid>> {
+    pub(super) fn operator_changes(&mut self, state: &NodeState) -> Vec<Input<Nid>> {
         let (me, Ok(all)) = (&state.nid, state.groups.borrow().get(&Gid::all())) else { return Vec::new() };
         if let (false, Some(life)) = (self.list.has_begun(), state.acquainted) {
             let mut peers: Vec<Nid> = all.iter().map(|(_, member)| member.nid).filter(|nid| nid != me).collect();
@@ -295,7 +303,7 @@ impl MembershipState {
     }
 
     /// Adds a peer to `all`, and to the groups that a verdict removed it from. Returns the latter.
-    pub(crate) fn admit(&mut self, nid: &Nid) -> Option<Removed> {
+    pub(super) fn admit(&mut self, nid: &Nid) -> Option<Removed> {
         let life = self.swim.incarnation_of(nid).map_or(0, |incarnation| incarnation.life);
         let Arrival { returned, changed } = self.owned.groups.admit(&mut self.list, nid, life);
         for gid in changed {
@@ -305,7 +313,7 @@ impl MembershipState {
     }
 
     /// Removes a peer from all groups, and remembers them if the peer may return. Returns the groups and the peer's SIDs.
-    pub(crate) fn dismiss(&mut self, nid: &Nid, removal: Removal) -> Vec<(Gid, Sid)> {
+    pub(super) fn dismiss(&mut self, nid: &Nid, removal: Removal) -> Vec<(Gid, Sid)> {
         let left = self.owned.groups.dismiss(&mut self.list, &self.swim, nid, removal);
         for (gid, _) in &left {
             self.notify(Event::GroupChanged { gid: gid.clone() });
@@ -314,19 +322,19 @@ impl MembershipState {
     }
 
     /// Notes the peers that a member reports as removed from a group, and those that left it.
-    pub(crate) fn expect(&mut self, config: &Arc<GroupConfig>, gone: &[Group; 2]) {
+    pub(super) fn expect(&mut self, config: &Arc<GroupConfig>, gone: &[Group; 2]) {
         if self.owned.groups.expect(&mut self.list, &self.swim, config, gone) {
             self.notify(Event::GroupChanged { gid: config.gid.clone() });
         }
     }
 
     /// Sets a timer of the state machine.
-    pub(crate) fn set_timer(&mut self, at: Duration, timer: Timer<Nid>) {
+    pub(super) fn set_timer(&mut self, at: Duration, timer: Timer<Nid>) {
         self.timers += 1;
         self.due.insert((at, self.timers), timer);
     }
 
-    pub(crate) fn cancel_timer(&mut self, at: Duration, timer: Timer<Nid>) {
+    pub(super) fn cancel_timer(&mut self, at: Duration, timer: Timer<Nid>) {
         let place = self.due.range((at, 0)..=(at, u64::MAX)).find(|(_, due)| **due == timer).map(|(place, _)| *place);
         if let Some(place) = place {
             self.due.remove(&place);
@@ -340,7 +348,7 @@ impl MembershipState {
     }
 
     /// Removes and returns a timer that is due.
-    pub(crate) fn take_due(&mut self, now: Duration) -> Option<Timer<Nid>> {
+    pub(super) fn take_due(&mut self, now: Duration) -> Option<Timer<Nid>> {
         let first = self.due.first_entry()?;
         (first.key().0 <= now).then(|| first.remove())
     }
@@ -407,7 +415,7 @@ impl MembershipState {
     ///
     /// # Errors
     /// [`ErrorKind::Busy`] past [`MAX_SUBSCRIBERS`], and [`ErrorKind::Stopping`] once the node stops.
-    pub(crate) fn subscribe(&mut self, client: Client) -> Result<Events, CallError> {
+    pub(super) fn subscribe(&mut self, client: Client) -> Result<Events, CallError> {
         let full = |why| CallError::new(ErrorKind::Busy, format!("the node has too many subscribers: {why}"));
         let subscriber = self.subscribers.take(client, 1).map_err(full)?;
         if self.ended {
@@ -432,7 +440,7 @@ impl MembershipState {
     }
 
     /// Ends the tasks that call other nodes.
-    pub(crate) fn end_tasks(&mut self) {
+    pub(super) fn end_tasks(&mut self) {
         (self.joining, self.asking, self.watching, self.delivering) = (None, None, None, None);
     }
 

@@ -9,12 +9,13 @@ use chinwag_protocol::{
 };
 use futures_util::future::LocalBoxFuture;
 
-use super::published::Published;
+use super::published::OfferedNames;
 use crate::{
     cluster::providers::offer_key,
     dispatch::table::Table,
     outbound::choice::check_tags,
     request::{Invoke, Origin, ReplyFuture, Request, Response, ready, stub},
+    runtime::owner::{Owner, Published},
     scripts::{Change, Host, Job, ShippedService},
     wiring::{caller::Caller, state::NodeState},
 };
@@ -23,13 +24,13 @@ use crate::{
 pub(crate) struct Functions {
     state: Rc<NodeState>,
     caller: Caller,
-    table: Rc<RefCell<Table>>,
+    table: Rc<Owner<Published<Table>>>,
     /// The offered actors that shipped code sees.
-    published: RefCell<Published>,
+    published: RefCell<OfferedNames>,
 }
 
 impl Functions {
-    pub(crate) fn new(state: Rc<NodeState>, caller: Caller, table: Rc<RefCell<Table>>) -> Functions {
+    pub(crate) fn new(state: Rc<NodeState>, caller: Caller, table: Rc<Owner<Published<Table>>>) -> Functions {
         Functions { state, caller, table, published: RefCell::default() }
     }
 

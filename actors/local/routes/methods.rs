@@ -1,6 +1,6 @@
 //! The methods of `local.routes`.
 
-use std::{cell::RefCell, rc::Rc, sync::atomic::Ordering};
+use std::{rc::Rc, sync::atomic::Ordering};
 
 use chinwag_protocol::{
     call::{Answer, Call, CallError, ErrorKind, Reply, Rights},
@@ -18,7 +18,10 @@ use crate::{
         table::{MAX_SERVICES, Table},
     },
     request::{Invoke, Request, Response, stub, value},
-    runtime::errors::unknown_method,
+    runtime::{
+        errors::unknown_method,
+        owner::{Owner, Published},
+    },
     scripts::ShippedService,
     wiring::{caller::Caller, state::NodeState},
 };
@@ -28,7 +31,7 @@ use crate::{
 pub(crate) struct RouteMethods {
     pub state: Rc<NodeState>,
     pub caller: Caller,
-    pub table: Rc<RefCell<Table>>,
+    pub table: Rc<Owner<Published<Table>>>,
     pub pipeline: Rc<Pipeline>,
     pub functions: Rc<Functions>,
 }

@@ -20,13 +20,13 @@ use crate::{
 
 /// The offered actors that shipped code sees.
 #[derive(Default)]
-pub(super) struct Published {
+pub(super) struct OfferedNames {
     /// How to notice a change; `None` before the first code runs.
     changes: Option<(watch::Receiver<Arc<KnownFacts>>, watch::Receiver<()>)>,
     shown: BTreeMap<(Gid, String), BTreeSet<String>>,
 }
 
-impl Published {
+impl OfferedNames {
     /// Changes the directory to what members offer now. This is cheap unless something has changed.
     pub(super) fn refresh(&mut self, doors: &Doors, state: &NodeState, table: &Table) {
         let subscribe = || (doors.facts.changes(), doors.group_changes.subscribe());
