@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fmt, marker::PhantomData, sync::Arc, time::Duration};
 
 use chinwag::{AnyOffer, CallError, ErrorKind, Group, Offer, Part, PartReport, Phase, Progress};
+use futures_util::TryFutureExt;
 use tokio::{sync::watch, time::sleep};
 
 use crate::{
@@ -116,9 +117,12 @@ fn check_name(name: &str) -> Result<(), CallError> {
 }
 
 /// The host's part in the life of its node.
+#[derive(Clone)]
 struct HostPart {
     setup: Arc<Setup>,
     offers: [AnyOffer; 2],
+    /// Why the host has not begun yet. `None` before the first attempt.
+    obstacle: watch::Sender<Option<String>>,
     /// The outcome of the offers.
     offered: watch::Sender<Option<Result<(), CallError>>>,
 }
@@ -129,7 +133,12 @@ impl HostPart {
         let actor = Offer::supervised(host_name(kind), move |_| HostActor::new(of_actor.clone()));
         let actor = if own_thread { actor.on_own_thread() } else { actor }.only_in(gid.clone());
         let actor = actor.takes::<Envelope>().takes::<Ping>().handles::<Ping>(format!("{STORE}{}", setup.store.id()));
-        let part = HostPart { setup: setup.clone(), offers: [actor.into(), plain], offered: watch::Sender::default() };
+        let part = HostPart {
+            setup: setup.clone(),
+            offers: [actor.into(), plain],
+            obstacle: watch::Sender::default(),
+            offered: watch::Sender::default(),
+        };
 
         // A node in an application's server joins only once that server runs.
         let has_joined = node.health().await.joined;
@@ -159,26 +168,37 @@ impl HostPart {
         self.find_mismatch().await.map_or(Ok(()), Err)?;
         self.setup.list_due(None, 1).await.map(drop).map_err(|why| why.to_string())
     }
+
+    async fn begin(self) {
+        let Setup { sender, status, .. } = &*self.setup;
+        while let Err(why) = self.check().await {
+            self.obstacle.send_replace(Some(format!("its store: {why}")));
+            status.note("start", why);
+            sleep(PAUSE).await;
+        }
+        status.clear("start");
+        let [actor, plain] = self.offers;
+        let outcome = sender.node.offer(plain).and_then(|()| sender.node.offer(actor)).await;
+        outcome.iter().for_each(|()| log::info!("this node hosts {} in {}", sender.kind, sender.gid));
+        self.offered.send_replace(Some(outcome));
+    }
 }
 
 impl Part for HostPart {
     async fn catch_up(&self, progress: &Progress) {
-        let Setup { sender, status, .. } = &*self.setup;
-        if self.offered.borrow().is_none() {
-            while let Err(why) = self.check().await {
-                progress.waits_for(format!("its store: {why}"));
-                status.note("start", why);
-                sleep(PAUSE).await;
+        if self.obstacle.borrow().is_none() {
+            self.obstacle.send_replace(Some("its store".to_owned()));
+            // A task of its own goes on if an operator declares the node ready. An error means that the node has ended.
+            let _ = self.setup.sender.node.spawn_task(self.clone().begin());
+        }
+        let (mut offered, mut obstacle) = (self.offered.subscribe(), self.obstacle.subscribe());
+        loop {
+            progress.waits_for(obstacle.borrow_and_update().clone().unwrap_or_default());
+            tokio::select! {
+                biased;
+                _ = offered.wait_for(Option::is_some) => return,
+                _ = obstacle.changed() => {}
             }
-            status.clear("start");
-            let [actor, plain] = self.offers.clone();
-            let outcome = async {
-                sender.node.offer(plain).await?;
-                sender.node.offer(actor).await
-            }
-            .await;
-            outcome.iter().for_each(|()| log::info!("this node hosts {} in {}", sender.kind, sender.gid));
-            self.offered.send_replace(Some(outcome));
         }
     }
 

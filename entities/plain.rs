@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use chinwag::{AnyOffer, CallError, ErrorKind, Incoming, Performed, Value};
+use chinwag::{AnyOffer, CallError, ErrorKind, Incoming, Value};
 use serde::Deserialize;
 
 use crate::{
@@ -30,10 +30,14 @@ pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>) -> AnyO
     let deletes = !methods.contains(&"delete");
     methods.extend(deletes.then_some("delete"));
     let (gid, kind) = (sender.gid.clone(), sender.kind.clone());
-    AnyOffer::from_fn(kind, methods, move |incoming| forward(sender.clone(), incoming, deletes)).only_in(gid)
+    AnyOffer::from_fn(kind, methods, move |incoming| {
+        let sender = sender.clone();
+        async move { forward(sender, &incoming, deletes).await.map_err(|why| incoming.pass_on(why)) }
+    })
+    .only_in(gid)
 }
 
-async fn forward(sender: Arc<Sender>, incoming: Incoming, deletes: bool) -> Result<Value, CallError> {
+async fn forward(sender: Arc<Sender>, incoming: &Incoming, deletes: bool) -> Result<Value, CallError> {
     let misread = |why| {
         bad_argument(format!(r#"expected {{"key": TEXT, "message": JSON}}, and perhaps "id" or "cached": {why}"#))
     };
@@ -41,12 +45,11 @@ async fn forward(sender: Arc<Sender>, incoming: Incoming, deletes: bool) -> Resu
     let method = if deletes && incoming.method == "delete" { DELETE } else { &incoming.method };
     let call = Envelope { id, is_cached: cached, ..Envelope::new(&key, method, &message)? };
     // the rest of the time lets the reason of a failure reach the caller
-    let answer = match sender.call(call, incoming.context.time_left.mul_f64(0.875)).await {
-        Err(why) if why.kind == ErrorKind::Stopping && why.performed() == Performed::No => {
-            Err(incoming.refuse(why.message))
-        }
-        answer => answer,
-    }?;
+    let answer = sender.call(call, incoming.context.time_left.mul_f64(0.875)).await.map_err(|why| match why.kind {
+        // every host has been tried, so the caller's node is not to try another one
+        ErrorKind::Unreachable => CallError::new(ErrorKind::Busy, why.message),
+        _ => why,
+    })?;
     if !answer.starts_with(r#"{"Ok":"#) && !crate::wire::is_refusal(&answer) {
         return Ok(Value::from_json(read_answer(&answer)?));
     }

@@ -100,7 +100,7 @@ impl Sender {
 
     async fn repeat(&self, call: Envelope, end: Instant) -> Result<String, CallError> {
         let mut open = self.open(&call.key, 0, end).await?;
-        let (mut may_have_run, mut pause) = (false, PAUSES[0]);
+        let (mut may_have_run, mut pause, mut stated) = (false, PAUSES[0], None);
         let why = loop {
             let mut changes = self.hosts.subscribe();
             let hosts = changes.borrow_and_update().clone();
@@ -113,7 +113,10 @@ impl Sender {
                     let attempt = Envelope { number: open.number(), is_repeat: may_have_run, ..call.clone() };
                     let why = match self.attempt(host, attempt, end, &mut changes).await {
                         Ok(Reply::Answer(answer)) => return Ok(answer),
-                        Ok(Reply::Failed(why)) if why.kind == ErrorKind::Busy => why,
+                        Ok(Reply::Failed(why)) if why.kind == ErrorKind::Busy => {
+                            stated = Some(why.message.clone());
+                            why
+                        }
                         Ok(Reply::Failed(why)) => break why,
                         Ok(Reply::Forgotten(_)) if may_have_run => {
                             break CallError::other("the entity has forgotten it");
@@ -124,13 +127,15 @@ impl Sender {
                             continue;
                         }
                         Ok(Reply::Away { why, may_have_run: has_begun }) => {
-                            may_have_run |= has_begun;
+                            (may_have_run, stated) = (may_have_run || has_begun, Some(why.clone()));
                             CallError::new(ErrorKind::Unreachable, why)
                         }
                         Err(why) if is_final(&why) => break why,
                         Err(why) => {
                             may_have_run |= why.performed() != Performed::No;
-                            why
+                            // what a host has said explains more than the end of the time
+                            let stated = stated.take_if(|_| why.kind == ErrorKind::DeadlineExceeded);
+                            stated.map_or(why, |stated| CallError::new(ErrorKind::DeadlineExceeded, stated))
                         }
                     };
                     // a full host keeps its keys, because a second one would add conflicts to the load

@@ -76,15 +76,22 @@ pub struct Incoming {
     pub is_one_way: bool,
     /// The id and the trace of the call, and the time that it had left when it came.
     pub context: CallContext,
-    is_refused: Arc<AtomicBool>,
+    /// Whether the error of the function says by itself if the message was performed.
+    is_passed_on: Arc<AtomicBool>,
 }
 
 impl Incoming {
     /// Returns the error for a message that the function has not begun to perform, because something that it needs is missing. If the
     /// function fails with it, a call for any member goes to another one, and `chinwag doctor` shows the reason.
     pub fn refuse(&self, why: impl Into<String>) -> CallError {
-        self.is_refused.store(true, Ordering::Relaxed);
-        CallError::new(ErrorKind::NoOffer, why)
+        self.pass_on(CallError::new(ErrorKind::NoOffer, why))
+    }
+
+    /// Returns the error of a call to which the function has only passed the message on. If the function fails with it, the caller learns
+    /// what this error says of whether the message was [performed](CallError::performed).
+    pub fn pass_on(&self, why: CallError) -> CallError {
+        self.is_passed_on.store(true, Ordering::Relaxed);
+        why
     }
 }
 
@@ -101,23 +108,21 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
             return Response::Now(Err(refused));
         }
         let Call { service, method, arguments, context, .. } = call;
-        let (message, is_refused) = (arguments.into_iter().next().unwrap_or(Value::Null), Arc::<AtomicBool>::default());
+        let (message, is_passed_on) =
+            (arguments.into_iter().next().unwrap_or(Value::Null), Arc::<AtomicBool>::default());
         let result = function(Incoming {
             method: method.to_string(),
             message,
             is_one_way,
             context,
-            is_refused: is_refused.clone(),
+            is_passed_on: is_passed_on.clone(),
         });
         Response::Later(Box::pin(async move {
             let result = result.await;
-            let refusal = result
-                .as_ref()
-                .err()
-                .filter(|why| why.kind == ErrorKind::NoOffer && is_refused.load(Ordering::Relaxed));
+            let is_passed_on = is_passed_on.load(Ordering::Relaxed);
+            let refusal = result.as_ref().err().filter(|why| why.kind == ErrorKind::NoOffer && is_passed_on);
             doors.reports.note_refusal((service, method), refusal);
-            let has_run = refusal.is_none();
-            result.map(Answer::Value).map_err(|why| if has_run { why.of_handler() } else { why })
+            result.map(Answer::Value).map_err(|why| if is_passed_on { why } else { why.of_handler() })
         }))
     });
     let of_values = perform.clone();

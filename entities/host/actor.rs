@@ -14,7 +14,7 @@ use super::{
     job::{Call, Job},
     setup::Setup,
     state::Host,
-    status::{STORE, count},
+    status::{COMMITS, STORE, count},
     sweep, turn,
 };
 use crate::wire::{Envelope, Ping, Reply};
@@ -41,7 +41,7 @@ impl HostActor {
         let room = status.admit(envelope.body.len()).ok_or_else(busy)?;
         let end = Instant::now() + Duration::from_millis(envelope.left).min(MAX_DEADLINE);
         let envelope = Rc::new(envelope);
-        if let Some(stored) = envelope.is_cached.then(|| host.keys.borrow().stored(&envelope.key)).flatten() {
+        if let Some(stored) = envelope.is_cached.then(|| host.keys.borrow().copy(&envelope.key)).flatten() {
             let running = host.run(envelope, stored.and_then(|row| row.state.clone()), None, end);
             return Ok(Box::pin(async move {
                 let _room = room;
@@ -69,10 +69,10 @@ async fn run_batches(host: Rc<Host>) {
     let (setup, store, kind) = (&host.setup, host.setup.store.backend(), &host.setup.sender.kind);
     let commits = host.commits.run(async |changes| {
         count(&setup.status.counts.commits);
-        setup.ask(store.commit(kind, changes)).await
+        setup.ask(COMMITS, store.commit(kind, changes)).await
     });
-    let loads = host.loads.run(async |keys| setup.ask(store.load(kind, keys)).await);
-    let checks = host.checks.run(async |keys| setup.ask(store.tokens(kind, keys)).await);
+    let loads = host.loads.run(async |keys| setup.ask(STORE, store.load(kind, keys)).await);
+    let checks = host.checks.run(async |keys| setup.ask(STORE, store.tokens(kind, keys)).await);
     join3(commits, loads, checks).await;
 }
 

@@ -41,8 +41,10 @@ impl BuildHasher for Seeded {
 }
 
 struct Slot {
-    /// `None` until it is loaded, and after a conflict.
+    /// `None` until it is loaded.
     stored: Option<Stored>,
+    /// Whether the store may have a later row, after a conflict or a failure. Only cached reads use this one then.
+    is_doubted: bool,
     activity: Activity,
 }
 
@@ -62,22 +64,34 @@ impl Keys {
         Keys { slots: HashMap::with_hasher(Seeded(seed)), idle: BTreeMap::new(), last_turn: 0, bytes: 0, status }
     }
 
-    pub(super) fn stored(&self, key: &str) -> Option<Stored> {
+    /// Returns the row, however old it is.
+    pub(super) fn copy(&self, key: &str) -> Option<Stored> {
         self.slots.get(key)?.stored.clone()
     }
 
+    /// Returns the row, unless it has to be loaded.
+    pub(super) fn stored(&self, key: &str) -> Option<Stored> {
+        self.slots.get(key).filter(|slot| !slot.is_doubted)?.stored.clone()
+    }
+
     /// Sets the row of a busy key.
-    pub(super) fn set_stored(&mut self, key: &str, stored: Option<Stored>) {
-        if let Some(slot) = self.slots.get_mut(key) {
-            slot.stored = stored;
-        }
+    pub(super) fn set_stored(&mut self, key: &str, stored: Stored) {
+        self.slots
+            .get_mut(key)
+            .into_iter()
+            .for_each(|slot| (slot.stored, slot.is_doubted) = (Some(stored.clone()), false));
+    }
+
+    pub(super) fn doubt(&mut self, key: &str) {
+        self.slots.get_mut(key).into_iter().for_each(|slot| slot.is_doubted = true);
     }
 
     /// Adds a job. Returns the key if it now needs a task.
     pub(super) fn push(&mut self, key: &str, job: Job) -> Option<Arc<str>> {
         let Some(slot) = self.slots.get_mut(key) else {
             let key = Arc::<str>::from(key);
-            self.slots.insert(key.clone(), Slot { stored: None, activity: Activity::Busy([job].into()) });
+            self.slots
+                .insert(key.clone(), Slot { stored: None, is_doubted: false, activity: Activity::Busy([job].into()) });
             return Some(key);
         };
         match &mut slot.activity {

@@ -26,22 +26,22 @@ pub(crate) struct Setup {
 
 impl Setup {
     /// Waits for an operation of the store, and notes whether the store works.
-    pub(super) async fn ask<T>(&self, operation: Pending<'_, T>) -> Result<T, StoreError> {
+    pub(super) async fn ask<T>(&self, subject: &'static str, operation: Pending<'_, T>) -> Result<T, StoreError> {
         let late = |_| Err(StoreError::new(format!("it has not answered within {STORE_TIME:?}")));
         let outcome = timeout(STORE_TIME, operation).await.unwrap_or_else(late);
         let outcome = outcome.map_err(|why| StoreError::new(format!("the store of {} fails: {why}", self.sender.kind)));
         match &outcome {
-            Ok(_) => self.status.clear(STORE),
+            Ok(_) => self.status.clear(subject),
             Err(why) => {
                 count(&self.status.counts.store_failures);
-                self.status.note(STORE, why.to_string());
+                self.status.note(subject, why.to_string());
             }
         }
         outcome
     }
 
     pub(crate) async fn list_due(&self, after: Option<&DueRow>, most: usize) -> Result<DueRows, StoreError> {
-        let due = self.ask(self.store.backend().due(&self.sender.kind, after, most)).await?;
+        let due = self.ask(STORE, self.store.backend().due(&self.sender.kind, after, most)).await?;
         self.store.set_clock(due.now);
         Ok(due)
     }

@@ -19,8 +19,9 @@ const MOST_CALL_BYTES: usize = 64 << 20;
 /// For how long a trouble is reported after it has last happened.
 const TROUBLE_TIME: Duration = Duration::from_secs(60);
 
-/// The subject of the trouble of a store that fails.
+/// The subjects of the troubles of a store. One that is full or locked can be read, and takes no commits.
 pub(super) const STORE: &str = "store";
+pub(super) const COMMITS: &str = "commits";
 
 #[derive(Default)]
 pub(crate) struct Status {

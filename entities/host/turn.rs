@@ -63,6 +63,8 @@ struct Activation {
     is_confirmed: bool,
     /// Whether the outbox is to be sent after the next commit or check.
     should_deliver: bool,
+    /// The token that the store has just refused.
+    refused: Option<Option<i64>>,
 }
 
 impl Activation {
@@ -78,6 +80,7 @@ impl Activation {
             is_changed: false,
             is_confirmed: false,
             should_deliver: false,
+            refused: None,
         }
     }
 
@@ -118,8 +121,16 @@ impl Activation {
                 return self.end_jobs(|call| call.answer(Reply::Failed(why.clone())));
             }
         }
-        self.host.keys.borrow_mut().set_stored(&self.key, Some(stored));
-        true
+        self.host.keys.borrow_mut().set_stored(&self.key, stored);
+        if self.refused.take() != Some(self.record.token) {
+            return true;
+        }
+        // Nobody has written, so the row is locked. The senders pause, and try again.
+        let why = format!("the row of the {} {:?} is locked in the store", self.host.setup.sender.kind, self.key);
+        self.end_jobs(|call| match call.may_have_run {
+            true => call.give_back(&why),
+            false => call.answer(Reply::Failed(CallError::new(ErrorKind::Busy, &why))),
+        })
     }
 
     /// Ends the jobs of this turn without running them. Returns `false`.
@@ -272,12 +283,15 @@ impl Activation {
             (self.is_changed, self.is_confirmed) = (false, true);
             return self.open_gate();
         }
-        self.host.keys.borrow_mut().set_stored(&self.key, None);
+        self.host.keys.borrow_mut().doubt(&self.key);
         let (was_changed, waiting) = (self.is_changed, std::mem::take(&mut self.gate));
         (self.is_loaded, self.is_changed) = (false, false);
         let later = std::mem::replace(&mut self.jobs, waiting.into_iter().map(|(job, _)| job).collect());
         match outcome {
-            Ok(_) => count(&self.host.setup.status.counts.conflicts),
+            Ok(_) => {
+                count(&self.host.setup.status.counts.conflicts);
+                self.refused = Some(self.record.token);
+            }
             Err(Failure { why, was_sent }) => {
                 self.end_jobs(|call| {
                     Call { may_have_run: call.may_have_run || was_sent && was_changed, ..call }.give_back(&why)
@@ -303,7 +317,7 @@ impl Activation {
             host.commits.ask(Change { key, expected: self.record.token, row: row.clone() }, row.bytes()).await?;
         if is_taken {
             self.record.token = Some(row.token);
-            host.keys.borrow_mut().set_stored(&self.key, Some(Some(row)));
+            host.keys.borrow_mut().set_stored(&self.key, Some(row));
         }
         Ok(is_taken)
     }

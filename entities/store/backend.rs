@@ -99,8 +99,8 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async move { Ok(self.load(kind, keys).await?.iter().map(|row| Some(row.as_ref()?.token)).collect()) })
     }
 
-    /// Writes each row that has the expected token, and returns which it has written, once these are durable. After an error, any of them
-    /// may have been written, or may still be.
+    /// Writes each row that has the expected token, and returns which it has written, once these are durable. It may leave out a row that
+    /// somebody has locked. After an error, any of the rows may have been written, or may still be.
     fn commit<'a>(&'a self, kind: &'a str, changes: &'a [Change]) -> Pending<'a, Vec<bool>>;
 
     /// Lists the first rows whose time has come, and that follow `after`.

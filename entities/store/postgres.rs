@@ -4,11 +4,11 @@
 
 use std::{error::Error, sync::Arc, time::Duration};
 
-use deadpool_postgres::{Hook, HookError, Manager, Object, Pool};
+use deadpool_postgres::{Hook, HookError, Manager, Object, Pool, PoolError};
 use tokio::time::timeout;
 use tokio_postgres::{
     Config,
-    config::TargetSessionAttrs,
+    config::{Host, TargetSessionAttrs},
     types::{ToSql, Type},
 };
 
@@ -26,8 +26,8 @@ const TABLES: &str = r#"
             CREATE TABLE chinwag_store (version integer NOT NULL, id bigint NOT NULL);
             INSERT INTO chinwag_store VALUES (1, (random() * 9e18)::bigint);
             CREATE TABLE chinwag_entities (
-                kind text COLLATE "C", key text COLLATE "C", token bigint NOT NULL, state json, calls text NOT NULL DEFAULT '{}',
-                outbox text, alarm bigint, due bigint, expires bigint, PRIMARY KEY (kind, key)
+                kind text COLLATE "C", key text COLLATE "C", token bigint NOT NULL DEFAULT random() * 9e18, state json,
+                calls text NOT NULL DEFAULT '{}', outbox text, alarm bigint, due bigint, expires bigint, PRIMARY KEY (kind, key)
             ) WITH (fillfactor = 70);
             CREATE INDEX chinwag_entities_due ON chinwag_entities (kind, due, key) WHERE due IS NOT NULL;
             CREATE INDEX chinwag_entities_expires ON chinwag_entities (kind, expires) WHERE expires IS NOT NULL;
@@ -55,8 +55,8 @@ const LOAD: &str = "
 const TOKENS: &str = "
     SELECT (SELECT token FROM chinwag_entities WHERE kind = $1 AND key = k.key) FROM unnest($2) WITH ORDINALITY k (key, place) ORDER BY place";
 
-/// All hosts first insert and then update, both in the order of the keys, so no two wait for each other. The answer is one small row, because
-/// the server could otherwise wait for a paused host before it commits.
+/// Hosts insert in the order of the keys, so no two wait for each other. An update waits for nobody, because an operator's open transaction
+/// would hold up all keys of the batch. The answer is one small row, because the server could otherwise wait for a paused host.
 const COMMIT: &str = "
     WITH changes AS (
         SELECT * FROM unnest($2, $3, $4, $5, $6, $7, $8, $9, $10) c (key, expected, token, state, calls, outbox, alarm, due, expires)
@@ -68,7 +68,9 @@ const COMMIT: &str = "
         UPDATE chinwag_entities e
         SET (token, state, calls, outbox, alarm, due, expires) = (c.token, c.state::json, c.calls, c.outbox, c.alarm, c.due, c.expires)
         FROM (
-            SELECT *, (SELECT ctid FROM chinwag_entities WHERE kind = $1 AND key = changes.key) AS place
+            SELECT *, (
+                SELECT ctid FROM chinwag_entities WHERE kind = $1 AND key = changes.key AND token = changes.expected FOR UPDATE SKIP LOCKED
+            ) AS place
             FROM changes WHERE expected IS NOT NULL OFFSET 0
         ) c
         WHERE e.ctid = c.place AND e.token = c.expected RETURNING e.token
@@ -115,6 +117,13 @@ fn described(why: impl Error) -> StoreError {
     StoreError::new(text)
 }
 
+fn unconnected(why: PoolError) -> StoreError {
+    match why {
+        PoolError::Backend(why) => described(why),
+        other => described(other),
+    }
+}
+
 impl Postgres {
     pub(super) async fn open(url: &str) -> Result<Postgres, StoreError> {
         let late = |_| Err(StoreError::new(format!("it has not answered within {OPEN_TIME:?}")));
@@ -125,6 +134,13 @@ impl Postgres {
     async fn connect(url: &str) -> Result<Postgres, StoreError> {
         let (url, tls) = take_tls(url)?;
         let mut config: Config = url.parse().map_err(described)?;
+        let name = |host: &Host| match host {
+            Host::Tcp(name) => name.clone(),
+            #[cfg(unix)]
+            Host::Unix(folder) => folder.display().to_string(),
+        };
+        let hosts = config.get_hosts().iter().map(name).collect::<Vec<_>>().join(", ");
+        let server = format!("{hosts}, port {}", config.get_ports().first().unwrap_or(&5432));
         // a replica can be behind
         config.target_session_attrs(TargetSessionAttrs::ReadWrite);
         let prepare = Hook::async_fn(|client, _| {
@@ -136,7 +152,8 @@ impl Postgres {
             .build()
             .map_err(described)?;
         // A connection needs the runtime that has opened it, so the hosts open their own.
-        let client = Object::take(pool.get().await.map_err(described)?);
+        let client =
+            Object::take(pool.get().await.map_err(|why| StoreError::new(format!("{server}: {}", unconnected(why))))?);
         client.batch_execute(TABLES).await.map_err(described)?;
         let stated = "SELECT version, id, current_setting('server_encoding') FROM chinwag_store";
         let stated = client.query(stated, &[]).await.map_err(described)?;
@@ -156,7 +173,7 @@ impl Postgres {
         read: impl Fn(&tokio_postgres::Row) -> Result<T, tokio_postgres::Error>,
     ) -> Result<Vec<T>, StoreError> {
         let mut in_use = InUse(None);
-        let client = in_use.0.insert(self.pool.get().await.map_err(described)?);
+        let client = in_use.0.insert(self.pool.get().await.map_err(unconnected)?);
         let (values, types): (Vec<_>, Vec<_>) = values.iter().cloned().unzip();
         let statement = client.prepare_typed_cached(statement, &types).await.map_err(described)?;
         let rows = client.query(&statement, &values).await.map_err(described)?;

@@ -2,7 +2,7 @@
 //!
 //! | `sslmode` | encrypts | checks the certificate and the host's name |
 //! |---|---|---|
-//! | `prefer`, the default | if the server can | only with `sslrootcert` |
+//! | `prefer`, the default, and `allow` | if the server can | only with `sslrootcert` |
 //! | `require` | always | only with `sslrootcert` |
 //! | `verify-ca`, `verify-full` | always | against `sslrootcert`, or the authorities of the system |
 
@@ -33,6 +33,7 @@ pub(super) fn take_tls(url: &str) -> Result<(String, MakeRustlsConnect), StoreEr
                 options.push("sslmode=require");
                 authorities.get_or_insert("system".into());
             }
+            Some(("sslmode", "allow")) => {}
             _ => options.push(option),
         }
     }

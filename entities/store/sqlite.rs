@@ -17,8 +17,8 @@ const TABLES: &str = "
     CREATE TABLE chinwag_store (version INTEGER NOT NULL, id INTEGER NOT NULL);
     INSERT INTO chinwag_store VALUES (1, random());
     CREATE TABLE chinwag_entities (
-        kind TEXT NOT NULL, key TEXT NOT NULL, token INTEGER NOT NULL, state TEXT, calls TEXT NOT NULL, outbox TEXT,
-        alarm INTEGER, due INTEGER, expires INTEGER, PRIMARY KEY (kind, key)
+        kind TEXT NOT NULL, key TEXT NOT NULL, token INTEGER NOT NULL DEFAULT (random()), state TEXT,
+        calls TEXT NOT NULL DEFAULT '{}', outbox TEXT, alarm INTEGER, due INTEGER, expires INTEGER, PRIMARY KEY (kind, key)
     );
     CREATE INDEX chinwag_entities_due ON chinwag_entities (kind, due, key) WHERE due IS NOT NULL;
     CREATE INDEX chinwag_entities_expires ON chinwag_entities (kind, expires) WHERE expires IS NOT NULL;
@@ -43,6 +43,8 @@ const LOOKS: i32 = 2_500;
 
 pub(super) struct Sqlite {
     id: u64,
+    file: PathBuf,
+    inode: Option<u64>,
     /// With a write-ahead log, reads do not wait for a commit.
     reader: Arc<Mutex<Connection>>,
     writer: Arc<Mutex<Connection>>,
@@ -55,7 +57,12 @@ impl Sqlite {
                 "an SQLite store needs a file, as in sqlite:shop.db; memory: is the store without one",
             ));
         }
-        let file = PathBuf::from(path);
+        if path.contains('?') {
+            return Err(StoreError::new(
+                "the URL of an SQLite store takes no options after a ?; a missing file is created",
+            ));
+        }
+        let file = std::path::absolute(path).map_err(StoreError::new)?;
         let opened = spawn_blocking(move || Sqlite::open_file(&file)).await.map_err(StoreError::new)?;
         opened.map_err(|why| StoreError::new(format!("the SQLite store {path:?} cannot be opened: {why}")))
     }
@@ -65,7 +72,13 @@ impl Sqlite {
         let (version, id) = create_tables(&mut writer).map_err(StoreError::new)?;
         check_version(version)?;
         let (reader, id) = (connect(file).map_err(StoreError::new)?, id as u64 ^ place_of(file));
-        Ok(Sqlite { id, reader: Arc::new(reader.into()), writer: Arc::new(writer.into()) })
+        Ok(Sqlite {
+            id,
+            file: file.to_owned(),
+            inode: inode_of(file),
+            reader: Arc::new(reader.into()),
+            writer: Arc::new(writer.into()),
+        })
     }
 }
 
@@ -99,14 +112,17 @@ fn create_tables(connection: &mut Connection) -> rusqlite::Result<(i32, i64)> {
     transaction.commit().map(|()| stated)
 }
 
+fn inode_of(file: &Path) -> Option<u64> {
+    #[cfg(unix)]
+    return file.metadata().ok().map(|file| std::os::unix::fs::MetadataExt::ino(&file));
+    #[cfg(not(unix))]
+    return file.exists().then_some(0);
+}
+
 /// Tells a file from its copies, and from itself on another machine, where SQLite's locks do not work.
 fn place_of(file: &Path) -> u64 {
-    #[cfg(unix)]
-    let inode = file.metadata().map_or(0, |file| std::os::unix::fs::MetadataExt::ino(&file));
-    #[cfg(not(unix))]
-    let inode = u64::from(file.exists());
     let machine = std::fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-    machine.into_iter().fold(mix(inode), |hash, byte| mix(hash ^ u64::from(byte)))
+    machine.into_iter().fold(mix(inode_of(file).unwrap_or(0)), |hash, byte| mix(hash ^ u64::from(byte)))
 }
 
 /// Runs an operation on a thread that may wait for the disk. One that is dropped before it has the connection does not run.
@@ -169,6 +185,12 @@ impl Backend for Sqlite {
     }
 
     fn commit<'a>(&'a self, kind: &'a str, changes: &'a [Change]) -> Pending<'a, Vec<bool>> {
+        // SQLite goes on writing to a file that has no name any more
+        if inode_of(&self.file) != self.inode {
+            return Box::pin(async {
+                Err(StoreError::new(format!("{} has been removed or replaced", self.file.display())))
+            });
+        }
         let (kind, changes) = (kind.to_owned(), changes.to_vec());
         on_thread(&self.writer, move |connection| {
             let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;

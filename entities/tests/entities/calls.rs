@@ -106,7 +106,8 @@ fn a_cached_read_needs_no_store_and_changes_nothing() {
         bank.store.set_away(true);
         assert_eq!(ada.read_cached(Show).await.unwrap().balance, 5);
         assert_eq!(ada.read_cached(deposit(1)).await.unwrap_err().kind, ErrorKind::BadArgument);
-        assert!(ada.send(Show).await.is_err());
+        assert!(ada.send(deposit(1)).await.is_err());
+        assert_eq!(ada.read_cached(Show).await.unwrap().balance, 5);
     });
 }
 
@@ -120,8 +121,11 @@ fn calls_in_plain_json_have_answers_refusals_ids_and_deletion() {
         let refused = call("perform", json!({"key": "ada", "message": [{"Withdraw": 9}]})).await.unwrap_err();
         assert_eq!((refused.kind, refused.cause), (ErrorKind::ActorError, Value::from("too little")));
         for wrong in [json!({"key": "ada", "mesage": []}), json!({"key": "ada", "message": 1}), json!("ada")] {
-            assert_eq!(call("perform", wrong).await.unwrap_err().kind, ErrorKind::BadArgument);
+            let why = call("perform", wrong).await.unwrap_err();
+            assert_eq!((why.performed(), why.kind), (Performed::No, ErrorKind::BadArgument));
         }
+        let slow = call("perform", json!({"key": "bob", "message": [{"Sleep": 9_000}]})).await;
+        assert_eq!(slow.unwrap_err().performed(), Performed::Unknown);
         assert_eq!(call("show", json!({"key": "ada", "cached": true})).await.unwrap()["balance"], 5);
         call("delete", json!({"key": "ada"})).await.unwrap();
         assert_eq!(call("show", json!({"key": "ada"})).await.unwrap()["balance"], 0);

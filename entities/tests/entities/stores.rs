@@ -42,6 +42,8 @@ async fn edit(url: &str, execute: impl AsyncFn(&str)) {
     assert_eq!(ada.send(deposit(5)).await, Ok(Ok(5)));
     execute(r#"UPDATE chinwag_entities SET state = '{"balance": 7, "deposits": [], "alarms": 0, "rate": 0}' WHERE kind = 'account'"#).await;
     assert_eq!(ada.send(deposit(1)).await, Ok(Ok(8)));
+    execute(r#"INSERT INTO chinwag_entities (kind, key, state) SELECT kind, 'bob', state FROM chinwag_entities WHERE kind = 'account'"#).await;
+    assert_eq!(node.group("all").entity::<Account>("bob").send(deposit(1)).await, Ok(Ok(9)));
     node.stop().await;
     execute("UPDATE chinwag_store SET version = 2").await;
     assert!(refusal(url).await.contains("version 2"));
@@ -117,6 +119,34 @@ async fn postgres_keeps_the_contract_checks_certificates_takes_edits_and_opens_i
 }
 
 #[tokio::test]
+async fn a_row_that_an_operator_has_locked_holds_up_no_other_key() {
+    let Some(postgres) = Postgres::start().await else { return };
+    let (node, operator) = (host(&postgres.url()).await, postgres.client().await);
+    let deposits = || join_all(["ada", "bob"].map(|key| node.group("all").entity::<Account>(key).send(deposit(1))));
+    assert_eq!(deposits().await, [Ok(Ok(1)), Ok(Ok(1))]);
+    operator.batch_execute("BEGIN; UPDATE chinwag_entities SET state = state WHERE key = 'ada'").await.unwrap();
+    let answers = deposits().await;
+    assert!(
+        answers[0].as_ref().is_err_and(|why| why.message.contains("is locked")) && answers[1] == Ok(Ok(2)),
+        "{answers:?}"
+    );
+    operator.batch_execute("ROLLBACK").await.unwrap();
+    assert_eq!(deposits().await[1], Ok(Ok(3)));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn no_write_is_acknowledged_after_the_file_of_sqlite_was_removed() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = host(&sqlite(&folder.path().join("shop.db"))).await;
+    fs::remove_file(folder.path().join("shop.db")).unwrap();
+    let why = node.group("all").entity::<Account>("ada").send(deposit(1)).await.unwrap_err();
+    assert!(why.message.contains("has been removed"), "{why}");
+    assert!(crate::bank::metrics(node.handle()).await.troubles.values().any(|what| what.contains("has been removed")));
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn a_store_that_cannot_be_opened_says_why_and_shows_no_password() {
     let folder = tempfile::tempdir().unwrap();
     let text = folder.path().join("notes.txt");
@@ -125,6 +155,7 @@ async fn a_store_that_cannot_be_opened_says_why_and_shows_no_password() {
         ("mysql://ada:secret@127.0.0.1/shop", "begins with sqlite:"),
         ("shop.db", "begins with sqlite:"),
         ("sqlite::memory:", "needs a file"),
+        ("sqlite:shop.db?mode=rwc", "no options"),
         (&sqlite(&folder.path().join("missing/shop.db")), "unable to open"),
         (&sqlite(&text), "not a database"),
         (&format!("postgres://ada:secret@127.0.0.1:{}/shop", crate::postgres::free_port()), "refused"),
