@@ -244,7 +244,9 @@ impl GroupGroups<'_> {
 /// use chinwag::{Value, protocol::value::Function};
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
-/// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+/// # let mut environment = Environment::isolated("127.0.0.1:8080".parse()?);
+/// # environment.interpreter = Some(chinwag_scripts::interpreter);
+/// # let node = node::start(environment);
 /// let greeter = Value::Object([("greet", Function::new("() => 'hello'"))].into_iter().collect());
 /// node.group("all").routes().put(greeter, "greeter").await?;
 /// assert!(node.routes().get("greeter").await?.as_object().is_some());
@@ -264,7 +266,9 @@ impl GroupRoutes<'_> {
     /// use chinwag::{Value, protocol::value::Function};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
-    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+    /// # let mut environment = Environment::isolated("127.0.0.1:8080".parse()?);
+    /// # environment.interpreter = Some(chinwag_scripts::interpreter);
+    /// # let node = node::start(environment);
     /// let greeter = Value::Object([("greet", Function::new("() => 'hello'"))].into_iter().collect());
     /// assert!(node.group("all").routes().put(greeter, "greeter").await?.errors.is_empty());
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();

@@ -141,7 +141,9 @@ impl<'a> LocalGroups<'a> {
 /// use chinwag::{Value, protocol::value::Function};
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
-/// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+/// # let mut environment = Environment::isolated("127.0.0.1:8080".parse()?);
+/// # environment.interpreter = Some(chinwag_scripts::interpreter);
+/// # let node = node::start(environment);
 /// let greeter = Value::Object([("greet", Function::new("() => 'hello'"))].into_iter().collect());
 /// node.routes().put(greeter, "greeter").await?;
 /// assert!(node.routes().get("greeter").await?.as_object().is_some());
@@ -182,7 +184,9 @@ impl<'a> LocalRoutes<'a> {
     /// use chinwag::{ErrorKind, Value, protocol::value::Function};
     /// # use chinwag_actors::{environment::Environment, node};
     /// # actix::System::new().block_on(async {
-    /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
+    /// # let mut environment = Environment::isolated("127.0.0.1:8080".parse()?);
+    /// # environment.interpreter = Some(chinwag_scripts::interpreter);
+    /// # let node = node::start(environment);
     /// let service = Value::Object([("greet", Function::new("() => 'hello'"))].into_iter().collect());
     /// node.routes().put(service.clone(), "greeter").await?;
     /// assert_eq!(node.routes().put(service, "status").await.unwrap_err().kind, ErrorKind::Reserved);

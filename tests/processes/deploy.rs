@@ -154,8 +154,10 @@ fn in_an_empty_root() {
         if said.contains(expected) { Ok(()) } else { Err(format!("{arguments:?}: {said}")) }
     };
     says(&["--version"], env!("CARGO_PKG_VERSION")).unwrap();
-    let _first = Process::up(&mut alone(&["--json"]));
-    let _second = Process::up(&mut alone(&["--json", "--port", "8081", "--join", "seed.example:8080"]));
+    let _first = Process::up(alone(&["--json"]).stderr(crate::support::process::captured()));
+    let _second = Process::up(
+        alone(&["--json", "--port", "8081", "--join", "seed.example:8080"]).stderr(crate::support::process::captured()),
+    );
     wait_for(|| says(&["call", "all", "status", "get", "port"], "2 of 2 members answered"));
     says(&["routes", "put", "math", "double=(x) => 2 * x"], "has the service math").unwrap();
     // the first call starts the engine, which can take longer than the call on a busy machine

@@ -114,7 +114,8 @@ fn a_stream_ends_with_its_secret() {
     let mut command =
         crate::support::process::node_command(&["--port", "0", "--group", "chat", "--secret-file", &of_node]);
     // a node that a service manager runs reads its files again at SIGHUP
-    let node = Process::up(command.env("NOTIFY_SOCKET", folder.0.join("nobody")));
+    let node =
+        Process::up(command.env("NOTIFY_SOCKET", folder.0.join("nobody")).stderr(crate::support::process::captured()));
     let bearer = |secret| format!("Authorization: Bearer {secret}");
     let mut sub = Command::new(PROGRAM);
     sub.args(["sub", "chat", "room", "--secret-file", &of_sub, "--connect", &node.node.to_string()]);
