@@ -3,6 +3,7 @@
 #![cfg(unix)]
 
 use std::{
+    collections::BTreeSet,
     fs,
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -103,6 +104,7 @@ fn at(number: u8) -> Json {
 /// The id of the cluster and the life of the member that stayed, in the folder of each release.
 const OF_36DB9E5: (u64, u64) = (17_047_502_761_898_437_455, 1_798_241_719_853);
 const OF_065608AC: (u64, u64) = (7_716_726_540_436_282_675, 1_798_300_159_004);
+const OF_DEE50EC4: (u64, u64) = (15_134_460_041_163_269_955, 1_798_368_800_528);
 
 /// Checks the part of the state that neither a restart nor time changes.
 fn assert_lasting_state(memory: &Memory, (cluster, life): (u64, u64)) {
@@ -261,8 +263,26 @@ fn a_node_has_the_maps_and_counters_of_a_stored_data_directory() {
 
 #[test]
 fn a_node_continues_with_the_data_directory_of_065608ac_and_has_its_values() {
-    let stored = released("../065608ac/data");
-    assert_lasting_state(&memory(&stored), OF_065608AC);
+    continue_with_values(released("../065608ac/data"), OF_065608AC);
+}
+
+#[test]
+fn a_node_continues_with_the_data_directory_of_dee50ec4_and_has_its_values() {
+    continue_with_values(released("../dee50ec4/data"), OF_DEE50EC4);
+}
+
+#[test]
+fn a_node_imports_the_export_of_dee50ec4() {
+    let (node, export) = (Process::start(&["--port", "0", "--group", "town"]), released("../dee50ec4/export.jsonl"));
+    let on_node = |arguments: &[&str]| run(&[arguments, &["--connect", &node.node.to_string()]].concat());
+    let imported = on_node(&["import", "town", export.to_str().unwrap()]);
+    assert!(imported.status.success(), "{}", text(&imported.stderr));
+    let lines = |export: String| BTreeSet::from_iter(export.lines().map(str::to_owned));
+    assert_eq!(lines(text(&on_node(&["export", "town"]).stdout)), lines(fs::read_to_string(export).unwrap()));
+}
+
+fn continue_with_values(stored: PathBuf, ids: (u64, u64)) {
+    assert_lasting_state(&memory(&stored), ids);
     let mut node = Successor::start("--data-dir", &stored);
     let flags = json!({"dark-mode": true, "größe 🦀": {"sizes": [1, 2.5, null]}});
     assert_eq!(node.call(&["town", "maps", "entries", "flags"]), flags);
@@ -270,7 +290,7 @@ fn a_node_continues_with_the_data_directory_of_065608ac_and_has_its_values() {
 
     node.process.signal("-TERM");
     node.process.ended();
-    assert_lasting_state(&memory(&node.folder.0), OF_065608AC);
+    assert_lasting_state(&memory(&node.folder.0), ids);
     let values =
         |folder: &Path| durable::read_values(&durable::read(&fs::read(folder.join("state")).unwrap()).unwrap().entries);
     assert_eq!(values(&node.folder.0).unwrap(), values(&stored).unwrap());

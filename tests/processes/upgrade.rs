@@ -21,6 +21,14 @@ use crate::support::{
 
 const NODES: usize = 5;
 
+/// Returns the path of the program of the last release.
+#[track_caller]
+fn released() -> Option<String> {
+    let path = env::var("CHINWAG_RELEASED").ok();
+    needs::has("the program of the last release in CHINWAG_RELEASED", path.is_some());
+    path
+}
+
 /// Runs a verb of the program on a node, and returns what it prints.
 fn ask(node: &NodeAddr, arguments: &[&str]) -> Result<String, String> {
     let output = run(&[arguments, &["--json", "--connect", &node.to_string()]].concat());
@@ -48,9 +56,8 @@ fn work(through: &NodeAddr, sent: &AtomicUsize, is_over: &AtomicBool) {
 }
 
 #[test]
-#[ignore = "needs the program of the last release in CHINWAG_RELEASED"]
 fn a_large_group_is_put_on_members_of_the_last_release() {
-    let released = env::var("CHINWAG_RELEASED").expect("the path of the program of the last release");
+    let Some(released) = released() else { return };
     let nodes = Vec::from_iter((0..NODES).map(|_| free()));
     let start = |(index, node): (usize, &NodeAddr)| {
         let mut command = Command::new(if index % 2 == 0 { PROGRAM } else { &released });
@@ -73,9 +80,8 @@ fn a_large_group_is_put_on_members_of_the_last_release() {
 }
 
 #[test]
-#[ignore = "needs the program of the last release in CHINWAG_RELEASED"]
 fn a_cluster_of_the_last_release_is_upgraded_under_load_and_loses_nothing() {
-    let released = env::var("CHINWAG_RELEASED").expect("the path of the program of the last release");
+    let Some(released) = released() else { return };
     let (folder, nodes) = (Folder::new("upgrade"), Vec::from_iter((0..NODES).map(|_| free())));
     let start = |program: &str, index: usize| {
         let (port, own) = (nodes[index].port().to_string(), folder.0.join(index.to_string()));
@@ -124,9 +130,8 @@ fn a_cluster_of_the_last_release_is_upgraded_under_load_and_loses_nothing() {
 }
 
 #[test]
-#[ignore = "needs the program of the last release in CHINWAG_RELEASED"]
 fn a_cluster_of_the_last_release_without_data_directories_keeps_its_values_through_an_upgrade() {
-    let released = env::var("CHINWAG_RELEASED").expect("the path of the program of the last release");
+    let Some(released) = released() else { return };
     let nodes = Vec::from_iter((0..NODES).map(|_| free()));
     let start = |program: &str, index: usize| {
         let (port, seeds) = (nodes[index].port().to_string(), format!("{},{}", nodes[0], nodes[1]));
