@@ -70,8 +70,13 @@ fn measure(options: Options) -> Report {
 
 fn protocols(runs: u64) -> Vec<Vec<Cell>> {
     type Runner = fn(&Spread, u64) -> Result<Run, SimulationError>;
-    let protocols: [(&str, Runner); 4] = [
+    let protocols: [(&str, Runner); 5] = [
         ("chinwag", |spread, run| spread.run(run, false)),
+        ("epidemic", |spread, run| {
+            let mut spread = spread.clone();
+            spread.epidemic = true;
+            spread.run(run, false)
+        }),
         ("push", |spread, run| spread.run_protocol(&Push, run)),
         ("push-pull", |spread, run| spread.run_protocol(&PushPull, run)),
         ("flood", |spread, run| spread.run_protocol(&Flood, run)),

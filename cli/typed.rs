@@ -77,8 +77,18 @@ pub(super) fn read_json(text: &str) -> Result<Value, Unreadable> {
 }
 
 /// The options of a group that gossip reads; `actors/local/gossip/options.rs` explains them.
-const GROUP_OPTIONS: [&str; 9] =
-    ["subset", "tick", "requestTimeout", "hopLimit", "eagerBytes", "round", "replay", "retainedCount", "retainedAge"];
+const GROUP_OPTIONS: [&str; 10] = [
+    "subset",
+    "epidemic",
+    "tick",
+    "requestTimeout",
+    "hopLimit",
+    "eagerBytes",
+    "round",
+    "replay",
+    "retainedCount",
+    "retainedAge",
+];
 
 /// Refuses a call of `groups.put` whose group has nearly an option of gossip. Any other key is taken, because it can belong to a service
 /// of the application.

@@ -119,6 +119,7 @@ pub mod peer;
 mod peer_id;
 pub mod pool;
 pub mod prelude;
+mod ring;
 pub mod routing;
 pub mod rumor;
 pub mod shedding;

@@ -93,6 +93,8 @@ pub enum Kind {
     Cuts,
     /// Partitions, loss, broken links and pauses during such a day.
     Splits,
+    /// Nodes on an overloaded machine, which stay slow after the network has healed.
+    Slow,
 }
 
 /// Every kind up to [`Kind::Secrets`].
@@ -135,6 +137,7 @@ impl Kind {
         Kind::Jumps,
         Kind::Cuts,
         Kind::Splits,
+        Kind::Slow,
     ];
 
     fn name(self) -> &'static str {
@@ -164,6 +167,7 @@ impl Kind {
             Kind::Jumps => "jumps",
             Kind::Cuts => "cuts",
             Kind::Splits => "splits",
+            Kind::Slow => "slow",
         }
     }
 
@@ -188,7 +192,7 @@ impl Kind {
             Kind::LargeJoins => 100,
             Kind::Silent | Kind::Restarts | Kind::Clocks | Kind::Puts | Kind::LatePuts | Kind::Early => 3,
             Kind::Lies | Kind::Disks | Kind::Sharing => 3,
-            Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds => 4,
+            Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds | Kind::Slow => 4,
             Kind::Takeovers | Kind::Merges => 2,
             _ => 1,
         }
@@ -226,6 +230,7 @@ impl Kind {
             Kind::Lies => lies(scenario, &mut rng),
             Kind::Disks => disks(scenario, &mut rng),
             Kind::Secrets => secrets(scenario, &mut rng),
+            Kind::Slow => slow(scenario, &mut rng),
             // a day is a scenario of its own
             _ => {}
         }
@@ -295,6 +300,14 @@ fn silent(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     }
     let node = rng.random_range(0..scenario.nodes);
     scenario.events.push(ScenarioEvent { at: moment(rng), what: Action::Vanish { node } });
+}
+
+fn slow(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    let all = Vec::from_iter(0..scenario.nodes);
+    let nodes = if rng.random() { some(&all, rng) } else { all };
+    scenario
+        .events
+        .push(ScenarioEvent { at: moment(rng), what: Action::Slow { nodes, each: rng.random_range(1..=4) } });
 }
 
 fn restarts(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {

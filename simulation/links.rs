@@ -29,7 +29,7 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::{
     address::index,
-    network::{Network, NodeTransport},
+    network::{Network, NodeTransport, OPENING},
     pipe::Pipe,
     server::Server,
     slot::{NodeSlot, NodeState},
@@ -92,7 +92,10 @@ impl Socket for End {
                     *arrival = Instant::now() + RETRANSMISSION
                 }
                 Some((_, None)) | None => return Poll::Ready(None),
-                Some(_) => return Poll::Ready(pipe.under_way.pop_front().and_then(|(_, batch)| batch)),
+                Some(_) => {
+                    self.network.work(self.me, 1);
+                    return Poll::Ready(pipe.under_way.pop_front().and_then(|(_, batch)| batch));
+                }
             }
         }
     }
@@ -179,6 +182,7 @@ impl link::Network for NodeTransport {
                 receiving: pipes[1 - sending].clone(),
                 timers: [(); 2].map(|()| Box::pin(sleep(Duration::ZERO))),
             };
+            [from, to].into_iter().for_each(|node| network.work(node, OPENING));
             process.spawn(Called(end(to, from, 1), server, node).serve());
             network.recorder.count(|counts| counts.frames += 2);
             Dialled::Open(end(from, to, 0), Peer { identity: (), version: VERSION })

@@ -126,6 +126,9 @@ pub(super) struct Network {
 /// arrived and are not processed.
 const EVENTS_AT_A_TIME: usize = 512;
 
+/// How many messages take as much processor time as a new connection. A guess from profiles of real nodes.
+pub(super) const OPENING: u32 = 4;
+
 /// The settings of one link that differ from those of the network.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Link {
@@ -190,6 +193,11 @@ impl Network {
 
     pub(super) fn state(&self, index: usize) -> NodeState {
         self.slots.borrow().get(index).map_or(NodeState::Crashed, |slot| slot.state)
+    }
+
+    /// Makes a node spend the time of so many messages, if it is slow.
+    pub(super) fn work(&self, index: usize, messages: u32) {
+        self.slots.borrow().get(index).into_iter().for_each(|slot| slot.process.work(messages));
     }
 
     /// Ends the process of a node.
@@ -398,7 +406,7 @@ impl NodeTransport {
     }
 
     /// Notes that the node keeps its link to a peer open, so that the peer notices its end.
-    pub(super) fn keep_link(&self, to: &NodeAddr) {
+    pub(super) fn note_kept(&self, to: &NodeAddr) {
         index(to).into_iter().for_each(|to| self.network.kept.keep(self.index, to));
     }
 
@@ -568,6 +576,8 @@ impl Network {
             return self.reply(key, Err(CallError::refused(nobody)));
         };
         self.note(key, Direction::Request, Outcome::Arrived);
+        // a realistic node makes a plain request over a connection of its own
+        self.work(info.to, if server.is_some() { OPENING } else { 1 });
         if !self.keys.accepts(info.to, info.secret) {
             let why = format!("{} does not have the key of the request", self.shown(info.to));
             return self.reply(key, Err(CallError::new(ErrorKind::Unauthorized, why)));
@@ -624,6 +634,7 @@ impl Network {
         if info.has_payload {
             self.hop(info.to, info.from);
         }
+        self.work(info.from, 1);
         let outcome = match self.calls.awaited(key) {
             true => Outcome::Answered((*reply).as_ref().err().map(|error| error.kind.clone())),
             false => Outcome::TimedOut,

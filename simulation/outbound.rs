@@ -77,7 +77,7 @@ impl Outbound {
     pub(super) async fn performed(self, node: &NodeHandle) -> Reply {
         match self {
             Outbound::Call(call) => node.dispatch(*call).await.map(Answer::Performed),
-            Outbound::Request(request, time_left) => node.answer(request.into_request(), time_left).await,
+            Outbound::Request(request, time_left) => node.answer_outgoing(request, time_left).await,
         }
     }
 

@@ -4,6 +4,7 @@
 //! run    -> every task that the node's actors spawn belongs to the process
 //! stop   -> no task runs; timers that come due meanwhile fire late, all at once   (SIGSTOP)
 //! resume -> the tasks run again                                                  (SIGCONT)
+//! slow   -> after the tasks have run, none runs for a time for each message that arrived
 //! kill   -> all tasks are dropped at once, timers included                       (SIGKILL)
 //! ```
 //!
@@ -16,10 +17,14 @@ use std::{
     future::Future,
     pin::Pin,
     rc::Rc,
-    task::{Context, Poll, Waker},
+    task::{Context, Poll, Waker, ready},
+    time::Duration,
 };
 
-use tokio::task::{JoinHandle, LocalSet};
+use tokio::{
+    task::{JoinHandle, LocalSet},
+    time::{Sleep, sleep},
+};
 
 /// One life of a node.
 pub(super) struct Process {
@@ -27,6 +32,9 @@ pub(super) struct Process {
     tasks: RefCell<Option<LocalSet>>,
     stopped: Cell<bool>,
     is_killed: Cell<bool>,
+    /// The processor time of a message, and of those that have arrived since the tasks last ran.
+    cost: Cell<Duration>,
+    owed: Cell<Duration>,
     driver: RefCell<Option<Waker>>,
 }
 
@@ -39,8 +47,15 @@ impl Process {
             begin()
         };
         let (tasks, stopped, driver) = (RefCell::new(Some(tasks)), Cell::new(false), RefCell::default());
-        let process = Rc::new(Process { tasks, stopped, is_killed: Cell::new(false), driver });
-        tokio::task::spawn_local(Driver(process.clone()));
+        let process = Rc::new(Process {
+            tasks,
+            stopped,
+            is_killed: Cell::new(false),
+            cost: Cell::default(),
+            owed: Cell::default(),
+            driver,
+        });
+        tokio::task::spawn_local(Driver(process.clone(), None));
         (process, begun)
     }
 
@@ -67,6 +82,16 @@ impl Process {
         self.wake();
     }
 
+    /// Makes each message take so much time from now on.
+    pub(super) fn slow_down(&self, cost: Duration) {
+        self.cost.set(cost);
+    }
+
+    /// Counts the work of so many messages.
+    pub(super) fn work(&self, messages: u32) {
+        self.owed.set(self.owed.get() + self.cost.get() * messages);
+    }
+
     /// Ends all tasks at once. If the caller is one of them, they end when those that are ready have had their turn.
     pub(super) fn kill(&self) {
         self.is_killed.set(true);
@@ -88,14 +113,14 @@ impl fmt::Debug for Process {
     }
 }
 
-/// Runs the tasks of a process.
-struct Driver(Rc<Process>);
+/// Runs the tasks of a process. The timer runs while the process is busy.
+struct Driver(Rc<Process>, Option<Pin<Box<Sleep>>>);
 
 impl Future for Driver {
     type Output = ();
 
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let process = &self.0;
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let Driver(process, busy) = &mut *self;
         if process.is_killed.get() {
             process.kill();
         }
@@ -109,6 +134,11 @@ impl Future for Driver {
         if process.stopped.get() {
             return Poll::Pending;
         }
-        Pin::new(tasks).poll(context)
+        if let Some(timer) = busy {
+            ready!(timer.as_mut().poll(context));
+        }
+        let (polled, owed) = (Pin::new(tasks).poll(context), process.owed.take());
+        *busy = (!owed.is_zero()).then(|| Box::pin(sleep(owed)));
+        polled
     }
 }

@@ -313,6 +313,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             net.pause(*node);
         }
         Action::Resume { node } => net.resume(*node),
+        Action::Slow { nodes, each } => nodes.iter().for_each(|node| net.slow(*node, Duration::from_millis(*each))),
         Action::Partition { sides } => {
             history.split(net, true);
             net.partition(sides.iter().map(|side| side.iter().copied()));

@@ -341,6 +341,13 @@ pub enum Action {
         #[serde(default, skip_serializing_if = "is_zero")]
         lasts: u64,
     },
+    /// Nodes become [slow](crate::Net::slow), as on an overloaded machine.
+    Slow {
+        /// The nodes.
+        nodes: Vec<usize>,
+        /// The milliseconds that each message takes them, up to 1,000. With 0 they are fast again.
+        each: u64,
+    },
 }
 
 fn is_false(value: &bool) -> bool {
@@ -372,7 +379,7 @@ impl Action {
             | Action::Rejoin { node }
             | Action::Jump { node, .. }
             | Action::Client { node, .. } => vec![*node],
-            Action::Roll { nodes, .. } => nodes.clone(),
+            Action::Roll { nodes, .. } | Action::Slow { nodes, .. } => nodes.clone(),
             Action::Join { node, through, .. } => [&[*node], &through[..]].concat(),
             Action::Put { on, members, .. } => [&on[..], &members[..]].concat(),
             Action::Partition { sides } => sides.concat(),
@@ -417,6 +424,7 @@ impl Action {
             Action::Clock(skew) => skew.checked(nodes).map(drop),
             Action::Jump { node, offset } => Skew::none(*node).offset(*offset).checked(nodes).map(drop),
             Action::Roll { nodes, .. } if nodes.is_empty() => impossible("a roll has at least one node".to_owned()),
+            Action::Slow { each: 1_001.., .. } => impossible("a message takes a slow node at most 1000 ms".to_owned()),
             Action::Client { every: 0, .. } => impossible("a client pauses for at least 1 ms".to_owned()),
             Action::Roll { down: one, rest: other, .. } | Action::Client { every: one, lasts: other, .. }
                 if *one.max(other) > LATEST =>

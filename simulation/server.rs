@@ -57,7 +57,7 @@ impl Server {
             return Ok(crossing.dispatch(call).map(|reply| Ok(write_reply(reply).into())));
         }
         let answer = if call.is_protocol() {
-            let request = peer::Request::unpack_after(&call.method, &body.into(), &mut None)?;
+            let request = peer::Request::unpack_with_arc(&call.method, &body.into(), &mut None)?;
             crossing.answer_packed(call, request)
         } else {
             crossing.dispatch_packed(call, body.into())

@@ -43,6 +43,8 @@ pub struct Spread {
     pub overlay: Overlay,
     /// The number of peers that the rumor is first sent to.
     pub fanout: Fanout,
+    /// Whether the rumor spreads as an epidemic, and not by arcs.
+    pub epidemic: bool,
     /// The size of the payload in bytes, from 1.
     pub payload_bytes: usize,
     /// The share of one-way messages that are lost.
@@ -99,6 +101,7 @@ impl Spread {
             nodes,
             overlay: Overlay::Clique,
             fanout: Fanout::Log,
+            epidemic: false,
             payload_bytes: 4_096,
             loss: 0.0,
             latency: Latency::Constant(1),
@@ -132,6 +135,7 @@ impl Spread {
         let latency = self.latency.mean();
         let group = GroupConfig::new(gid(GROUP))
             .with("subset", self.fanout.to_string())
+            .with("epidemic", self.epidemic)
             .with("tick", (TICK * latency).round())
             .with("requestTimeout", (TIMEOUT * latency).round())
             // no run ends because nodes have dropped the message

@@ -8,9 +8,10 @@ use chinwag_actors::{
 };
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply},
-    identity::NodeAddr,
+    identity::{Nid, NodeAddr},
     link::{Lane, Parcel},
     peer::{self, Outgoing},
+    rumor::Ring,
     wire::Limits,
 };
 use futures_util::FutureExt as _;
@@ -46,7 +47,7 @@ impl RealisticTransport {
         let write = |version| {
             noted = Some(self.plain().note_on_link(to, || outbound.clone()));
             if outbound.keeps_connection() {
-                self.plain().keep_link(to);
+                self.plain().note_kept(to);
             }
             let parcel = match outbound {
                 Outbound::Call(call) => write_call(call),
@@ -100,7 +101,8 @@ impl Transport for RealisticTransport {
     }
 
     fn ask(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<peer::Reply> {
-        Box::pin(self.carry(to, Outbound::Request(request, time_left), Manner::Repeatable).map(answered))
+        let manner = Manner::of(&request);
+        Box::pin(self.carry(to, Outbound::Request(request, time_left), manner).map(answered))
     }
 
     fn notify(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<Option<peer::Reply>> {
@@ -123,6 +125,14 @@ impl Transport for RealisticTransport {
 
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.0.has(to)
+    }
+
+    fn linked(&self) -> Option<Rc<Ring<Nid>>> {
+        Some(self.0.linked())
+    }
+
+    fn keep_link(&self, to: &NodeAddr) {
+        self.0.keep(to);
     }
 
     fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {

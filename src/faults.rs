@@ -22,9 +22,10 @@ use chinwag_actors::{
 };
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, ErrorKind, Reply},
-    identity::NodeAddr,
+    identity::{Nid, NodeAddr},
     link::Lane,
     peer::{self, Outgoing},
+    rumor::Ring,
     value::Value,
 };
 use serde::{Deserialize, Serialize};
@@ -233,6 +234,14 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
 
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.faults.are_none() && self.transport.is_linked(to)
+    }
+
+    fn linked(&self) -> Option<Rc<Ring<Nid>>> {
+        self.transport.linked().filter(|_| self.faults.are_none())
+    }
+
+    fn keep_link(&self, to: &NodeAddr) {
+        self.transport.keep_link(to);
     }
 
     fn links(&self) -> Vec<chinwag_actors::transport::ListedLink> {

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, FromArguments, Remote, Reply},
+    peer,
     rumor::Urgency,
     value::{Function, Object, Text, Value},
 };
@@ -79,8 +80,7 @@ async fn send(scope: Scope, arguments: Vec<Value>) -> Reply {
     compute_fanout(scope.caller(), scope.gid()).await?;
     let message = Broadcast {
         gid: scope.gid().clone(),
-        arguments,
-        remote,
+        message: peer::Message::new(arguments, remote),
         origin: scope.caller().origin(),
         urgency: Urgency::Normal,
         replay,

@@ -21,6 +21,7 @@ use chinwag_protocol::{
     call::{Call, Reply},
     packed::Packed,
     peer,
+    rumor::Handover,
 };
 use tokio::sync::oneshot;
 
@@ -92,12 +93,12 @@ impl Crossing {
 
 impl Crossing {
     /// Answers a packed request of gossip, which has been read. `call` has its context.
-    pub fn answer_packed(&self, call: Call, request: peer::Request) -> Response<Packed> {
+    pub fn answer_packed(&self, call: Call, (request, arc): (peer::Request, Option<Handover>)) -> Response<Packed> {
         if let Err(why) = call.check_rights() {
             return Response::Now(Err(why));
         }
         let (doors, gid) = (self.0.doors.clone(), request.gid());
-        let answer = doors.answer(FromPeer { request, origin: Request::new(call, doors.clock).origin() });
+        let answer = doors.answer(FromPeer { request, arc, origin: Request::new(call, doors.clock).origin() });
         Response::Later(Box::pin(async move { answer.await??.pack(&gid, &doors.me) }))
     }
 

@@ -82,6 +82,18 @@ impl NodeHandle {
         self.doors().answer(FromPeer::new(request, time_left, self.doors().clock)).await?
     }
 
+    /// Does the same for a request that a node of this process has made, with its arc.
+    ///
+    /// # Errors
+    /// As [`answer`](Self::answer).
+    #[doc(hidden)]
+    pub async fn answer_outgoing(&self, request: peer::Outgoing, time_left: Duration) -> peer::Reply {
+        let arc = request.handover().cloned();
+        self.doors()
+            .answer(FromPeer { arc, ..FromPeer::new(request.into_request(), time_left, self.doors().clock) })
+            .await?
+    }
+
     /// Whether the node has been told to stop. From then on it performs no call that arrives. The calls under way finish, with
     /// the calls that they make, and the requests of gossip and membership are answered until the node is gone.
     ///

@@ -19,9 +19,11 @@ use std::{
 use bytes::Bytes;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
-    identity::NodeAddr,
+    identity::{Nid, NodeAddr},
     link::{Health, Lane, Parcel, Succession},
+    peer::Outgoing,
     routing::hash_key,
+    rumor::Ring,
     value::Text,
 };
 use tokio::time::Instant;
@@ -57,8 +59,17 @@ pub enum Manner {
     Once,
     /// It can be made again.
     Repeatable,
+    /// It can be made again, and its caller goes another way by itself if the answer is late.
+    Handover,
     /// It can be made again, can be lost, and needs no answer.
     Notice,
+}
+
+impl Manner {
+    /// Returns what a request of gossip or membership allows whose answer is needed.
+    pub fn of(request: &Outgoing) -> Manner {
+        if request.handover().is_some() { Manner::Handover } else { Manner::Repeatable }
+    }
 }
 
 /// What has become of a call that needs no order.
@@ -84,6 +95,8 @@ struct Pool<N: Network> {
     kept: (usize, Duration),
     began: Instant,
     links: RefCell<BTreeMap<Key, Rc<Link<N::Identity>>>>,
+    /// The peers of those that are open.
+    linked: RefCell<Rc<Ring<Nid>>>,
     /// The link that was found last, which is among these.
     recent: RefCell<Weak<Link<N::Identity>>>,
     /// The last link that was opened, to any peer.
@@ -113,7 +126,8 @@ impl<N: Network> Links<N> {
     /// `kept` says how many links stay open without a call, and for how long.
     pub fn new(network: N, longest: usize, id: u64, kept: (usize, Duration)) -> Links<N> {
         let (last, (links, recent, refusals)) = (Cell::new(Succession { caller: id, number: 0 }), Default::default());
-        Links(Rc::new(Pool { network, longest, kept, began: Instant::now(), links, recent, last, refusals }))
+        let linked = RefCell::new(Rc::new(Ring::from_iter([])));
+        Links(Rc::new(Pool { network, longest, kept, began: Instant::now(), links, linked, recent, last, refusals }))
     }
 
     /// Returns the network.
@@ -151,6 +165,26 @@ impl<N: Network> Links<N> {
         self.0.link(to, false);
     }
 
+    /// Returns the peers to which links are open.
+    pub fn linked(&self) -> Rc<Ring<Nid>> {
+        self.0.linked.borrow().clone()
+    }
+
+    /// Opens a link unless there is one, and keeps it open. If there are too many, it takes the place of one that is needed less.
+    pub fn keep(&self, to: &NodeAddr) {
+        let (Some(link), (_, life)) = (self.0.link(to, false), self.0.kept) else { return };
+        link.needed.set(Some(Instant::now()));
+        if link.idle.get() != life {
+            let links = self.0.links.borrow();
+            if let Some(other) =
+                links.values().filter(|link| link.idle.get() == life).min_by_key(|link| link.needed.get())
+            {
+                other.close_after(link.idle.get());
+                link.close_after(life);
+            }
+        }
+    }
+
     /// Notes that a peer has answered as one that knows no links.
     pub fn note_unsupported(&self, to: &NodeAddr) {
         self.0.note_refusal(to, true);
@@ -171,9 +205,12 @@ impl<N: Network> Links<N> {
                     return Ok(Carried::NoLink);
                 };
                 let peer = first.peer.borrow().clone();
-                if let Some(peer) =
-                    peer.filter(|_| manner == Manner::Notice || first.admits(now, manner != Manner::Once))
-                {
+                let admits = |_: &_| match manner {
+                    Manner::Notice => true,
+                    Manner::Handover => first.end.borrow_mut().admits_on_trust(now),
+                    Manner::Once | Manner::Repeatable => first.admits(now, manner == Manner::Repeatable),
+                };
+                if let Some(peer) = peer.filter(admits) {
                     break (first, peer);
                 }
                 let (replier, turn) = Replier::new();
@@ -253,7 +290,9 @@ impl<N: Network> Pool<N> {
             let (_, oldest) = open.filter_map(|(key, link)| Some((link.end.borrow().unused_since()?, key))).min()?;
             let oldest = oldest.clone();
             self.recent.take();
-            links.remove(&oldest)?.close_after(Duration::ZERO);
+            let oldest = links.remove(&oldest)?;
+            self.change_linked(&oldest.to, Ring::remove);
+            oldest.close_after(Duration::ZERO);
         }
         let (most, life) = self.kept;
         let stay = || links.values().filter(|link| link.idle.get() == life).count();
@@ -262,6 +301,10 @@ impl<N: Network> Pool<N> {
         links.insert(key, link.clone());
         spawn(Running { link: link.clone(), pool: Rc::downgrade(self) }.run(self.clone()));
         Some(link)
+    }
+
+    fn change_linked(&self, peer: &NodeAddr, change: fn(&mut Ring<Nid>, Nid)) {
+        change(Rc::make_mut(&mut self.linked.borrow_mut()), peer.key());
     }
 
     /// Returns the succession of a new link. Two addresses can lead to one node, and their links do not replace each other.
@@ -313,6 +356,7 @@ impl<N: Network> Running<N> {
         if pool.find(&self.link.to).is_some_and(|link| Rc::ptr_eq(&link, &self.link)) {
             pool.recent.take();
             pool.links.borrow_mut().remove(&key(&self.link.to));
+            pool.change_linked(&self.link.to, Ring::remove);
             self.link.idle.set(Duration::ZERO);
         }
     }
@@ -336,6 +380,7 @@ impl<N: Network> Running<N> {
             None => {}
             Some(Dialled::Open(socket, peer)) => {
                 let succession = pool.succession(to);
+                pool.change_linked(to, Ring::insert);
                 drop(pool);
                 link.run(socket, peer, succession, || self.retire()).await;
                 self.retire();

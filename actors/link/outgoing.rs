@@ -40,6 +40,8 @@ pub(super) struct Link<I> {
     pub health: Cell<Health>,
     /// How long the link stays open without a call.
     pub idle: Cell<Duration>,
+    /// When gossip has last said that it needs the link.
+    pub needed: Cell<Option<Instant>>,
     pub task: AtomicWaker,
 }
 
@@ -59,8 +61,9 @@ pub(super) enum Unsent {
 
 impl<I> Link<I> {
     pub(super) fn new(to: NodeAddr, began: Instant, longest: usize, idle: Duration) -> Link<I> {
-        let (end, (waiting, peer, task)) = (RefCell::new(CallerEnd::new(began.elapsed(), longest)), Default::default());
-        Link { to, began, end, waiting, peer, health: Cell::new(Health::Good), idle: Cell::new(idle), task }
+        let (end, (waiting, peer, needed, task)) =
+            (RefCell::new(CallerEnd::new(began.elapsed(), longest)), Default::default());
+        Link { to, began, end, waiting, peer, health: Cell::new(Health::Good), idle: Cell::new(idle), needed, task }
     }
 
     /// Sends something after all that waits.

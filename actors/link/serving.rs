@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    pin::Pin,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicU64, Ordering},
@@ -22,7 +23,7 @@ use futures_util::{
     future::{AbortHandle, Abortable, LocalBoxFuture},
     stream::FuturesUnordered,
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep, sleep};
 
 use crate::request::Response;
 
@@ -34,6 +35,10 @@ const MOST_UNDER_WAY: usize = 8_192;
 const TURN: Duration = Duration::from_millis(1);
 const CALLS_IN_A_TURN: usize = 22;
 const BYTES_IN_A_TURN: usize = 16 << 10;
+
+/// How long a receipt waits for other answers to share its batch. A guess: by then the rumor is everywhere on a fast network, so that its
+/// receipts delay none of its pushes.
+const RECEIPT_TIME: Duration = Duration::from_millis(20);
 
 /// The node behind a link, and the socket in front of it.
 pub trait Host {
@@ -71,9 +76,39 @@ impl Callers {
     }
 }
 
+/// The answers that have not left.
+struct Answers {
+    frames: Frames,
+    /// The calls whose receipts wait, and the timer after which they leave alone.
+    receipts: Option<(Vec<u32>, Pin<Box<Sleep>>)>,
+}
+
+impl Answers {
+    fn add(&mut self, id: u32, answer: PackedReply) {
+        match answer {
+            _ if id == NOTICE => {}
+            Ok(answer) if answer == Packed::RECEIPT => {
+                self.receipts.get_or_insert_with(|| (Vec::new(), Box::pin(sleep(RECEIPT_TIME)))).0.push(id);
+            }
+            answer => write_answer(&mut self.frames, id, answer.map(Bytes::from)),
+        }
+    }
+
+    /// Writes the receipts if they are due, a batch leaves anyway, or the link ends.
+    fn write_receipts(&mut self, has_ended: bool, task: &mut Context<'_>) {
+        let leave = has_ended || self.frames.unsent() > 0;
+        let due = self
+            .receipts
+            .take_if(|(ids, timer)| leave || ids.len() >= MOST_UNDER_WAY || timer.poll_unpin(task).is_ready());
+        for id in due.into_iter().flat_map(|(ids, _)| ids) {
+            write_answer(&mut self.frames, id, Ok(Packed::RECEIPT.into()));
+        }
+    }
+}
+
 /// The calls that have arrived over a link.
 pub struct Serving {
-    frames: Frames,
+    answers: Answers,
     longest_deadline: Duration,
     /// The calls that were begun in the last turn. Most have their answers now, and need no place among the slow ones.
     fresh: Vec<(u32, Answering)>,
@@ -109,9 +144,9 @@ impl Serving {
     /// Begins a link whose messages have at most `longest` bytes.
     pub fn new(longest: usize, longest_deadline: Duration, callers: Callers) -> Serving {
         let (fresh, slow, handles, has_to_yield, succession, has_read, has_ended) = Default::default();
-        let frames = Frames::new(longest);
+        let answers = Answers { frames: Frames::new(longest), receipts: None };
         Serving {
-            frames,
+            answers,
             longest_deadline,
             fresh,
             slow,
@@ -131,7 +166,7 @@ impl Serving {
 
     /// Returns the bytes of unfinished messages and of answers that wait.
     pub fn held(&self) -> usize {
-        self.frames.unfinished() + self.frames.unsent()
+        self.answers.frames.unfinished() + self.answers.frames.unsent()
     }
 
     /// Performs what arrives, and returns the next batch of answers, or `None` when the link ends. A caller that does not read its answers
@@ -139,8 +174,9 @@ impl Serving {
     pub fn poll(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
         if !self.has_to_yield {
             self.collect(task);
-            if self.has_ended || self.frames.unsent() > 0 {
-                return Poll::Ready(self.frames.next_batch());
+            self.answers.write_receipts(self.has_ended, task);
+            if self.has_ended || self.answers.frames.unsent() > 0 {
+                return Poll::Ready(self.answers.frames.next_batch());
             }
             if self.read(host, task).is_err() {
                 // the calls that came before get a turn to be answered
@@ -148,17 +184,18 @@ impl Serving {
             }
         }
         // answers that were there at once leave with those of the actors
-        if self.fresh.is_empty()
-            && let Some(batch) = self.frames.next_batch()
-        {
-            return Poll::Ready(Some(batch));
+        if self.fresh.is_empty() {
+            self.answers.write_receipts(false, task);
+            if let Some(batch) = self.answers.frames.next_batch() {
+                return Poll::Ready(Some(batch));
+            }
         }
         if std::mem::take(&mut self.has_to_yield) {
             task.waker().wake_by_ref();
         } else if self.fresh.is_empty() {
             // a link at rest is small
             self.fresh = Vec::new();
-            self.frames.release();
+            self.answers.frames.release();
         }
         Poll::Pending
     }
@@ -167,7 +204,7 @@ impl Serving {
     fn collect(&mut self, task: &mut Context<'_>) {
         for (id, mut answering) in self.fresh.drain(..) {
             match (&mut answering).now_or_never() {
-                Some(answer) => answer_call(&mut self.frames, id, answer),
+                Some(answer) => self.answers.add(id, answer),
                 None => {
                     let (handle, registration) = AbortHandle::new_pair();
                     self.handles.insert(id, handle);
@@ -179,7 +216,7 @@ impl Serving {
         while let Poll::Ready(Some(ended)) = self.slow.poll_next_unpin(task) {
             if let Ok((id, answer)) = ended {
                 self.handles.remove(&id);
-                answer_call(&mut self.frames, id, answer);
+                self.answers.add(id, answer);
             }
         }
         release_if_empty(&mut self.handles);
@@ -189,14 +226,14 @@ impl Serving {
     fn read(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Result<(), Malformed> {
         let (mut began, mut calls, mut bytes) = (None, 0, 0);
         loop {
-            let Some(message) = self.frames.next_message()? else {
+            let Some(message) = self.answers.frames.next_message()? else {
                 // what has been begun is answered first
                 if calls > 0 {
                     self.has_to_yield = true;
                     return Ok(());
                 }
                 match host.poll_batch(task) {
-                    Poll::Ready(batch) => self.frames.receive(batch.ok_or(Malformed)?),
+                    Poll::Ready(batch) => self.answers.frames.receive(batch.ok_or(Malformed)?),
                     Poll::Pending => return Ok(()),
                 }
                 continue;
@@ -212,7 +249,7 @@ impl Serving {
             (calls, bytes) = (calls + 1, bytes + message.bytes.len());
             if calls >= CALLS_IN_A_TURN
                 || bytes >= BYTES_IN_A_TURN
-                || self.frames.unsent() >= BATCH
+                || self.answers.frames.unsent() >= BATCH
                 || (is_at_once && began.elapsed() > TURN)
             {
                 self.has_to_yield = true;
@@ -234,7 +271,7 @@ impl Serving {
                 return false;
             }
             Request::Ping(id) => {
-                write_answer(&mut self.frames, id, Ok(Bytes::new()));
+                write_answer(&mut self.answers.frames, id, Ok(Bytes::new()));
                 return true;
             }
             Request::Call(id, Ok(parcel)) if self.is_replaced() && parcel.is_packed && !parcel.call.is_protocol() => {
@@ -251,7 +288,7 @@ impl Serving {
         // the first poll gives a service its call, so that most answers are there in the next turn
         match response.now() {
             Ok(answer) => {
-                answer_call(&mut self.frames, id, answer);
+                self.answers.add(id, answer);
                 true
             }
             Err(answering) => {
@@ -259,11 +296,5 @@ impl Serving {
                 false
             }
         }
-    }
-}
-
-fn answer_call(frames: &mut Frames, id: u32, answer: PackedReply) {
-    if id != NOTICE {
-        write_answer(frames, id, answer.map(Bytes::from));
     }
 }

@@ -10,6 +10,7 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     link::posts::Letter,
     packed::Packed,
+    peer,
     rumor::Urgency,
     value::{ConversionError, Text, Value},
 };
@@ -237,9 +238,11 @@ impl<M: RemoteMessage> GroupActor<M> {
         let message = Value::from_serialize(&message).map_err(unsendable)?;
         let broadcast = Broadcast {
             gid: self.0.gid()?.clone(),
-            arguments: Value::from(options::arguments(message, &self.0.with)),
             // each member finds its own name of the actor
-            remote: Remote::new(self.0.name.clone(), self.0.method.clone()),
+            message: peer::Message::new(
+                Value::from(options::arguments(message, &self.0.with)),
+                Remote::new(self.0.name.clone(), self.0.method.clone()),
+            ),
             origin: self.0.caller.origin(),
             urgency: Urgency::Normal,
             replay: false,

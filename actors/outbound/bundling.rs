@@ -80,11 +80,9 @@ async fn send_batch(doors: &Doors, (gid, actor, outbox): (&Gid, &Text, &Outbox),
     let outcome = loop {
         let Some(first) = batch.first() else { return };
         let letters = batch.iter().map(|outgoing| outgoing.letter.clone()).collect();
-        let message = Bundle { actor: actor.clone(), letters, options: first.options.clone() }.to_message();
+        let message = Bundle { actor: actor.clone(), letters, options: first.options.clone() }.into_message();
         let origin = Origin::within(first.context.clone(), doors.clock);
-        let (arguments, remote) = (message.arguments, message.remote);
-        let broadcast =
-            Broadcast { gid: gid.clone(), arguments, remote, origin, urgency: Urgency::Normal, replay: false };
+        let broadcast = Broadcast { gid: gid.clone(), message, origin, urgency: Urgency::Normal, replay: false };
         match doors.gossip.deliver(broadcast).await.and_then(|reply| reply) {
             Err(why) if why.is_refused_as(&ErrorKind::Busy) => doors.clock.sleep(RETRY_PAUSE).await,
             reply => break reply.and_then(GroupReply::try_from).and_then(|replies| check_first_peers(replies, None)),
@@ -96,7 +94,7 @@ async fn send_batch(doors: &Doors, (gid, actor, outbox): (&Gid, &Text, &Outbox),
         // an error means that the sender no longer waits
         let _ = sender.send(outcome.clone());
     }
-    // Each rumor costs every member several requests. Senders that go on at once should therefore share the next one with those that wait.
+    // Each rumor wakes every member. Senders that go on at once should therefore share the next one with those that wait.
     if let Some(returning) = returning {
         drop(timeout(LINGER, returning).await);
     }

@@ -14,10 +14,11 @@ use std::{
 use bytes::Bytes;
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, ErrorKind, Reply},
-    identity::NodeAddr,
+    identity::{Nid, NodeAddr},
     link::Lane,
     packed::Packed,
     peer,
+    rumor::Ring,
 };
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
@@ -75,6 +76,14 @@ pub trait Transport {
     fn is_linked(&self, _to: &NodeAddr) -> bool {
         false
     }
+
+    /// Returns the [keys](NodeAddr::key) of the peers to which links are open, or `None` if requests take no links. Gossip prefers these peers.
+    fn linked(&self) -> Option<Rc<Ring<Nid>>> {
+        None
+    }
+
+    /// Opens a link that gossip needs, and keeps it in preference to others.
+    fn keep_link(&self, _to: &NodeAddr) {}
 
     /// Describes the links that the transport has opened.
     fn links(&self) -> Vec<ListedLink> {

@@ -23,6 +23,7 @@ use chinwag_protocol::{
     call::{Answer, Call, CallContext, CallError, Client, ErrorKind, MAX_DEADLINE, Reply, Rights},
     packed::Packed,
     peer,
+    rumor::Handover,
     value::Value,
 };
 use futures_util::FutureExt as _;
@@ -65,6 +66,7 @@ pub type ReplyFuture = ResponseFuture<Reply>;
 #[derive(Debug)]
 pub(crate) struct FromPeer {
     pub request: peer::Request,
+    pub arc: Option<Handover>,
     /// The origin of the calls that are made to answer it.
     pub origin: Origin,
 }
@@ -76,7 +78,7 @@ impl Message for FromPeer {
 impl FromPeer {
     /// A request that was made on behalf of no call, and whose time starts now.
     pub(crate) fn new(request: peer::Request, time_left: Duration, clock: Clock) -> FromPeer {
-        FromPeer { request, origin: Origin::starting(time_left.min(MAX_DEADLINE), clock) }
+        FromPeer { request, arc: None, origin: Origin::starting(time_left.min(MAX_DEADLINE), clock) }
     }
 
     /// Reads the request that a call carries.
@@ -84,7 +86,12 @@ impl FromPeer {
     /// # Errors
     /// [`ErrorKind::BadArgument`].
     pub(crate) fn read(method: peer::Method, request: &Request) -> Result<FromPeer, CallError> {
-        Ok(FromPeer { request: peer::Request::read(method, &request.call.arguments)?, origin: request.origin() })
+        let arguments = &request.call.arguments;
+        Ok(FromPeer {
+            request: peer::Request::read(method, arguments)?,
+            arc: peer::read_handover(method, arguments),
+            origin: request.origin(),
+        })
     }
 }
 

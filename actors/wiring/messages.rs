@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, fmt, future::Future, pin::Pin, rc::Rc, sync::Ar
 
 use actix::Message;
 use chinwag_protocol::{
-    call::{Call, CallError, Client, Remote, Reply},
+    call::{Call, CallError, Client, Reply},
     group::{Entry, Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
     lifecycle,
@@ -160,8 +160,7 @@ pub(crate) struct Meet(pub NodeAddr);
 #[rtype(result = "Reply")]
 pub(crate) struct Broadcast {
     pub gid: Gid,
-    pub arguments: Value,
-    pub remote: Remote,
+    pub message: peer::Message,
     pub origin: Origin,
     pub urgency: Urgency,
     /// Whether nodes that enter the group later perform it too.

@@ -59,7 +59,7 @@ pub(crate) struct SimulateArgs {
     /// First seed
     #[arg(long, default_value_t = 1, allow_negative_numbers = true)]
     pub(super) seed: u64,
-    /// Protocols to compare on the same seeds: a comma-separated list of chinwag, push, push-pull, flood
+    /// Protocols to compare on the same seeds: a comma-separated list of chinwag, epidemic, push, push-pull, flood
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = protocol, conflicts_with_all = SINGLE)]
     pub(super) protocol: Vec<Protocol>,
     /// Vary fanout, loss, nodes or payload-bytes: NAME=FIRST..LAST, with :STEP, or NAME=A,B,C
@@ -134,7 +134,7 @@ impl SimulateArgs {
 
 fn protocol(text: &str) -> Result<Protocol, String> {
     clap::ValueEnum::from_str(&text.trim().replace('_', "-"), true)
-        .map_err(|_| "expected chinwag, push, push-pull or flood".to_owned())
+        .map_err(|_| "expected chinwag, epidemic, push, push-pull or flood".to_owned())
 }
 
 /// The kinds that a swarm draws.

@@ -19,6 +19,7 @@ const MOST_VALUES: usize = 1_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Protocol {
     Chinwag,
+    Epidemic,
     Push,
     PushPull,
     Flood,
@@ -34,6 +35,11 @@ impl Protocol {
     pub(super) fn run(self, spread: &Spread, run: u64) -> Result<Run, SimulationError> {
         match self {
             Protocol::Chinwag => spread.run(run, false),
+            Protocol::Epidemic => {
+                let mut spread = spread.clone();
+                spread.epidemic = true;
+                spread.run(run, false)
+            }
             Protocol::Push => spread.run_protocol(&Push, run),
             Protocol::PushPull => spread.run_protocol(&PushPull, run),
             Protocol::Flood => spread.run_protocol(&Flood, run),

@@ -9,6 +9,8 @@
 //!   seed=1             the first seed                     (default 1)
 //!   fanout=log         as in a group's configuration      (default log)
 //!   bytes=4096         size of the message                (default 4096)
+//!   arcs=true          false for the epidemic alone       (default true)
+//!   dead=0             silent nodes, in percent           (default 0)
 //!   offers=4           random peers for an offer          (default as in GossipConfig)
 //!   pushes=1           random peers for a small message   (default as in GossipConfig)
 //! ```
@@ -43,6 +45,7 @@ fn run(arguments: impl Iterator<Item = String>) -> Result<(), String> {
     let mut seed = 1;
     let mut fanout = Fanout::default();
     let mut bytes = 4096;
+    let (mut has_arcs, mut dead) = (true, 0.0);
     let mut config = GossipConfig::default();
     for argument in arguments {
         let (key, value) = argument.split_once('=').ok_or_else(|| format!("expected key=value: {argument:?}"))?;
@@ -53,6 +56,8 @@ fn run(arguments: impl Iterator<Item = String>) -> Result<(), String> {
             "seed" => seed = number(value)?,
             "fanout" => fanout = value.parse().map_err(|error| format!("{error}"))?,
             "bytes" => bytes = number(value)?,
+            "arcs" => has_arcs = number(value)?,
+            "dead" => dead = number(value)?,
             "offers" => config.offers = number(value)?,
             "pushes" => config.pushes = number(value)?,
             _ => return Err(format!("unknown key {key:?}")),
@@ -82,7 +87,8 @@ fn run(arguments: impl Iterator<Item = String>) -> Result<(), String> {
                 _ => 10,
             });
             let config = config.clone();
-            let scenario = Scenario { members, loss: loss / 100.0, fanout, bytes, config };
+            let scenario =
+                Scenario { members, loss: loss / 100.0, fanout, bytes, has_arcs, dead: dead / 100.0, config };
             let Summary { incomplete, repeated, coverage, payloads, requests, median, ninetieth, ticks, last_hop } =
                 summarize(&scenario, seed, runs);
             let coverage = coverage * 100.0;

@@ -1,12 +1,16 @@
 //! [`Group`]: a set of nodes.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
 
 use indexmap::IndexMap;
 
 use crate::{
     call::{CallError, ErrorKind},
     identity::{NameError, Nid, NodeAddr, SID_DIGITS, Sid},
+    ring::Ring,
     value::{Limits, Segment, Text, Value, number::array_index},
     wire,
 };
@@ -30,7 +34,7 @@ impl From<NodeAddr> for Member {
     }
 }
 
-/// A set of nodes by SID, in the order in which they were added. Share it behind an [`Arc`](std::sync::Arc).
+/// A set of nodes by SID, in the order in which they were added. Share it behind an [`Arc`].
 ///
 /// ```
 /// # use chinwag_protocol::prelude as chinwag;
@@ -52,6 +56,8 @@ pub struct Group {
     sids: BTreeMap<Nid, Sid>,
     /// The memory that the further keys of the members take, in bytes.
     extra_bytes: usize,
+    /// Computed when it is first needed after a change.
+    ring: OnceLock<Arc<Ring<Nid>>>,
 }
 
 /// An entry of a set of nodes that has not been read: its key, its position in the value, and the node.
@@ -118,6 +124,11 @@ impl Group {
         let first = || self.sids.iter().find(is_other);
         let last = || self.sids.iter().rev().find(is_other);
         Some([*below.or_else(last)?.0, *above.or_else(first)?.0])
+    }
+
+    /// Returns the keys of the members as a ring.
+    pub fn ring(&self) -> &Ring<Nid> {
+        self.ring.get_or_init(|| Arc::new(self.members.values().map(|member| member.nid).collect()))
     }
 
     /// Iterates over the members with these keys, in the order of the keys, which is the same on every node. Each comes once.
@@ -221,6 +232,7 @@ impl Group {
     }
 
     fn set(&mut self, sid: Sid, member: Member) {
+        self.ring.take();
         self.extra_bytes += member.node.extra_bytes();
         if let Some(replaced) = self.members.insert(sid, member) {
             self.extra_bytes -= replaced.node.extra_bytes();
@@ -245,6 +257,7 @@ impl Group {
     /// Removes the entry under this SID. The node stays a member if it has another key.
     pub fn remove(&mut self, sid: &str) -> Option<Member> {
         let member = self.members.shift_remove(sid)?;
+        self.ring.take();
         self.extra_bytes -= member.node.extra_bytes();
         let other = self.members.iter().find(|(_, other)| other.nid == member.nid).map(|(sid, _)| sid.clone());
         let written = (!member.node.is_canonical()).then(|| member.node.nid());

@@ -86,6 +86,8 @@ pub struct CallerEnd<T> {
     /// Whether the link is stale and its ping has no answer yet, and how long that may take.
     is_unproven: bool,
     proof_time: Duration,
+    /// Whether the link is stale and has taken calls without a ping.
+    is_trusted: bool,
     /// No deadline is earlier than this.
     next_sweep: Option<Duration>,
     /// Whether the last call came soon after the one before it.
@@ -106,6 +108,7 @@ impl<T> CallerEnd<T> {
             is_pinged: false,
             is_unproven: false,
             proof_time: PROOF,
+            is_trusted: false,
             next_sweep: None,
             is_hot: false,
             renewal: Renewal::Unwanted,
@@ -123,11 +126,26 @@ impl<T> CallerEnd<T> {
 
     /// Returns whether a call may be sent now. A stale link is pinged, and until it answers takes only calls that can be made again.
     pub fn admits(&mut self, now: Duration, is_repeatable: bool) -> bool {
-        if self.silent_since.is_none() && now.saturating_sub(self.last_heard) >= STALE {
+        if self.is_stale(now) {
+            self.is_trusted = false;
             (self.is_unproven, self.silent_since, self.next_sweep) = (true, Some(now), Some(now + SWEEP));
             self.ping();
         }
-        (is_repeatable || !self.is_unproven) && self.silence(now) < RETIRE && self.renewal == Renewal::Unwanted
+        (is_repeatable || !self.is_unproven) && self.is_in_use(now)
+    }
+
+    /// Returns whether a call may be sent now whose caller goes another way by itself if the answer is late. It needs no ping.
+    pub fn admits_on_trust(&mut self, now: Duration) -> bool {
+        self.is_trusted = self.is_stale(now);
+        self.is_in_use(now)
+    }
+
+    fn is_stale(&self, now: Duration) -> bool {
+        (self.silent_since.is_none() || self.is_trusted) && now.saturating_sub(self.last_heard) >= STALE
+    }
+
+    fn is_in_use(&self, now: Duration) -> bool {
+        self.silence(now) < RETIRE && self.renewal == Renewal::Unwanted
     }
 
     fn ping(&mut self) {
@@ -207,7 +225,7 @@ impl<T> CallerEnd<T> {
             }
         }
         (self.silent_since, self.last_heard) = ((!self.pending.is_empty()).then_some(now), now);
-        (self.is_pinged, self.is_unproven) = (false, false);
+        (self.is_pinged, self.is_unproven, self.is_trusted) = (false, false, false);
         // a timer for nothing wakes the process, and one that moves with every call costs a busy link more
         if self.pending.is_empty() && !self.is_hot {
             (self.next_sweep, self.pending) = (None, VecDeque::new());

@@ -10,7 +10,8 @@
 //! ```
 //!
 //! The arguments are one [packed](crate::packed) message, or the body that the same call would have over HTTP. So is the answer.
-//! The pushes and offers of relays are notices. The other requests of gossip and membership are calls like any other, and one-way messages are calls that carry [`posts`].
+//! The pushes of rounds are notices. The other requests of gossip and membership are calls like any other, but their
+//! [receipts](crate::packed::Packed::RECEIPT) wait a moment, so that many share a batch. One-way messages are calls that carry [`posts`].
 //!
 //! - `frames.rs` cuts messages into frames and joins frames into batches. It keeps the order within a *lane*, which is an actor.
 //! - `message.rs` has the heads of the messages.
@@ -32,5 +33,6 @@ pub use self::{
     message::{NOTICE, Parcel, Request, Succession, read_request, write_answer},
 };
 
-/// The version of the messages. It rises when one of them changes. A node of version 1 knows no `Follows`, and answers notices.
-pub const VERSION: u32 = 2;
+/// The version of the messages. It rises when one of them changes. A node of version 1 knows no `Follows`, and answers notices. One of
+/// version 2 takes the letters of a rumor only as text.
+pub const VERSION: u32 = 3;

@@ -139,6 +139,9 @@ impl Packed {
     /// The result of a handler that returns nothing.
     pub const NOTHING: Packed = Packed(Bytes::from_static(b"\xa1\x62Ok\xf6"));
 
+    /// The answer of a node that has taken an [arc](crate::rumor::Handover). No result of a handler has these bytes.
+    pub const RECEIPT: Packed = Packed(Bytes::from_static(b"\xf5"));
+
     /// Serializes the result of an actor. Every result is packed as a `Result`, so that sender and receiver can differ in that.
     ///
     /// # Errors

@@ -5,10 +5,11 @@
 //! message   [actor, the first method, the number of letters, the letters in Base64[, options]]
 //! ```
 //!
-//! A bundle is an ordinary rumor with a text in it. Every relay therefore passes its bytes on unchanged, also a reference node or one of
-//! an earlier release, and all nodes compute the same digest. Only members that perform it decode it.
+//! Among values, a bundle is an ordinary rumor with a text in it. Every relay therefore passes it on unchanged, also a reference node or one
+//! of an earlier release, and all nodes compute the same digest. On links of version 3 and in memory, the letters stay bytes.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
 
 use super::Message;
 use crate::{
@@ -41,11 +42,19 @@ impl Bundle {
         )
     }
 
+    /// Does the same, but keeps the letters as bytes if the bundle has no options. [`Message::arguments`] then lacks them.
+    pub fn into_message(self) -> Message {
+        let Some(first) = self.letters.first().filter(|_| self.options.is_none()) else { return self.to_message() };
+        let count = u32::try_from(self.letters.len()).unwrap_or(u32::MAX);
+        Message::of_letters(&self.actor, &first.method, count, write_letters(&self.letters, Vec::new()).into())
+    }
+
     /// Reads the bundle in a message, or returns `None` if the message is a single call.
     pub fn read(message: &Message) -> Option<Result<Bundle, CallError>> {
         let (actor, _, count) = head(message)?;
         let arguments = message.arguments.as_array()?;
-        let letters = arguments.get(3).and_then(Packed::blob_of_value).and_then(|bytes| read_letters(&bytes).ok());
+        let bytes = message.letters.clone().or_else(|| Packed::blob_of_value(arguments.get(3)?));
+        let letters = bytes.and_then(|bytes| read_letters(&bytes).ok());
         let bundle = |letters| Bundle { actor: actor.into(), letters, options: arguments.get(4).cloned() };
         let malformed = || CallError::new(ErrorKind::BadArgument, format!("the messages for {actor} are malformed"));
         Some(letters.filter(|letters| letters.len() as u64 == count).map(bundle).ok_or_else(malformed))
@@ -68,11 +77,24 @@ impl Message {
         Message::new(Value::from(arguments), Remote::new("gossip", "bundle"))
     }
 
-    /// Returns these parts, if the message is such a bundle.
-    pub(super) fn short_bundle(&self) -> Option<(&str, &str, u32, &str)> {
+    /// Does the same for letters that are bytes.
+    pub(super) fn of_letters(actor: &str, method: &str, count: u32, letters: Bytes) -> Message {
+        Message { letters: Some(letters), ..Message::of_bundle(actor, method, count, "") }
+    }
+
+    /// Returns the actor, the first method and the count, if the message is such a bundle.
+    pub(super) fn short_bundle(&self) -> Option<(&str, &str, u32)> {
         let ((actor, method, count), arguments) = (head(self)?, self.arguments.as_array()?);
         let is_usual = arguments.len() == 4 && self.remote.node.is_none() && arguments.get(2) == Some(&count.into());
-        is_usual.then_some((actor, method, count as u32, arguments.get(3)?.as_str()?))
+        (is_usual && arguments.get(3)?.as_str().is_some()).then_some((actor, method, count as u32))
+    }
+
+    /// Returns the letters of such a bundle as Base64.
+    pub(super) fn letters_as_text(&self) -> Option<Text> {
+        match self.all_arguments().as_array()?.get(3)? {
+            Value::String(text) => Some(text.clone()),
+            _ => None,
+        }
     }
 
     /// Returns the service and the method that the message calls, or the first one of a [`Bundle`], and the number of calls.

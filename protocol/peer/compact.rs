@@ -1,8 +1,9 @@
-//! The requests of gossip on a link of version 2. A request takes this form at most once for all its peers, and the text of a
-//! [bundle](super::Bundle) is copied through a relay as it is. The answers are those of [`packed`](super::packed).
+//! The requests of gossip on a link of version 2 or 3. Only version 3 carries the letters of a [bundle](super::Bundle) as bytes. An
+//! [arc](Handover) follows its request, where a node that knows none ignores it. The answers are those of [`packed`](super::packed).
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Body, Gossip, Message, Request, Shared, Stated};
@@ -12,9 +13,9 @@ use crate::{
     identity::{Gid, Nid, NodeAddr},
     life::MOST,
     packed::Packed,
-    rumor::{self, Id, MAX_OPAQUE_ID, Place, Rumor, Urgency},
+    rumor::{self, Handover, Id, MAX_OPAQUE_ID, Place, Rumor, Urgency},
     swim::{ClusterId, FORMER_IDS, Incarnation, Statement},
-    value::Value,
+    value::{Text, Value},
     wire::{self, Limits},
 };
 
@@ -67,6 +68,13 @@ enum Content<'a> {
     Bundle(&'a str, &'a str, u32, &'a str),
     /// The group, the service and the method, and the arguments in the typed form.
     Call([&'a str; 3], &'a str),
+    /// A bundle whose letters are bytes.
+    Letters(&'a str, &'a str, u32, #[serde(serialize_with = "at_once")] &'a [u8]),
+}
+
+/// Serde would write the bytes of a slice one by one.
+fn at_once<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
 }
 
 fn bad(why: impl ToString) -> CallError {
@@ -107,15 +115,22 @@ impl<'a> IdForm<'a> {
 
 impl<'a> RumorForm<'a> {
     /// Returns `None` for a rumor that needs the form of reference nodes. `text` holds its arguments.
-    fn of(rumor: &'a Rumor<Nid, Shared>, text: &'a mut String) -> Option<RumorForm<'a>> {
+    fn of(rumor: &'a Rumor<Nid, Shared>, version: u32, text: &'a mut Text) -> Option<RumorForm<'a>> {
         let Rumor { id, hop, age, urgency, replay, former, size, message } = rumor;
         let Remote { node: None, gid, service, method } = &message.remote else { return None };
         let content = match message.short_bundle() {
             _ if id.origin().is_none() => return None,
-            Some((actor, method, count, letters)) => Content::Bundle(actor, method, count, letters),
+            Some((actor, method, count)) => match message.letters.as_deref().filter(|_| version > 2) {
+                Some(letters) => Content::Letters(actor, method, count, letters),
+                None => {
+                    *text = message.letters_as_text()?;
+                    Content::Bundle(actor, method, count, text)
+                }
+            },
+            None if message.letters.is_some() => return None,
             None if size.wire > MOST_ARGUMENTS => return None,
             None => {
-                *text = wire::encode_within(&message.arguments, MOST_ARGUMENTS).ok()?;
+                *text = wire::encode_within(&message.arguments, MOST_ARGUMENTS).ok()?.into();
                 // references can make many values of a short text
                 (size.memory <= 16 * MOST_ARGUMENTS).then_some(Content::Call([gid.as_str(), service, method], text))?
             }
@@ -137,6 +152,10 @@ impl<'a> RumorForm<'a> {
         let RumorForm { id, hop, age, is_calm, replay, former, rights, place, content } = self;
         let message = match content {
             Content::Bundle(actor, method, count, letters) => Message::of_bundle(actor, method, count, letters),
+            // a slice would keep the whole batch in memory for as long as the rumor is retained
+            Content::Letters(actor, method, count, letters) => {
+                Message::of_letters(actor, method, count, Bytes::copy_from_slice(letters))
+            }
             Content::Call([gid, service, method], arguments) => {
                 let limits = Limits { bytes: MOST_ARGUMENTS, values: 16 * MOST_ARGUMENTS, ..Limits::default() };
                 let arguments = wire::decode(arguments.as_bytes(), &limits).map_err(bad)?;
@@ -165,15 +184,15 @@ impl<'a> RumorForm<'a> {
 
 impl Request {
     /// Returns the request in its compact form, if it has one.
-    pub(super) fn to_compact(&self) -> Option<Packed> {
+    pub(super) fn to_compact(&self, version: u32, arc: Option<&Handover>) -> Option<Packed> {
         let (Body::Gossip(Gossip { gid, quiet, request, .. }), from) = (&self.body, &self.from.as_ref()?.node) else {
             return None;
         };
-        let mut text = String::new();
+        let mut text = Text::default();
         let request = match request {
             // the answer would be that of the rumor's call
             rumor::Request::Push(rumor) if !quiet && !rumor.message.is_bundle() => return None,
-            rumor::Request::Push(rumor) => RequestForm::Push(RumorForm::of(rumor, &mut text)?),
+            rumor::Request::Push(rumor) => RequestForm::Push(RumorForm::of(rumor, version, &mut text)?),
             rumor::Request::Offer(ids) => RequestForm::Offer(ids.iter().map(IdForm::of).collect()),
             rumor::Request::Pull(ids) => RequestForm::Pull(ids.iter().map(IdForm::of).collect()),
             rumor::Request::Compare { hash, after } => RequestForm::Compare(*hash, after.as_ref().map(IdForm::of)),
@@ -185,7 +204,7 @@ impl Request {
         let form =
             Form { from: (from.ip(), from.port(), from.prefix()), stated, gid: gid.as_str(), quiet: *quiet, request };
         // serializing into memory fails only for types without a length
-        Some(Packed::blob(|bytes| postcard::to_extend(&form, bytes).unwrap_or_default()))
+        Some(Packed::blob(|bytes| postcard::to_extend(&(form, arc), bytes).unwrap_or_default()))
     }
 
     /// Reads a request in either packed form. `last` is the sender of the last one on the same link, whose NID need not be computed again.
@@ -193,8 +212,21 @@ impl Request {
     /// # Errors
     /// [`ErrorKind::BadArgument`], naming what is malformed.
     pub fn unpack_after(method: &str, message: &Packed, last: &mut Option<Member>) -> Result<Request, CallError> {
-        let Some(bytes) = message.as_blob() else { return Request::unpack(method, message) };
-        let Form { from, stated, gid, quiet, request } = postcard::from_bytes(&bytes).map_err(bad)?;
+        Ok(Request::unpack_with_arc(method, message, last)?.0)
+    }
+
+    /// Does the same, and also returns the arc that goes with the request.
+    ///
+    /// # Errors
+    /// As [`unpack_after`](Request::unpack_after). A malformed arc is ignored, so that its sender serves it.
+    pub fn unpack_with_arc(
+        method: &str,
+        message: &Packed,
+        last: &mut Option<Member>,
+    ) -> Result<(Request, Option<Handover>), CallError> {
+        let Some(bytes) = message.as_blob() else { return Ok((Request::unpack(method, message)?, None)) };
+        let (Form { from, stated, gid, quiet, request }, rest) = postcard::take_from_bytes(&bytes).map_err(bad)?;
+        let arc = postcard::from_bytes::<Option<Handover>>(rest).ok().flatten().filter(Handover::is_bounded);
         let ids = |ids: Vec<IdForm<'_>>| ids.into_iter().map(IdForm::read).collect::<Result<Arc<[_]>, _>>();
         let request = match request {
             RequestForm::Push(rumor) => rumor::Request::Push(rumor.read()?),
@@ -216,7 +248,7 @@ impl Request {
         let (cluster, formerly) = (ClusterId::new(cluster), formerly.map(ClusterId::new));
         let statement = Statement { cluster, formerly, clock, ..Statement::of(Incarnation { life, turn }) };
         let stated = (!statement.is_passive()).then(|| Stated { statement, name: name.into(), ..Stated::default() });
-        Ok(Request { from: last.clone(), stated: stated.unwrap_or_default(), body: Body::Gossip(gossip) })
+        Ok((Request { from: last.clone(), stated: stated.unwrap_or_default(), body: Body::Gossip(gossip) }, arc))
     }
 }
 
@@ -248,18 +280,53 @@ mod tests {
 
     #[test]
     fn a_push_keeps_all_its_fields_whoever_sent_the_last_one() {
-        let (packed, mut last) = (push(5).to_compact().unwrap(), Some(NodeAddr::new("10.0.0.7", 8080).into()));
+        let (packed, mut last) = (push(5).to_compact(3, None).unwrap(), Some(NodeAddr::new("10.0.0.7", 8080).into()));
         for _ in 0..2 {
             assert_eq!(Request::unpack_after("recv", &packed, &mut last), Ok(push(5)));
         }
         assert!(Request::unpack_after("pull", &packed, &mut last).is_err());
-        assert!(Request::unpack_after("recv", &push(MOST + 1).to_compact().unwrap(), &mut last).is_err());
+        assert!(Request::unpack_after("recv", &push(MOST + 1).to_compact(3, None).unwrap(), &mut last).is_err());
+    }
+
+    #[test]
+    fn an_arc_and_letters_arrive_in_every_form_and_give_the_same_digest() {
+        use crate::{
+            link::posts::Letter,
+            peer::{Bundle, Method, Outgoing, read_handover},
+            rumor::Content as _,
+        };
+
+        let arc = Handover::read("f0/1f/abc/2/3/ffffffffffffffff").unwrap();
+        let letters = vec![Letter { method: "take".into(), message: Packed::new(&"é").unwrap() }; 3];
+        let bundle = Bundle { actor: "a".into(), letters, options: None };
+        let (as_text, as_bytes) = (Arc::new(bundle.to_message()), Arc::new(bundle.clone().into_message()));
+        assert_eq!(
+            (as_bytes.digest(), as_bytes.size().unwrap().wire),
+            (as_text.digest(), as_text.size().unwrap().wire)
+        );
+        let mut request = push(5);
+        let Body::Gossip(Gossip { request: rumor::Request::Push(rumor), .. }) = &mut request.body else {
+            unreachable!()
+        };
+        rumor.message = as_bytes;
+        let outgoing = Outgoing::with_handover(request, arc.clone());
+        let packed = [2, 3].map(|version| Packed::from(outgoing.parcel(version).unwrap().body));
+        assert!(packed[1].bytes().len() < packed[0].bytes().len());
+        let arguments = outgoing.call().arguments;
+        let of_values = (Request::read(Method::Recv, &arguments).unwrap(), read_handover(Method::Recv, &arguments));
+        for (read, read_arc) in
+            packed.iter().map(|packed| Request::unpack_with_arc("recv", packed, &mut None).unwrap()).chain([of_values])
+        {
+            let Body::Gossip(Gossip { request: rumor::Request::Push(rumor), .. }) = read.body else { unreachable!() };
+            assert_eq!((Bundle::read(&rumor.message), read_arc.as_ref()), (Some(Ok(bundle.clone())), Some(&arc)));
+            assert_eq!(rumor.message.digest(), as_text.digest());
+        }
     }
 
     proptest! {
         #[test]
         fn a_changed_request_is_refused_or_can_be_passed_on_as_values(place: prop::sample::Index, byte: u8) {
-            let mut bytes = push(5).to_compact().unwrap().as_blob().unwrap().to_vec();
+            let mut bytes = push(5).to_compact(3, None).unwrap().as_blob().unwrap().to_vec();
             *place.get_mut(&mut bytes) = byte;
             if let Ok(request) = Request::unpack_after("recv", &Packed::blob(|head| [head, bytes].concat()), &mut None) {
                 let call = super::super::Outgoing::from(request.clone()).call();

@@ -1,10 +1,10 @@
 //! The requests and answers of gossip: those of [`rumor`](crate::rumor) as objects.
 //!
 //! ```text
-//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights][, place]}})
+//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights][, place][, arc]}})
 //!                                         what the method answered; quiet: null at once
 //!                                         error: AlreadyReceived, Busy, Stale, or the method's own
-//! offer({ids, gid, from, life, turn})     null, error: Stale
+//! offer({ids, gid, from, life, turn[, arc]})   null, error: Stale
 //! pull({ids, gid, from, life, turn})      {rumors: [{message, remote, …}], more}
 //! compare({hash[, after], gid, from, life, turn})   true, or {after, held, hashes, next}
 //! enter({[after, ]gid, from, life, turn})           {entered, ids, more[, known]}
@@ -18,15 +18,19 @@
 //! A message and its `mid` are values of any kind. They bypass serde, which would write them as text.
 
 use std::{
+    borrow::Cow,
     sync::{Arc, OnceLock},
     time::Duration,
 };
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{
     digest::digest,
     fields::{self, Hex, is_false},
+    handover,
     method::Method,
     parts::{object, part, part_of_object, written},
     stated::{self, Stated},
@@ -35,7 +39,9 @@ use crate::{
     call::{CallError, ErrorKind, Remote, Rights},
     identity::{Gid, Nid, NodeAddr},
     life::MOST,
-    rumor::{Answer, Content, GossipConfig, History, Id, MAX_OPAQUE_ID, Place, Request, Rumor, Size, Urgency},
+    rumor::{
+        Answer, Content, GossipConfig, Handover, History, Id, MAX_OPAQUE_ID, Place, Request, Rumor, Size, Urgency,
+    },
     value::{ConversionError, Object, Value},
     wire::{self, Limits},
 };
@@ -53,15 +59,17 @@ pub struct Message {
     pub rights: Rights,
     /// Where the rumor stands among those of its origin, or `None` if it needs no order.
     pub(super) place: Option<Place>,
+    /// The letters of a [bundle](super::Bundle::into_message) that stays bytes. Their place among the arguments is then empty.
+    pub(super) letters: Option<Bytes>,
     /// Computed once the message is [`Shared`].
     pub(super) digest: OnceLock<Option<u64>>,
 }
 
 impl PartialEq for Message {
     fn eq(&self, other: &Message) -> bool {
-        let Message { arguments, remote, mid, rights, place, digest: _ } = self;
-        (arguments, remote, mid, rights, place)
-            == (&other.arguments, &other.remote, &other.mid, &other.rights, &other.place)
+        let Message { arguments: _, letters: _, remote, mid, rights, place, digest: _ } = self;
+        (self.all_arguments(), remote, mid, rights, place)
+            == (other.all_arguments(), &other.remote, &other.mid, &other.rights, &other.place)
     }
 }
 
@@ -70,14 +78,31 @@ pub type Shared = Arc<Message>;
 
 impl Content for Shared {
     fn digest(&self) -> Option<u64> {
-        *self.digest.get_or_init(|| digest(&self.remote, &self.arguments))
+        *self.digest.get_or_init(|| digest(&self.remote, &self.all_arguments()))
     }
 }
 
 impl Message {
     /// Creates a message of a caller with all rights.
     pub const fn new(arguments: Value, remote: Remote) -> Message {
-        Message { arguments, remote, mid: None, rights: Rights::ALL, place: None, digest: OnceLock::new() }
+        Message {
+            arguments,
+            remote,
+            mid: None,
+            rights: Rights::ALL,
+            place: None,
+            letters: None,
+            digest: OnceLock::new(),
+        }
+    }
+
+    /// Returns the arguments as they are among values, where letters are Base64.
+    pub(super) fn all_arguments(&self) -> Cow<'_, Value> {
+        let Some((letters, head)) = self.letters.as_ref().zip(self.arguments.as_array()) else {
+            return Cow::Borrowed(&self.arguments);
+        };
+        let head = head.iter().flatten().take(3).cloned();
+        Cow::Owned(Vec::from_iter(head.chain([BASE64_STANDARD.encode(letters).into()])).into())
     }
 
     /// Returns the message of a caller with these rights.
@@ -106,7 +131,8 @@ impl Message {
     /// Returns about how many bytes of memory the message takes.
     pub fn memory_bytes(&self) -> usize {
         let mid = self.mid.as_ref().map_or(0, Value::memory_bytes);
-        size_of::<Message>() + self.arguments.memory_bytes() + mid + self.remote_bytes()
+        let letters = self.letters.as_ref().map_or(0, Bytes::len);
+        size_of::<Message>() + self.arguments.memory_bytes() + letters + mid + self.remote_bytes()
     }
 
     /// Returns about how many bytes the names of the method take, and the address with all its keys.
@@ -127,7 +153,10 @@ impl Message {
     pub fn size(&self) -> Result<Size, CallError> {
         let most = Message::most_bytes();
         let too_large = |_| bad(format!("a message of gossip has at most {most} bytes on the wire, and this one more"));
-        let mut wire = wire::encoded_len_within(&self.arguments, most).map_err(too_large)?;
+        // a peer without links gets the letters as Base64
+        let letters = self.letters.as_ref().map_or(0, |letters| letters.len().div_ceil(3) * 4);
+        let mut wire =
+            letters + wire::encoded_len_within(&self.arguments, most.saturating_sub(letters)).map_err(too_large)?;
         if self.remote_bytes() > SHORT_REMOTE {
             wire += wire::encoded_len_within(&self.remote.to_value(), most - wire).map_err(too_large)?;
         }
@@ -137,7 +166,7 @@ impl Message {
         // no reference becomes twice as long
         if wire > most / 2 {
             let mid = self.mid.clone().unwrap_or_default();
-            let message = Object::from_iter([("message", self.arguments.clone()), ("mid", mid)]);
+            let message = Object::from_iter([("message", self.all_arguments().into_owned()), ("mid", mid)]);
             let answer = Object::from_iter([("rumors", vec![Value::Object(message)])]);
             wire::encoded_len_within(&Value::from(vec![Value::Null, answer.into()]), most + ENVELOPE / 2)
                 .map_err(too_large)?;
@@ -242,8 +271,9 @@ impl Gossip {
     }
 
     /// Returns the form on the wire. A passive node states nothing.
-    pub(super) fn to_object(&self, from: Option<&NodeAddr>, stated: &Stated) -> Object {
-        let stated = if stated.statement.is_passive() { Object::new() } else { object(stated) };
+    pub(super) fn to_object(&self, from: Option<&NodeAddr>, stated: &Stated, arc: Option<&Handover>) -> Object {
+        let mut stated = if stated.statement.is_passive() { Object::new() } else { object(stated) };
+        arc.into_iter().for_each(|arc| handover::add(&mut stated, arc));
         let mut form =
             Asking { ids: None, hash: None, after: None, gid: self.gid.clone(), from: from.map(NodeAddr::to_string) };
         match &self.request {
@@ -313,7 +343,7 @@ fn push(gid: &Gid, from: Option<&NodeAddr>, rumor: &Rumor<Nid, Shared>, quiet: b
     let mut ours = object(&ours);
     ours.extend(stated);
     let mut object = Object::new();
-    object.insert("message", rumor.message.arguments.clone());
+    object.insert("message", rumor.message.all_arguments().into_owned());
     object.insert("remote", rumor.message.remote.to_value());
     object.insert("mid", mid(gid, rumor));
     object.insert("gid", gid.as_str());

@@ -22,6 +22,7 @@ mod digest;
 mod facts;
 mod fields;
 mod gossip;
+mod handover;
 mod membership;
 mod method;
 mod packed;
@@ -39,6 +40,7 @@ pub use facts::{changes_to_value, read_changes};
 pub use fields::MAX_HEARD;
 pub use gossip::{Gossip, Message, Shared, answer_of_failure, failed};
 pub(crate) use gossip::{read_whole, write_whole};
+pub use handover::read_handover;
 pub use membership::{
     Compared, Entry, Listed, Listing, MAX_GROUPS, Part, Ping, Place, Pong, Relay, Relayed, Sync, read_news,
 };

@@ -22,10 +22,10 @@ use crate::{
     identity::{Gid, Nid, NodeAddr},
     packed::{Packed, read_result},
     rumor::{self, Id, Rumor, Urgency},
-    value::Value,
+    value::{Text, Value},
 };
 
-/// `T` is text, which the writer borrows.
+/// `T` is text, which the writer shares.
 #[derive(Serialize, Deserialize)]
 struct Form<T, I>(String, Stated, Gid, bool, I, Vec<RumorForm<T>>);
 
@@ -38,11 +38,12 @@ enum RumorForm<T> {
 }
 
 /// Returns the short form of a rumor, if it is a bundle with nothing unusual.
-fn short(rumor: &Rumor<Nid, Shared>) -> Option<RumorForm<&str>> {
+fn short(rumor: &Rumor<Nid, Shared>) -> Option<RumorForm<Text>> {
     let Rumor { id, hop, age, urgency: Urgency::Normal, replay: false, former: None, message, .. } = rumor else {
         return None;
     };
-    let (actor, method, count, letters) = message.short_bundle().filter(|_| id.origin().is_some())?;
+    let (actor, method, count) = message.short_bundle().filter(|_| id.origin().is_some())?;
+    let (actor, method, letters) = (actor.into(), method.into(), message.letters_as_text()?);
     let (age, place) = (u64::try_from(age.as_micros()).ok()?, message.place().map(|place| place.to_string()));
     Some(RumorForm::Bundle(id.clone(), *hop, age, message.rights.bits(), place, actor, method, count, letters))
 }
@@ -118,6 +119,7 @@ impl Answer {
         let (rumors, more) = match self {
             Answer::Gossip(rumor::Answer::Rumors { rumors, more }) => (rumors, more),
             Answer::Gossip(rumor::Answer::Differs(page)) => return Ok(Packed::new(&Ok::<_, ()>(page))?),
+            _ if self.is_receipt() => return Ok(Packed::RECEIPT),
             _ => return Ok(Packed::NOTHING),
         };
         let form = |rumor| short(rumor).unwrap_or_else(|| RumorForm::Whole(write_whole(gid, me, rumor)));
@@ -133,6 +135,7 @@ impl Method {
     pub fn read_packed_reply(self, reply: Result<Packed, CallError>) -> Reply {
         let answer = reply?;
         match self {
+            Method::Recv | Method::Offer if answer == Packed::RECEIPT => return Ok(Answer::receipt()),
             Method::Compare if answer == Packed::NOTHING => return Ok(Answer::Gossip(rumor::Answer::Same)),
             Method::Compare => {
                 let page =
@@ -182,7 +185,7 @@ mod tests {
         {
             let body = Body::Gossip(Gossip { gid: gid.clone(), quiet: false, direct: false, request });
             let request = Request { from: Some(me.clone().into()), stated: Stated::default(), body };
-            for packed in [request.pack(), request.to_compact()] {
+            for packed in [request.pack(), request.to_compact(2, None), request.to_compact(3, None)] {
                 let read = Request::unpack_after(request.method().name(), &packed.unwrap(), &mut None);
                 assert_eq!(read.as_ref(), Ok(&request));
             }

@@ -8,6 +8,7 @@ use std::{
 use super::{
     facts, fields,
     gossip::{self, Gossip, Shared},
+    handover,
     membership::{self, Listed, Listing, Ping, Pong, Relay, Relayed, Sync},
     method::Method,
     parts::{object, part, part_of_object},
@@ -18,9 +19,9 @@ use crate::{
     facts::{Compare, Compared},
     group::Member,
     identity::{Gid, Nid, NodeAddr},
-    link::Parcel,
+    link::{Parcel, VERSION},
     packed::Packed,
-    rumor,
+    rumor::{self, Handover},
     value::{ConversionError, Object, Value},
 };
 
@@ -75,6 +76,16 @@ pub enum Answer {
 }
 
 impl Answer {
+    /// Returns the answer of a node that has taken an [arc](Handover).
+    pub fn receipt() -> Answer {
+        Answer::Performed(handover::receipt())
+    }
+
+    /// Returns whether this is that answer.
+    pub fn is_receipt(&self) -> bool {
+        matches!(self, Answer::Performed(answer) if handover::is_receipt(answer))
+    }
+
     /// Returns the answer of the node `me` as the answer to a call. `gid` is the group of a request of gossip.
     pub fn to_call_answer(self, gid: &Gid, me: &NodeAddr) -> call::Answer {
         call::Answer::Value(match self {
@@ -120,9 +131,9 @@ impl Request {
     }
 
     /// Returns the call that carries the request.
-    fn to_call(&self) -> Call {
+    fn to_call(&self, arc: Option<&Handover>) -> Call {
         let argument = match &self.body {
-            Body::Gossip(gossip) => gossip.to_object(self.from.as_ref().map(|from| &from.node), &self.stated),
+            Body::Gossip(gossip) => gossip.to_object(self.from.as_ref().map(|from| &from.node), &self.stated, arc),
             body => {
                 let mut object = Object::new();
                 if let Some(from) = &self.from {
@@ -195,11 +206,26 @@ pub struct Outgoing(Arc<Sent>);
 #[derive(Debug)]
 struct Sent {
     request: Request,
+    arc: Option<Handover>,
     call: OnceLock<Box<Call>>,
     compact: OnceLock<Option<Box<Packed>>>,
 }
 
 impl Outgoing {
+    /// Returns a push or an offer that hands over an arc.
+    pub fn with_handover(request: Request, arc: Handover) -> Outgoing {
+        Outgoing::new(request, Some(arc))
+    }
+
+    fn new(request: Request, arc: Option<Handover>) -> Outgoing {
+        Outgoing(Arc::new(Sent { request, arc, call: OnceLock::new(), compact: OnceLock::new() }))
+    }
+
+    /// Returns the arc that goes with the request.
+    pub fn handover(&self) -> Option<&Handover> {
+        self.0.arc.as_ref()
+    }
+
     /// Returns the request.
     pub fn request(&self) -> &Request {
         &self.0.request
@@ -207,7 +233,7 @@ impl Outgoing {
 
     /// Returns the call that carries the request.
     pub fn call(&self) -> Call {
-        Call::clone(self.0.call.get_or_init(|| Box::new(self.0.request.to_call())))
+        Call::clone(self.0.call.get_or_init(|| Box::new(self.0.request.to_call(self.handover()))))
     }
 
     /// Returns the request as a packed message, if it has that form.
@@ -217,8 +243,16 @@ impl Outgoing {
 
     /// Returns the request as a packed call on a link of this [version](crate::link::VERSION), if it has that form there.
     pub fn parcel(&self, version: u32) -> Option<Parcel> {
-        let compact = || self.0.compact.get_or_init(|| self.0.request.to_compact().map(Box::new)).as_deref().cloned();
-        let body = if version > 1 { compact() } else { self.0.request.pack() }?.into();
+        let compact = || self.0.request.to_compact(version, self.handover());
+        let body = match version {
+            0 | 1 => self.0.request.pack(),
+            // a request with an arc has one receiver
+            VERSION if self.0.arc.is_none() => {
+                self.0.compact.get_or_init(|| compact().map(Box::new)).as_deref().cloned()
+            }
+            _ => compact(),
+        }?
+        .into();
         Some(Parcel {
             call: Call::new(Gid::local(), "gossip", self.0.request.method().name(), Vec::new()),
             body,
@@ -234,7 +268,7 @@ impl Outgoing {
 
 impl From<Request> for Outgoing {
     fn from(request: Request) -> Outgoing {
-        Outgoing(Arc::new(Sent { request, call: OnceLock::new(), compact: OnceLock::new() }))
+        Outgoing::new(request, None)
     }
 }
 
@@ -250,6 +284,7 @@ impl Method {
         let refused = |why: ConversionError| nonsense(&why);
         match self {
             Method::Recv => Ok(Answer::Performed(answer)),
+            Method::Offer if handover::is_receipt(&answer) => Ok(Answer::Performed(answer)),
             // any answer means that the node is alive
             Method::Ping => {
                 let value = value_of(answer).unwrap_or_default();

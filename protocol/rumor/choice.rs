@@ -1,4 +1,4 @@
-//! Choosing peers, and the depth to which payloads are pushed.
+//! Choosing random peers and neighbours.
 
 use rand::RngExt;
 
@@ -88,34 +88,10 @@ fn draw(below: usize, chance: &mut Chance) -> usize {
     chance.random_range(0..below as u64) as usize
 }
 
-/// Returns the hop up to which payloads are pushed: ceil(ln n / ln F) - 1, and at least 1. At the next hop, F to its
-/// power would be at least the size of the group, so many pushes would be redundant.
-///
-/// This uses integers, because at n = 10,000 and F = 10 a rounded logarithm can be off by one.
-pub(super) fn push_depth(members: usize, fanout: usize) -> u32 {
-    let fanout = fanout.max(2);
-    let mut reached = fanout;
-    let mut hops = 1;
-    while reached < members {
-        reached = reached.saturating_mul(fanout);
-        hops += 1;
-    }
-    (hops - 1).max(1)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use proptest::prelude::*;
-
-    #[test]
-    fn the_push_depth_of_the_default_fanout_matches_the_formula() {
-        for (members, fanout, depth) in
-            [(100, 5, 2), (1_000, 7, 3), (10_000, 10, 3), (100_000, 12, 4), (2, 1, 1), (100, 99, 1), (5, 1, 2)]
-        {
-            assert_eq!(push_depth(members, fanout), depth, "n = {members}, F = {fanout}");
-        }
-    }
 
     #[test]
     fn all_peers_are_equally_likely() {

@@ -23,7 +23,7 @@ const REFERENCE_YOUNGEST: usize = 5;
 /// each of them about once per tick.
 const REFERENCE_TICKS: u32 = 10;
 
-/// The ticks between two comparisons during a stream. Each would find rumors that are under way, and cost three requests. A guess.
+/// The ticks between two comparisons while rumors are under way on arcs or in rounds. Nodes then differ without any loss. A guess.
 const STREAM_TICKS: u32 = 8;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
@@ -43,9 +43,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Stage::Outside => self.enter(turn, None),
             Stage::Entering(_) | Stage::Inside => {}
         }
-        let is_recent =
-            micros(turn.now).saturating_sub(self.schedule.compared) < micros(self.tick_length() * STREAM_TICKS);
-        if stretch > 1 || !self.has_entered() || is_recent && (self.is_streaming(turn.now) || self.has_rounds()) {
+        if stretch > 1 || !self.has_entered() || self.would_only_find_traffic(turn.now) {
             return;
         }
         // Usually one peer is drawn. A reference node cannot compare: it is sent what it may have missed, and another
@@ -66,6 +64,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Returns whether rumors are under way, and the last comparison was recent.
+    fn would_only_find_traffic(&self, now: Duration) -> bool {
+        let pause = self.tick_length().max(self.lateness()) * STREAM_TICKS;
+        micros(now).saturating_sub(self.schedule.compared) < micros(pause)
+            && (self.has_arcs_under_way(now) || self.has_rounds())
+    }
+
     pub(super) fn compare_with(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
         self.schedule.compared = micros(turn.now);
         self.number += 1;
@@ -78,7 +83,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn differs(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
         let since = micros(turn.now).saturating_sub(self.schedule.compared);
         let usable = peer != self.me && !turn.view.is_reference(peer) && self.has_entered();
-        if usable && since >= micros(self.tick_length()) {
+        if usable && since >= micros(self.tick_length()) && !self.would_only_find_traffic(turn.now) {
             self.tick_within(turn, 0.9..1.0);
             self.compare_with(turn, peer);
         }
@@ -126,6 +131,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.compare(turn, from, page);
             }
             Answer::Same => {
+                let took = micros(turn.now).saturating_sub(self.schedule.compared).max(0);
+                self.round_trips.note(Duration::from_micros(took.unsigned_abs()));
                 self.resume = None;
                 self.schedule.same();
             }
@@ -143,13 +150,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Some(Stretch::Numbered { incarnation, last, .. }) = held.iter().rev().find(own) {
             self.note_own(turn, *incarnation, *last);
         }
-        let mut lacking = Vec::new();
+        let (mut lacking, since) = (Vec::new(), self.arriving_since(turn.now));
         let mut room = self.config.wanted;
         {
             let mut theirs = held.iter().peekable();
             for id in self.store.between(after.as_ref(), next.as_ref()) {
                 while theirs.next_if(|stretch| is_below(stretch, id)).is_some() {}
-                if !theirs.peek().is_some_and(|stretch| holds(stretch, id)) {
+                if !theirs.peek().is_some_and(|stretch| holds(stretch, id)) && !self.store.is_arriving(id, since) {
                     lacking.push(id.clone());
                 }
             }
@@ -178,7 +185,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // Offer one batch per page: the next tick finds the rest.
         lacking.truncate(self.config.batch.max(1));
         if !lacking.is_empty() {
-            self.send(from, Sending::Offer { ids: lacking.into(), replacements: 0 }, turn.out);
+            self.send(turn, from, Sending::Offer { ids: lacking.into(), replacements: 0 });
         }
         // A page that does not advance would make the comparison endless.
         let next = next.filter(|next| after.is_none_or(|after| *next > after));

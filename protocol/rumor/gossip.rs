@@ -6,11 +6,13 @@ use rand::RngExt;
 
 use super::{
     BroadcastError, Context, Input, Load, Manner, Output, Timer, Token, View,
+    arcs::Handover,
     config::GossipConfig,
     doubts::Doubts,
     former::Former,
     message::{Answer, Content, Disbelief, Id, Request, Rumor, Size, Urgency},
     micros,
+    round_trips::RoundTrips,
     schedule::ComparisonSchedule,
     seen::{Birth, Seen},
     stage::{Earlier, Entry, Stage},
@@ -54,10 +56,7 @@ pub struct Gossip<P, M> {
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
-    /// The millisecond in which this node has last passed on a rumor of another. It wraps around.
-    pub(super) last_relay: u32,
-    /// How much this node has passed on since it last asked for answers.
-    pub(super) unanswered: u8,
+    pub(super) round_trips: RoundTrips,
     /// Whether the driver has as much to perform as it takes.
     pub(super) is_full: bool,
 }
@@ -108,8 +107,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             former: None,
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
-            last_relay: 0,
-            unanswered: 0,
+            round_trips: RoundTrips::default(),
             is_full: false,
         }
     }
@@ -318,8 +316,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Manner { urgency, replay } = manner;
         let rumor = Rumor { id: id.clone(), hop: 0, age: Duration::ZERO, urgency, replay, former: None, size, message };
         self.hold(&id, Held { waiting: true, ..Held::new(rumor, born, Source::Own) });
-        self.enqueue(Queue::Main, QueuedRumor { id: id.clone(), size, from: None });
-        if !urgency.is_calm() {
+        self.enqueue(Queue::Main, QueuedRumor { id: id.clone(), size, from: None, arc: None });
+        if !urgency.is_calm() && self.ring(turn).is_none() {
             self.wake(turn);
         }
         self.work(turn);
@@ -335,10 +333,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         request: Request<P, M>,
         out: &mut Vec<Output<P, M>>,
     ) -> Answer<P, M> {
-        self.answer(&mut context.turn(out), from, request)
+        self.answer(&mut context.turn(out), from, request, None).0
     }
 
-    fn answer(&mut self, turn: &mut Turn<'_, P, M>, from: Option<P>, request: Request<P, M>) -> Answer<P, M> {
+    /// Returns the answer to a request, and whether this node has taken its arc.
+    pub(super) fn answer(
+        &mut self,
+        turn: &mut Turn<'_, P, M>,
+        from: Option<P>,
+        request: Request<P, M>,
+        arc: Option<Handover>,
+    ) -> (Answer<P, M>, bool) {
         if matches!(self.stage, Stage::Outside)
             && let Some(from) = from
             && from != self.me
@@ -346,16 +351,26 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // the sender is the first known member of the group
             self.enter(turn, Some(from));
         }
+        let handed = arc.and_then(|arc| match &request {
+            Request::Push(rumor) => Some((rumor.id.clone(), arc)),
+            Request::Offer(ids) => ids.first().map(|id| (id.clone(), arc)),
+            Request::Pull(_) | Request::Compare { .. } | Request::Enter { .. } => None,
+        });
+        let is_covered = handed.as_ref().is_some_and(|(_, arc)| self.covers(turn, arc));
         let answer = match request {
-            Request::Push(rumor) => self.accept(turn, from, rumor),
+            Request::Push(rumor) => self.accept(turn, from, rumor, is_covered),
             Request::Offer(ids) => self.offered(turn, from, &ids),
             Request::Pull(ids) => self.supply(turn, &ids),
             Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
-            Request::Compare { after, .. } => Answer::Differs(self.store.page(after, self.config.page)),
+            Request::Compare { after, .. } => {
+                Answer::Differs(self.store.page(after, self.config.page, self.arriving_since(turn.now)))
+            }
             Request::Enter { after } => Answer::Seen(self.history(turn, from, after.as_ref())),
         };
+        let is_here = matches!(answer, Answer::Fresh | Answer::Had | Answer::Noted);
+        let has_taken = is_here && handed.is_some_and(|(id, arc)| self.take_arc(turn, &id, arc));
         self.work(turn);
-        answer
+        (answer, has_taken)
     }
 
     /// Takes any other input.
@@ -374,12 +389,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 // A random time within the first tick, so that nodes that start together do not tick together.
                 let after = self.tick_length().mul_f64(turn.chance.random_range(0.0..1.0));
                 self.set_tick(turn, after);
-                self.forget_calm_timer();
+                self.look_at_traffic(turn);
             }
             Input::Enter { through } => self.enter(turn, through),
             Input::Timer(Timer::Tick) => self.tick(turn),
             Input::Timer(Timer::Entry) => self.entry_timer(turn),
-            Input::Timer(Timer::Calm) => self.forget_calm_timer(),
+            Input::Timer(Timer::Calm) => self.look_at_traffic(turn),
             Input::Differs { peer } => self.differs(turn, peer),
             Input::Answer { token, from, mut answer } => {
                 if let Some(sent) = self.finish(token, turn.now, turn.out) {
@@ -404,11 +419,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.work(turn);
     }
 
-    /// Returns whether a request under way is a *notice*. The driver may report [`Answer::Noted`] for it as soon as a connection has taken
+    /// Returns whether a request under way is a *notice*, as those of a [round](GossipConfig::round) are. The driver may report [`Answer::Noted`] for it as soon as a connection has taken
     /// it that delivers it unless the peer ends.
     pub fn is_notice(&self, token: Token) -> bool {
-        let mut sent = self.traffic.iter().flat_map(|traffic| traffic.sent.iter().rev());
-        sent.find(|(number, _)| *number == token.number).is_some_and(|(_, sent)| sent.is_notice)
+        self.traffic.as_deref().and_then(|traffic| traffic.find(token)).is_some_and(|sent| sent.is_notice)
     }
 
     /// Returns how much is held, remembered and under way.

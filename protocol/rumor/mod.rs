@@ -3,95 +3,33 @@
 //! # The exchange
 //!
 //! ```text
-//! A has a rumor that B may lack        A ── Push(rumor) ──────────▶ B    A ◀── Fresh | Had | Stale | Busy ── B
-//!   the same, later in its life        A ── Offer(ids) ───────────▶ B    A ◀── Noted ─────────────── B
-//! B lacks one that A offered           B ── Pull(ids) ────────────▶ A    B ◀── Rumors(some, more) ── A
-//! once per tick, A meets a random B    A ── Compare(hash) ────────▶ B    A ◀── Same | Differs(page) ─ B
-//! A is new in the group                A ── Enter ────────────────▶ B    A ◀── Seen(history) ──────── B
+//! A has a rumor that B may lack    A ── Push(rumor) [+ arc] ─▶ B    A ◀── receipt | Fresh | Had | Stale | Busy ── B
+//!   a large one that B may have    A ── Offer(ids) [+ arc] ──▶ B    A ◀── receipt | Noted ─────────────────────── B
+//! B lacks one that A offered       B ── Pull(ids) ───────────▶ A    B ◀── Rumors(some, more) ──────────────────── A
+//! now and then, A meets a random B A ── Compare(hash) ───────▶ B    A ◀── Same | Differs(page) ────────────────── B
+//! A is new in the group            A ── Enter ───────────────▶ B    A ◀── Seen(history) ───────────────────────── B
 //! ```
 //!
-//! *Young rumors are pushed, older ones offered.* An origin pushes to F random peers, where F is the group's fan-out. A
-//! node that receives the rumor for the first time pushes it to as many, as long as the payload has been passed on
-//! fewer than A = ceil(ln n / ln F) - 1 times: few of these pushes reach a node that has the rumor. Later most would,
-//! so from then on nodes send the id alone, to few peers ([`GossipConfig::offers`]), which ask for the rumor if they
-//! lack it. A payload is therefore sent little more than once per node. A payload no larger than the ids
-//! ([`GossipConfig::eager_bytes`]) is always pushed.
-//!
-//! *Every relay sends to both of its neighbours and to some random peers.* The members, in the order of their ids, form
-//! a ring ([`View::around`]). Random peers alone would miss one of n nodes unless each node sent to ln n + 3 of them,
-//! most in vain. With the ring they need not reach every node: without loss, a node that they miss receives the rumor
-//! from a neighbour, and a stretch of such nodes is short. With loss, or if views differ, comparison brings what both
-//! miss. An origin sends to random peers only; the ring is complete without it.
-//!
-//! *A node that lacks an offered rumor pulls it*, instead of the offering node pushing it after an answer "want".
-//! Without loss both take two requests and three latencies. With loss, the node that lacks the rumor notices, and knows
-//! the other nodes that offered it: it asks one at a time, and the next if one fails.
-//!
-//! *A relay needs few answers.* Most of its pushes and offers are [notices](Gossip::is_notice), which a connection may carry one way. It asks
-//! for answers after every few rumors that follow each other closely, and while it is busy, because only answers show that there is load.
-//!
-//! *Small rumors can share [rounds](GossipConfig::round).* A relay then pushes all that it has learned in its last few rounds to F peers
-//! that it draws afresh, as notices. A connection carries those for one peer in one frame, so the cost does not grow with the rate.
-//!
-//! *Under load, relays only offer, and several rumors at once.* A relay that has requests under way pushes nothing, and offers to its
-//! neighbours and [`GossipConfig::pushes`] random peers. What arrives until these have answered makes its next offer.
-//!
-//! *A stream is offered in periods.* If the rumors of a busy relay are larger than [`GossipConfig::eager_bytes`], it pauses between two
-//! offers for a multiple of the time that the peers took to answer, at most for a tick, and it compares less often. A request costs as much
-//! as dozens of messages, so this trades some latency for the rate.
-//!
-//! *No rumor waits for a [silent](View::is_silent) peer.* Such a peer is drawn like any other, but gets only an offer, and only one at a
-//! time. An origin pushes to a further random peer in its place.
-//!
-//! *Calm rumors are sent together.* A rumor that [can wait](Urgency::Calm) is passed on at once after a silence. Those
-//! that come soon after it wait for [`GossipConfig::calm_interval`], and are then offered together. A node therefore
-//! sends no more than a few requests a second for calm rumors, however many there are.
-//!
-//! *Comparison heals the rest*: rumors that pushes and pulls missed, and the sides of a partition. It begins with a
-//! hash of the rumors that a node holds, and ends there if nothing differs: eight bytes per node and tick. Otherwise the
-//! answer lists what the peer holds, as stretches of sequences per origin and in pages, and the node pulls what it
-//! lacks and offers what the peer lacks. Nodes compare the rumors that they *hold* with those that they have *seen*:
-//! held rumors can be sent, and nodes that have forgotten at different times still agree on them.
-//!
-//! *A node performs a rumor once per life*, because of the seen set: per origin and life a watermark and stretches
-//! above it, marked before the rumor is performed. The seen set forgets in order to stay bounded, and rejects a rumor
-//! if it cannot tell whether it has been seen. A push that is rejected for lack of room is answered `Busy`, changes
-//! nothing, and comparison brings the rumor again.
-//!
-//! *Comparisons become rare while they find nothing.* Two in a row without a difference double the interval, up to
-//! [`GossipConfig::idle_ticks`] ticks. Anything new (a rumor that is not calm and was sent, received or found missing at
-//! a peer; a pull that failed) resets it to one tick at once, even if a long timer is running. Any other difference, found
-//! or [reported](Input::Differs), costs one more comparison within a tick. A node that enters a group without a history
-//! begins at rest, and one whose timer is late waits longer. If peers exchange their hashes with other requests, such as the probes of a failure detector
-//! ([`Gossip::same`]), a node at rest makes no comparisons of its own.
-//!
-//! *A newcomer performs rumors that are started after it has entered.* Before it compares, a node that may be new in
-//! the group asks up to eight members, the next ones on the ring, for the history: the highest sequence per origin and
-//! life, and the opaque ids. These rumors are older than the entry. The node still obtains and holds them for others,
-//! but performs them only if the rumor or the group asks for [replay](Manner::replay). The history of one member that
-//! has entered is enough. Members that are new, silent or cut off cannot tell all of it, so a rumor also counts as earlier if its
-//! [age](Rumor::age) exceeds the node's time in the group. Neither rule compares clocks. While a node enters, it performs what is
-//! pushed, because only young rumors are pushed. After [`GossipConfig::entry_time`], a node without answers takes part and asks on.
-//!
-//! *A node that remembers resumes.* It stores what it has seen ([`Gossip::take_changes`]), and after a restart it is still
-//! in the group ([`Gossip::resume`]): it performs what it missed, and nothing that it performed before.
-//!
-//! *An origin whose life is too old starts a later one.* A node whose clock was set back begins a life that peers take
-//! for an earlier one, which they have forgotten. They answer `Stale` with the latest life that they know, and the
-//! origin continues in a later life. It sends the rejected rumors again under new ids, which state the former ids: a
-//! node that has performed a rumor under the former id does not perform it again. A newcomer learns of such lives when
-//! it enters, before it has sent anything.
-//!
-//! *An id belongs to its origin.* Any node can send a rumor with the id of another, and so use up ids that the other node
-//! has not used yet. Therefore a life may not be later than the clock allows ([`life`](crate::life)), and a number not far
-//! above those that are known. The life that a node states itself ([`View::life`]) is never forgotten in favour of later ones.
-//! An origin that receives a rumor of its own that it has not started continues after that number. If it has used the
-//! number meanwhile, nodes notice that their [messages differ](Content::digest), and ask the origin for the real one.
-//!
-//! *Reference nodes* ([`View::is_reference`]) accept whole messages alone. Otherwise they are equal members: they are
-//! drawn like others, and receive pushes in place of offers, each rumor at most once from each node. They cannot
-//! compare, so a tick that draws one sends it the youngest rumors that it has not received from here, if it cannot have
-//! forgotten them, so that it does not perform them again.
+//! 1. *A push hands over an arc* (`arcs.rs`). The members stand on a [`Ring`]. The origin splits it into as many parts as the fan-out, and
+//!    pushes to a random member of each, which does the same with its part. Every rumor thus draws a new tree, and each member gets it once.
+//! 2. *An arc without a receipt is served again* (`handing.rs`). The time for a receipt follows the round trips, so load is not taken for
+//!    loss. [Silent](View::is_silent) members get the rumor from others, and are no relays.
+//! 3. *A rumor without an arc spreads as an epidemic* (`spreading.rs`). Each node passes it to its two neighbours, so that nobody is left
+//!    out, and to some random peers, for speed. It pushes a small rumor, and offers a large one, which a node that lacks it pulls from one
+//!    offerer at a time. A node also does so if an arc comes from another view than its own, as on an overlay.
+//! 4. *Rumors that can wait travel together,* as an epidemic: [calm](Urgency::Calm) ones in one offer, and small ones in
+//!    [rounds](GossipConfig::round) if the group has these.
+//! 5. *Comparisons repair the rest* (`comparing.rs`), such as a partition, or the arc of a relay that has died after its receipt. Two nodes
+//!    compare a hash of what they hold, and then pages of ids. That becomes [rare](GossipConfig::idle_ticks) while it finds nothing, and
+//!    happens once per tick after a sign of loss: a difference, a refusal, a failed pull, or a rumor without an arc.
+//! 6. *A node performs a rumor once per life* (`seen.rs`). It marks the id first. The seen set forgets in order to stay bounded, and rejects
+//!    a rumor if it cannot tell. A node that [stores](Gossip::take_changes) the set [resumes](Gossip::resume) after a restart.
+//! 7. *A newcomer performs the rumors that are started after it has entered* (`entering.rs`). It tells earlier ones by their age and by the
+//!    history of a member, and only holds them for others, unless they ask for [replay](Manner::replay).
+//! 8. *An id belongs to its origin* (`verifying.rs`). A node that finds [two messages](Content::digest) under one id asks the origin. An
+//!    origin whose numbers or life others know already continues after them, and sends what was rejected as `Stale` again.
+//! 9. *[Reference nodes](View::is_reference) accept only pushes.* They get each rumor at most once from each node, in place of offers and
+//!    comparisons.
 //!
 //! # How to drive it
 //!
@@ -101,7 +39,7 @@
 //! request, and [`handle`](Gossip::handle) takes an [`Input`]. Each appends [`Output`]s.
 //!
 //! Every [`Output::Send`] carries a [`Token`]. Report the answer or the failure with the token, once, in any order and
-//! after any time. There are no timeouts here: the transport has them. Begin with [`Input::Start`], after which the
+//! after any time: the transport has the timeouts. Begin with [`Input::Start`], after which the
 //! tick continues by itself, and then give [`Input::Enter`], unless the node is in the group from its beginning
 //! ([`Gossip::new`] instead of [`Gossip::newcomer`]).
 //!
@@ -135,28 +73,21 @@
 //!
 //! # What is not here
 //!
-//! The machine keeps no order and makes no origin wait: [`Order`] and [`Window`] do that beside it. There
-//! is no acknowledgement by all members:
-//! `Settled` reports on the first peers. There are no trees; Plumtree's are cheaper while nothing fails, but here every
-//! send draws new peers, so there is nothing to repair. There is no membership: each call passes the members of the
-//! group. There are no counters that end a rumor, as in Karp's protocol: stopping the pushes in time results in n +
-//! o(n) payloads.
+//! The machine keeps no order and makes no origin wait: [`Order`] and [`Window`] do that beside it. There is no acknowledgement by all
+//! members: `Settled` reports on the first peers. No tree outlasts its rumor, as those of Plumtree do, so there is none to repair. There is
+//! no membership: each call passes the members of the group.
 //!
 //! # Papers
 //!
-//! - Demers et al. 1987, "Epidemic algorithms for replicated database maintenance": rumors, and anti-entropy behind
-//!   them.
-//! - Karp, Schindelhauer, Shenker and Vöcking 2000, "Randomized rumor spreading": push while few know, pull afterwards.
-//! - Mercier, Hayez and Matos 2017, "Optimal epidemic dissemination": n + o(n) payloads by pushing young rumors and
-//!   announcing older ones; where A comes from.
+//! - Demers et al. 1987, "Epidemic algorithms for replicated database maintenance": rumors, and anti-entropy behind them.
 //! - Voulgaris and van Steen 2007, "Hybrid dissemination": random peers for speed, and a ring so that nobody is missed.
-//! - Leitão, Pereira and Rodrigues 2007, "Epidemic broadcast trees" (Plumtree): lazy push, and asking one announcer at
-//!   a time.
+//! - Leitão, Pereira and Rodrigues 2007, "Epidemic broadcast trees" (Plumtree): lazy push, and asking one announcer at a time.
 
 use std::time::Duration;
 
 use crate::{Chance, life::LifeLimits};
 
+mod arcs;
 mod choice;
 mod comparing;
 mod config;
@@ -164,12 +95,14 @@ mod doubts;
 mod entering;
 mod former;
 mod gossip;
+mod handing;
 mod intake;
 mod message;
 mod names;
 mod order;
 mod receiving;
 mod resuming;
+mod round_trips;
 mod rounds;
 mod schedule;
 mod seen;
@@ -186,6 +119,7 @@ mod verifying;
 mod wants;
 mod window;
 
+pub use arcs::{Handover, RingView};
 pub use config::GossipConfig;
 pub use gossip::{Gossip, Memory};
 pub use intake::Intake;
@@ -198,6 +132,7 @@ pub use window::{Progress, Window};
 
 #[allow(deprecated, reason = "programs still use it")]
 pub use crate::deprecated::rumor::Config;
+pub use crate::ring::Ring;
 
 /// The members of a group in the view of a node. Nodes with equal views can share one: the machine keeps no copy.
 pub trait View<P> {
@@ -215,6 +150,12 @@ pub trait View<P> {
     /// Returns the members before and after a peer on a ring of all members, which is the same in equal views. With one
     /// other member, both are that member; with none, the result is `None`.
     fn around(&self, peer: P) -> Option<[P; 2]>;
+
+    /// Returns what arcs need. Without it, every rumor spreads as an epidemic. With it, the driver has to carry each request's
+    /// [arc](Gossip::handover), and to report [receipts](Gossip::receipt).
+    fn ring(&self) -> Option<RingView<'_, P>> {
+        None
+    }
 
     /// Returns whether this peer is a node of the JavaScript reference, which understands no request but `Push`.
     fn is_reference(&self, _peer: P) -> bool {
@@ -273,6 +214,9 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn around(&self, peer: P) -> Option<[P; 2]> {
         (**self).around(peer)
+    }
+    fn ring(&self) -> Option<RingView<'_, P>> {
+        (**self).ring()
     }
     fn is_reference(&self, peer: P) -> bool {
         (**self).is_reference(peer)
@@ -407,7 +351,7 @@ pub enum Timer {
     Tick,
     /// It is time to ask again for the history.
     Entry,
-    /// It is time to spread the rumors that wait: calm ones, those of a stream, or those of a round.
+    /// It is time to spread the rumors that wait: calm ones, those of a round, or those whose receipts are late.
     Calm,
 }
 

@@ -7,13 +7,14 @@ use std::time::Duration;
 use super::choice::choose;
 use super::doubts::MarkedFor;
 use super::gossip::Gossip;
+use super::handing::Missing;
 use super::message::{Answer, Content, Id, Rumor, Size, stable_hash};
 use super::seen::{Birth, Mark};
 use super::spreading::{REPLACEMENTS, rumor};
 use super::store::{Held, Source};
 use super::traffic::{Queue, QueuedRumor, Sending, Sent};
 use super::turn::Turn;
-use super::wants::Unanswered;
+use super::wants::{Expected, Unanswered};
 use super::{Output, Token, micros};
 use crate::peer_id::PeerId;
 
@@ -23,11 +24,18 @@ pub const MAX_OPAQUE_ID: usize = 256;
 
 /// A rumor that a comparison found is spread from here if it is younger than this many ticks. An older one has been
 /// spread, and missed this node or could not reach it: comparison brings it to the few other such nodes without further
-/// requests, and after a partition to many within a few ticks.
+/// requests, and after a partition to many within a few ticks. Among other arcs, it may only be late.
 const FRESH_TICKS: u32 = 5;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
-    pub(super) fn accept(&mut self, turn: &mut Turn<'_, P, M>, from: Option<P>, rumor: Rumor<P, M>) -> Answer<P, M> {
+    /// Takes a rumor. It `is_covered` if its arcs bring it to all members, so that it needs no epidemic.
+    pub(super) fn accept(
+        &mut self,
+        turn: &mut Turn<'_, P, M>,
+        from: Option<P>,
+        rumor: Rumor<P, M>,
+        is_covered: bool,
+    ) -> Answer<P, M> {
         let (id, &Rumor { hop, age, urgency, replay, former, size, .. }) = (rumor.id.clone(), &rumor);
         let now = micros(turn.now);
         let born = now - micros(age);
@@ -69,6 +77,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let too_long = matches!(&id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
         if too_long || !self.has_room(size) || turn.view.is_over_share(&id) {
+            // a comparison has to bring it later
+            self.wake(turn);
             return Answer::Busy;
         }
         match self.seen.mark(&id, born, now, &self.config) {
@@ -79,7 +89,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 return Answer::Had;
             }
         }
-        let compared = self.arrived(&id, turn.out);
+        let Expected { compared, arcs, .. } = self.arrived(&id, turn.out);
+        let is_covered = is_covered || arcs.iter().any(|arc| self.covers(turn, arc));
         let known = self.known_as(turn, &rumor, born);
         let earlier = self.is_from_before_entry(&rumor, born);
         // an age that only the sender vouches for can be forged
@@ -96,13 +107,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if !known && (!earlier || replay || self.config.replay) {
             turn.out.push(Output::Perform { id: id.clone(), message: rumor.message.clone() });
         }
-        if !urgency.is_calm() {
+        if !urgency.is_calm() && !is_covered {
             self.wake(turn);
         }
         if self.config.hop_limit.is_none_or(|limit| hop < limit) {
             // A rumor from before this node entered has been spread, so it is left to comparison. A push of it would
             // look young to another newcomer.
-            let spread = !earlier && (!compared || age < self.tick_length() * FRESH_TICKS);
+            let is_fresh = age < self.tick_length() * FRESH_TICKS && !self.has_arcs_under_way(turn.now);
+            let spread = !earlier && !is_covered && (!compared || is_fresh);
             let pushed_to = from.filter(|from| turn.view.is_reference(*from)).into_iter().collect();
             self.hold(&id, Held { waiting: spread, pushed_to, ..Held::new(rumor, born, Source::Relay) });
             if spread && urgency.is_calm() && turn.view.len() < 2 {
@@ -111,19 +123,22 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             if spread {
                 let queue = if urgency.is_calm() { Queue::Calm } else { Queue::Main };
-                self.enqueue(queue, QueuedRumor { id, size, from });
+                self.enqueue(queue, QueuedRumor { id: id.clone(), size, from, arc: None });
+            }
+            for arc in arcs {
+                self.take_arc(turn, &id, arc);
             }
         }
         Answer::Fresh
     }
 
-    /// Ends the pull for a rumor that has arrived. Returns whether a comparison found it first.
-    pub(super) fn arrived(&mut self, id: &Id<P>, out: &mut Vec<Output<P, M>>) -> bool {
+    /// Ends the pull for a rumor that has arrived.
+    pub(super) fn arrived(&mut self, id: &Id<P>, out: &mut Vec<Output<P, M>>) -> Expected {
         let Some(traffic) = self.traffic.as_deref_mut() else {
-            return false;
+            return Expected::default();
         };
-        let (pull, compared) = traffic.wants.arrived(id);
-        if let Some(number) = pull
+        let expected = traffic.wants.arrived(id);
+        if let Some(number) = expected.pull
             && let Some(at) = traffic.sent.iter().position(|(sent, _)| *sent == number)
             && let Sending::Pull(ids) = &traffic.sent[at].1.what
             && !ids.iter().any(|id| traffic.wants.awaits(id, number))
@@ -131,7 +146,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             traffic.sent.swap_remove(at);
             out.push(Output::Cancel { token: Token { number } });
         }
-        compared
+        expected
     }
 
     /// Notes that a peer holds a rumor, if this node lacks it. Returns whether it does. A node that has not entered
@@ -221,8 +236,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let to = Id::Numbered { origin, incarnation, sequence: sequence_now };
         self.traffic_mut().own.insert((incarnation, sequence_now), 0);
         let former = held.former.or(Some((life, sequence)));
-        self.hold(&to, Held { former, hash: stable_hash(&to, &held.message), waiting: true, ..held });
-        self.enqueue(Queue::Main, QueuedRumor { id: to.clone(), size, from: None });
+        self.hold(&to, Held { former, hash: stable_hash(&to, &held.message), waiting: true, served: None, ..held });
+        self.enqueue(Queue::Main, QueuedRumor { id: to.clone(), size, from: None, arc: None });
         turn.out.push(Output::Reissued { from: id.clone(), to });
         self.wake(turn);
     }
@@ -291,28 +306,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Sending::Push { id, first: true } = &sent.what {
             traffic.settle(id, out);
         }
-        self.stream_answered(now);
         Some(sent)
     }
 
     pub(super) fn answered(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: Sent<P>, answer: Answer<P, M>) {
+        self.note_answer(turn, &sent);
         let ids = match &sent.what {
             Sending::Pull(ids) => ids,
             Sending::Verify(ids) => return self.origin_answered(turn, ids, Some(answer)),
-            Sending::Push { id, .. } => {
-                if let Answer::Stale { incarnation } = answer {
-                    self.refused_as_stale(turn, id, incarnation);
-                }
-                return;
-            }
-            Sending::Offer { ids, .. } => {
-                if let Answer::Stale { incarnation } = answer {
-                    for id in ids.iter() {
-                        self.refused_as_stale(turn, id, incarnation);
-                    }
-                }
-                return;
-            }
+            Sending::Push { id, .. } => return self.taken(turn, &[(**id).clone()], sent, &answer),
+            Sending::Offer { ids, .. } => return self.taken(turn, &ids.clone(), sent, &answer),
         };
         let Answer::Rumors { rumors, more } = answer else {
             return self.failed(turn, token, sent);
@@ -321,7 +324,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         for rumor in rumors {
             // Accept only what was asked for, so that an answer cannot bypass a full queue.
             if ids.contains(&rumor.id) {
-                self.accept(turn, Some(sent.to), rumor);
+                self.accept(turn, Some(sent.to), rumor, false);
             }
         }
         let outcome = if more && progress { Unanswered::LeftOver } else { Unanswered::NotHeld };
@@ -330,8 +333,23 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Handles the answer to a push or an offer that is no receipt.
+    fn taken(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], sent: Sent<P>, answer: &Answer<P, M>) {
+        if let Answer::Stale { incarnation } = *answer {
+            ids.iter().for_each(|id| self.refused_as_stale(turn, id, incarnation));
+        }
+        if sent.awaits_receipt() && !sent.is_late {
+            self.serve_again(turn, sent, Missing::Declined);
+        }
+    }
+
     pub(super) fn failed(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: Sent<P>) {
         match sent.what {
+            _ if sent.awaits_receipt() && !sent.is_late => {
+                let why = if turn.view.is_silent(sent.to) { Missing::Lost } else { Missing::Failed };
+                self.serve_again(turn, sent, why);
+            }
+            _ if sent.arc.is_some() => {}
             Sending::Pull(ids) => {
                 for id in ids.iter() {
                     self.traffic_mut().wants.unanswered(id, sent.to, token.number, Unanswered::Failed);

@@ -31,13 +31,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             traffic.next_round = now + micros(self.config.round.unwrap_or(self.config.tick));
             // comparisons make up for a round that finds no room
             let has_room = traffic.sent.len() + traffic.young.len() * fanout <= self.config.requests;
-            let (mut young, first) = (std::mem::take(&mut traffic.young), self.number + 1);
+            let mut young = std::mem::take(&mut traffic.young);
             for peer in choose(turn.view, self.me, fanout, None, turn.chance) {
+                let is_notice = !turn.view.is_reference(peer);
                 if has_room && !turn.view.is_silent(peer) {
-                    young.iter().for_each(|(id, _)| self.push(turn, peer, id, false));
+                    for (id, _) in &young {
+                        self.push(turn, peer, id, false).into_iter().for_each(|sent| sent.is_notice = is_notice);
+                    }
                 }
             }
-            self.mark_notices(turn, first);
             young.retain_mut(|(_, rounds)| {
                 *rounds -= 1;
                 *rounds > 0

@@ -29,6 +29,9 @@ pub(super) struct ComparisonSchedule {
     due: Birth,
     /// The beginning of the last comparison.
     pub(super) compared: Birth,
+    /// The millisecond in which the node has last taken an arc, if it has. It wraps around.
+    last_arc: u32,
+    has_had_arcs: bool,
     /// The sum of the weights of the comparisons since the last news.
     quiet: u8,
     /// How often peers have stated during the present tick that they hold the same.
@@ -39,7 +42,15 @@ pub(super) struct ComparisonSchedule {
 
 impl Default for ComparisonSchedule {
     fn default() -> Self {
-        ComparisonSchedule { due: Birth::MIN, compared: Birth::MIN, quiet: 0, stated: 0, stretch: 1 }
+        ComparisonSchedule {
+            due: Birth::MIN,
+            compared: Birth::MIN,
+            last_arc: 0,
+            has_had_arcs: false,
+            quiet: 0,
+            stated: 0,
+            stretch: 1,
+        }
     }
 }
 
@@ -81,6 +92,16 @@ impl ComparisonSchedule {
     /// Returns whether the present tick ends after `latest`.
     pub(super) fn is_late(&self, latest: Birth) -> bool {
         self.due > latest
+    }
+
+    /// Notes that the node has taken an arc.
+    pub(super) fn note_arc(&mut self, now: Duration) {
+        (self.last_arc, self.has_had_arcs) = (now.as_millis() as u32, true);
+    }
+
+    /// Returns whether the node has taken an arc within this time.
+    pub(super) fn has_had_arc(&self, now: Duration, within: Duration) -> bool {
+        self.has_had_arcs && u128::from((now.as_millis() as u32).wrapping_sub(self.last_arc)) < within.as_millis()
     }
 
     /// Notes that something is new.

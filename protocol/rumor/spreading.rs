@@ -1,10 +1,10 @@
-//! Sending pulls, pushes and offers.
+//! Starting the requests that wait, and the epidemic that spreads a rumor without arcs.
 
 use std::{sync::Arc, time::Duration};
 
 use super::{
     Output, Token,
-    choice::{choose, choose_around, push_depth},
+    choice::{choose, choose_around},
     gossip::Gossip,
     message::{Content, Id, Request, Rumor, Size},
     micros,
@@ -21,14 +21,6 @@ use crate::{pause, peer_id::PeerId};
 /// 15.0, 21.6 and 25.0 requests a node. Without loss it costs nothing.
 pub(super) const REPLACEMENTS: u8 = 1;
 
-/// The time between two offers of a stream, in multiples of the time that peers took to answer the first. Measured with 100 processes on
-/// two cores: 4 gives less than half the rate, and 32 no more.
-const STREAM_PERIOD: u32 = 16;
-
-/// How many small rumors a relay passes on as notices until it asks for answers, if they come within a quarter of a tick of each other. A
-/// larger one counts as several. A guess: few answers, and a burst is noticed early.
-const NOTICES: u8 = 8;
-
 /// The number of neighbours on the ring of all members.
 pub(super) const AROUND: usize = 2;
 
@@ -36,7 +28,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Starts as many of the waiting requests as the bounds allow. Pulls come first, because other nodes wait for what
     /// they bring.
     pub(super) fn work(&mut self, turn: &mut Turn<'_, P, M>) {
-        let now = micros(turn.now);
         loop {
             let limit = self.config.requests.max(1);
             let room = self.has_room(Size::default());
@@ -51,10 +42,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 && traffic.pulls() < self.config.pulls.max(1)
                 && let Some((to, ids)) = traffic.wants.next(self.number + 1, self.config.batch)
             {
-                self.send(to, Sending::Pull(ids.into()), turn.out);
+                let has_room = traffic.sent.len() + 1 < limit && traffic.pulls() + 1 < self.config.pulls;
+                let second = traffic.wants.second_offerer(&ids[0]).map(|second| (second, ids[0].clone()));
+                self.send(turn, to, Sending::Pull(ids.into()));
+                if let Some((second, id)) =
+                    second.filter(|_| has_room && self.ring(turn).is_some_and(|ring| ring.linked.is_none()))
+                {
+                    self.send(turn, second, Sending::Pull([id].into()));
+                }
                 continue;
             }
-            if let Some(waiting) = traffic.next_to_spread(self.me, now) {
+            if let Some(waiting) = traffic.next_waiting() {
                 self.spread(turn, waiting);
                 // rumors are held beyond the bounds only while they wait
                 self.store.trim(&self.config);
@@ -62,14 +60,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 break;
             }
         }
-        if let Some(traffic) =
-            self.traffic.as_deref_mut().filter(|traffic| !traffic.queue.is_empty() && now < traffic.stream.start)
-        {
-            traffic.wake_at(now, traffic.stream.start, turn.out);
-        }
         self.spread_calm(turn);
         self.spread_young(turn);
-        if self.traffic.as_deref().is_some_and(Traffic::is_empty) && !self.is_streaming(turn.now) {
+        if self.traffic.as_deref().is_some_and(Traffic::is_empty) {
             self.traffic = None;
         }
     }
@@ -132,126 +125,75 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.calm_due = self.calm_due.min(micros(pause::due(began, now, self.config.calm_interval)));
     }
 
-    /// Begins the pause of a stream once its last offers have been answered.
-    pub(super) fn stream_answered(&mut self, now: Duration) {
-        let Some(traffic) =
-            self.traffic.as_deref_mut().filter(|traffic| traffic.streaming.is_some() && !traffic.is_offering())
-        else {
-            return;
-        };
-        if let Some(began) = traffic.streaming.take() {
-            let period = now.saturating_sub(began).saturating_mul(STREAM_PERIOD).min(self.config.tick);
-            traffic.stream = micros(began + period)..micros(now + 2 * period);
-        }
-    }
-
-    /// Returns whether large rumors come faster than this node offers them, or did so a moment ago.
-    pub(super) fn is_streaming(&self, now: Duration) -> bool {
-        self.traffic.as_deref().is_some_and(|traffic| traffic.streaming.is_some() || micros(now) < traffic.stream.end)
-    }
-
     /// Returns the number of peers for a calm rumor.
     fn calm_count(&self, fanout: usize) -> usize {
         fanout.min(self.config.calm_fanout).max(1)
     }
 
-    /// Notes that the timer for the rumors that wait has expired or was lost.
-    pub(super) fn forget_calm_timer(&mut self) {
-        if let Some(traffic) = self.traffic.as_deref_mut() {
-            traffic.timer = None;
+    /// Handles the timer for the rumors and receipts that are awaited, which has expired or was lost.
+    pub(super) fn look_at_traffic(&mut self, turn: &mut Turn<'_, P, M>) {
+        if let Some(due) = self.traffic.as_deref_mut().and_then(|traffic| traffic.timer.take()) {
+            self.round_trips.note_delay(Duration::from_micros((micros(turn.now) - due).max(0).unsigned_abs()));
         }
+        self.check_receipts(turn);
     }
 
-    /// Returns whether rumors wait or are being passed on. Calm ones do not count, because they are few at any load.
-    fn is_busy(&self) -> bool {
-        let is_calm = |id: &Id<P>| self.store.get(id).is_some_and(|held| held.urgency.is_calm());
-        let is_urgent = |(_, sent): &(u64, Sent<P>)| match &sent.what {
-            Sending::Push { id, .. } => !is_calm(id),
-            Sending::Offer { ids, .. } | Sending::Pull(ids) | Sending::Verify(ids) => !ids.first().is_some_and(is_calm),
-        };
-        self.traffic.as_deref().is_some_and(|traffic| !traffic.queue.is_empty() || traffic.sent.iter().any(is_urgent))
-    }
-
-    pub(super) fn spread(&mut self, turn: &mut Turn<'_, P, M>, QueuedRumor { id, size, from }: QueuedRumor<P>) {
-        let members = turn.view.len();
-        let depth = push_depth(members, turn.fanout);
-        // Pushes and many offers buy latency. A relay that is still busy with other rumors needs the throughput more.
-        let is_busy = self.is_busy() || self.is_streaming(turn.now);
+    pub(super) fn spread(&mut self, turn: &mut Turn<'_, P, M>, QueuedRumor { id, size, from, arc }: QueuedRumor<P>) {
         let Some(held) = self.store.get_mut(&id) else {
             // It became too old while it waited, or was reissued.
-            if id.origin() == Some(self.me) {
+            if arc.is_none() && id.origin() == Some(self.me) {
                 self.traffic_mut().settle(&id, turn.out);
             }
             return;
         };
         held.waiting = false;
-        let may_push = held.source == Source::Own || held.urgency.is_calm() || !is_busy;
-        let eager = may_push && size.wire <= self.config.eager_bytes;
-        let young = may_push && held.hop < depth;
-        // A young rumor goes to as many peers as the group's fan-out. For an older one that would be wasteful, as most
-        // peers have it.
         let (own, calm) = (held.source == Source::Own, held.urgency.is_calm());
-        let count = if calm {
-            self.calm_count(turn.fanout)
-        } else if young {
-            turn.fanout.max(1)
-        } else {
-            AROUND + if eager || !may_push { self.config.pushes } else { self.config.offers }
-        };
-        let (around, first) = (if own { 0 } else { neighbours_among(count) }, self.number + 1);
-        if !calm && self.join_rounds(&id, size, turn.fanout) && !own {
-            return;
+        if let Some(arc) = arc {
+            return self.serve(turn, &id, arc, from);
         }
-        // calm rumors and streams are paced by their answers
-        let is_notice = !own && !calm && self.goes_unanswered(turn.now, size, is_busy);
-        if !young && !eager {
-            let (ids, from) = if calm { (Arc::from([id]), from) } else { self.gather(id, from) };
-            for peer in choose_around(turn.view, self.me, around, count, from, turn.chance) {
-                self.offer(turn, peer, &ids, REPLACEMENTS);
-            }
-            if is_notice {
-                self.mark_notices(turn, first);
-            }
-            if !calm {
-                let (offering, is_stream) = (first..self.number + 1, is_busy && size.wire > self.config.eager_bytes);
-                let (is_sent, traffic) = (!offering.is_empty(), self.traffic_mut());
-                (traffic.offering, traffic.streaming) = (offering, is_stream.then_some(turn.now).filter(|_| is_sent));
-            }
-            return;
-        }
-        let mut peers = choose_around(turn.view, self.me, around, count, from, turn.chance);
-        if peers.iter().any(|peer| turn.view.is_silent(*peer)) {
-            peers = self.pass_over_silent(turn, &id, peers, own);
-        }
-        if own && let Id::Numbered { incarnation, sequence, .. } = &id {
-            // One more than there are pushes, settled below, so that a rumor without peers settles, too.
-            self.traffic_mut().own.insert((*incarnation, *sequence), peers.len() + 1);
-        }
-        for peer in peers {
-            self.push(turn, peer, &id, own);
-        }
+        let is_in_rounds = !calm && self.join_rounds(&id, size, turn.fanout);
         if own {
-            self.traffic_mut().settle(&id, turn.out);
-        } else if is_notice {
-            self.mark_notices(turn, first);
+            self.start(turn, &id, calm);
+        } else if !is_in_rounds {
+            self.relay(turn, id, (size, calm), from);
         }
     }
 
-    /// Counts a rumor that this node passes on, and returns whether it needs no answers.
-    fn goes_unanswered(&mut self, now: Duration, size: Size, is_busy: bool) -> bool {
-        let now = now.as_millis() as u32;
-        let pause = Duration::from_millis(now.wrapping_sub(std::mem::replace(&mut self.last_relay, now)).into());
-        let count = if pause < self.config.tick / 4 { self.unanswered } else { 0 };
-        let is_notice = !is_busy && count < NOTICES;
-        let weight = u8::try_from(size.wire / self.config.eager_bytes.max(1)).unwrap_or(u8::MAX).saturating_add(1);
-        self.unanswered = if is_notice { count.saturating_add(weight) } else { 0 };
-        is_notice
+    /// Pushes an own rumor to its first peers, which are all random.
+    fn start(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, calm: bool) {
+        let pushes = match self.ring(turn).filter(|_| !calm) {
+            Some(ring) => self.start_arcs(turn, &ring, id),
+            None => {
+                let count = if calm { self.calm_count(turn.fanout) } else { turn.fanout.max(1) };
+                let drawn = choose(turn.view, self.me, count, None, turn.chance);
+                let peers = self.pass_over_silent(turn, id, drawn, true);
+                peers.into_iter().filter(|peer| self.push(turn, *peer, id, true).is_some()).count()
+            }
+        };
+        if let Id::Numbered { incarnation, sequence, .. } = id {
+            // One more than there are pushes, settled below, so that a rumor without peers settles, too.
+            self.traffic_mut().own.insert((*incarnation, *sequence), pushes + 1);
+        }
+        self.traffic_mut().settle(id, turn.out);
     }
 
-    /// Makes notices of the requests from this number on. Only an answer shows that a silent peer is back.
-    pub(super) fn mark_notices(&mut self, turn: &Turn<'_, P, M>, first: u64) {
-        for (_, sent) in self.traffic_mut().sent.iter_mut().rev().take_while(|(number, _)| *number >= first) {
-            sent.is_notice = !turn.view.is_silent(sent.to) && !turn.view.is_reference(sent.to);
+    /// Passes a rumor on to the neighbours and some random peers. Most of these have it, so a large one is only offered.
+    fn relay(&mut self, turn: &mut Turn<'_, P, M>, id: Id<P>, (size, calm): (Size, bool), from: Option<P>) {
+        let is_small = size.wire <= self.config.eager_bytes;
+        let count = match (calm, self.config.hop_limit) {
+            (true, _) => self.calm_count(turn.fanout),
+            // the limit bounds the cost, and the fan-out decides how many members the rumor reaches within it
+            (false, Some(_)) => turn.fanout.max(1),
+            (false, None) => AROUND + if is_small { self.config.pushes } else { self.config.offers },
+        };
+        let (ids, from) = if is_small || calm { (Arc::from([id]), from) } else { self.gather(id, from) };
+        let peers = choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance);
+        if is_small {
+            for peer in self.pass_over_silent(turn, &ids[0], peers, false) {
+                self.push(turn, peer, &ids[0], false);
+            }
+        } else {
+            peers.into_iter().for_each(|peer| self.offer(turn, peer, &ids, REPLACEMENTS));
         }
     }
 
@@ -259,6 +201,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// the silent ones if it finds nobody else.
     fn pass_over_silent(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, drawn: Vec<P>, own: bool) -> Vec<P> {
         let (silent, mut peers): (Vec<P>, Vec<P>) = drawn.iter().partition(|peer| turn.view.is_silent(**peer));
+        if silent.is_empty() {
+            return drawn;
+        }
         if own {
             let further = choose(turn.view, self.me, 4 * drawn.len(), None, turn.chance).into_iter();
             let further = further.filter(|peer| !drawn.contains(peer) && !turn.view.is_silent(*peer));
@@ -273,12 +218,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Takes the next rumors of other origins from the queue: they go to the same peers in the same requests.
-    pub(super) fn gather(&mut self, id: Id<P>, from: Option<P>) -> (Arc<[Id<P>]>, Option<P>) {
+    fn gather(&mut self, id: Id<P>, from: Option<P>) -> (Arc<[Id<P>]>, Option<P>) {
         let Gossip { traffic, store, config, .. } = self;
         let mut ids = vec![id];
         while let Some(traffic) = traffic.as_deref_mut()
             && ids.len() < config.batch.max(1)
             && let Some(next) = traffic.queue.front()
+            && next.arc.is_none()
             && let Some(held) = store.get_mut(&next.id)
             && held.source != Source::Own
             && !held.urgency.is_calm()
@@ -291,19 +237,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         (ids.into(), from)
     }
 
-    pub(super) fn push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>, first: bool) {
-        let Some(held) = self.store.get_mut(id) else {
-            return;
-        };
+    /// Pushes a rumor, unless it is not held or a reference node has had it. Returns the request.
+    pub(super) fn push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>, first: bool) -> Option<&mut Sent<P>> {
+        let held = self.store.get_mut(id)?;
         if turn.view.is_reference(to) {
             if held.pushed_to.contains(&to) {
-                return;
+                return None;
             }
             held.pushed_to.push(to);
         }
-        let rumor = rumor(id, held, micros(turn.now));
-        let token = self.sending(to, Sending::Push { id: Box::new(id.clone()), first });
-        turn.out.push(Output::Send { token, to, request: Request::Push(rumor) });
+        let request = Request::Push(rumor(id, held, micros(turn.now)));
+        self.request(turn, to, request, Sending::Push { id: Box::new(id.clone()), first })
     }
 
     /// Offers rumors, or pushes them to a reference node.
@@ -313,25 +257,33 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.push(turn, to, id, false);
             }
         } else if !turn.view.is_silent(to) || !self.traffic_mut().is_offering_to(to) {
-            self.send(to, Sending::Offer { ids: ids.clone(), replacements }, turn.out);
+            self.send(turn, to, Sending::Offer { ids: ids.clone(), replacements });
         }
     }
 
-    pub(super) fn send(&mut self, to: P, what: Sending<P>, out: &mut Vec<Output<P, M>>) {
+    /// Sends an offer or a pull, and returns it.
+    pub(super) fn send(&mut self, turn: &mut Turn<'_, P, M>, to: P, what: Sending<P>) -> Option<&mut Sent<P>> {
         let request = match &what {
             Sending::Offer { ids, .. } => Request::Offer(ids.clone()),
             Sending::Pull(ids) | Sending::Verify(ids) => Request::Pull(ids.clone()),
-            Sending::Push { .. } => return,
+            Sending::Push { .. } => return None,
         };
-        let token = self.sending(to, what);
-        out.push(Output::Send { token, to, request });
+        self.request(turn, to, request, what)
     }
 
-    pub(super) fn sending(&mut self, to: P, what: Sending<P>) -> Token {
+    fn request(
+        &mut self,
+        turn: &mut Turn<'_, P, M>,
+        to: P,
+        request: Request<P, M>,
+        what: Sending<P>,
+    ) -> Option<&mut Sent<P>> {
         self.number += 1;
-        let number = self.number;
-        self.traffic_mut().sent.push((number, Sent { to, what, is_notice: false }));
-        Token { number }
+        let (number, at) = (self.number, turn.now);
+        turn.out.push(Output::Send { token: Token { number }, to, request });
+        let sent = &mut self.traffic_mut().sent;
+        sent.push((number, Sent { to, what, at, is_notice: false, arc: None, waits_from: micros(at), is_late: false }));
+        sent.last_mut().map(|(_, sent)| sent)
     }
 }
 

@@ -25,6 +25,16 @@ pub(super) struct Held<P, M> {
     pub(super) waiting: bool,
     /// The reference nodes that have received the rumor from here, or sent it.
     pub(super) pushed_to: Vec<P>,
+    /// Set if the rumor spreads by arcs.
+    pub(super) served: Option<Served>,
+}
+
+/// The last arc around this node that it has taken for a rumor.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Served {
+    pub(super) arc: (u64, u64),
+    /// Whether no node on the way from the origin has handed it over twice.
+    pub(super) is_first: bool,
 }
 
 /// Where a held rumor comes from.
@@ -143,12 +153,17 @@ impl<P: PeerId, M> Store<P, M> {
         self.by_birth.iter().rev().map(|(_, id)| id)
     }
 
-    /// Returns what is held after an id, in at most `limit` stretches.
-    pub(super) fn page(&self, after: Option<Id<P>>, limit: usize) -> Page<P> {
+    /// Returns whether a rumor spreads by arcs and was born after `since`. Its arcs may still bring it to the peers that lack it.
+    pub(super) fn is_arriving(&self, id: &Id<P>, since: Birth) -> bool {
+        self.get(id).is_some_and(|held| held.served.is_some() && held.born > since)
+    }
+
+    /// Returns what is held after an id, in at most `limit` stretches, except what [is arriving](Self::is_arriving).
+    pub(super) fn page(&self, after: Option<Id<P>>, limit: usize, since: Birth) -> Page<P> {
         let mut held: Vec<Stretch<P>> = Vec::new();
         let mut end: Option<&Id<P>> = None;
         let mut next = None;
-        for id in self.between(after.as_ref(), None) {
+        for id in self.between(after.as_ref(), None).filter(|id| !self.is_arriving(id, since)) {
             let joined = match (held.last_mut(), id) {
                 (
                     Some(Stretch::Numbered { origin, incarnation, last, .. }),
@@ -218,7 +233,8 @@ impl<P: PeerId, M: Content> Held<P, M> {
     pub(super) fn new(rumor: Rumor<P, M>, born: Birth, source: Source) -> Self {
         let Rumor { id, hop, age: _, urgency, replay, former, size, message } = rumor;
         let hash = stable_hash(&id, &message);
-        Held { message, hop, born, urgency, replay, former, source, hash, size, waiting: false, pushed_to: Vec::new() }
+        let (waiting, pushed_to, served) = Default::default();
+        Held { message, hop, born, urgency, replay, former, source, hash, size, waiting, pushed_to, served }
     }
 }
 

@@ -2,11 +2,13 @@
 //! each request and answer itself. Many nodes under a network, and arbitrary orders of events, are in the integration
 //! test `spreading`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::*;
 
+mod arcs;
 mod entering;
 mod forgeries;
 mod holding;
@@ -31,6 +33,9 @@ struct Members {
     /// The life that all of them state, if it is known.
     life: Option<u64>,
     limits: LifeLimits,
+    /// The members and those with links, if rumors spread by arcs.
+    ring: Option<(Ring<u32>, Option<Ring<u32>>)>,
+    silent: BTreeSet<u32>,
 }
 
 impl View<u32> for Members {
@@ -46,6 +51,12 @@ impl View<u32> for Members {
     }
     fn is_reference(&self, peer: u32) -> bool {
         peer >= self.first_reference
+    }
+    fn ring(&self) -> Option<RingView<'_, u32>> {
+        self.ring.as_ref().map(|(members, linked)| RingView { members, linked: linked.as_ref(), silent: &self.silent })
+    }
+    fn is_silent(&self, peer: u32) -> bool {
+        self.silent.contains(&peer)
     }
     fn life(&self, _: u32) -> Option<u64> {
         self.life
@@ -66,7 +77,14 @@ struct Driver {
 impl Driver {
     fn of(count: u32) -> Self {
         let fanout = crate::fanout::Fanout::Log.count(count as usize);
-        let members = Members { count, first_reference: u32::MAX, life: None, limits: LifeLimits::default() };
+        let members = Members {
+            count,
+            first_reference: u32::MAX,
+            life: None,
+            limits: LifeLimits::default(),
+            ring: None,
+            silent: BTreeSet::new(),
+        };
         Driver { members, fanout, chance: Chance::new(1), now: Duration::from_secs(1) }
     }
 
@@ -170,8 +188,8 @@ fn an_origin_pushes_to_its_fanout_and_has_seen_its_own_rumor() {
 }
 
 #[test]
-fn young_and_small_rumors_are_pushed_and_others_offered() {
-    for (hop, bytes, pushes, offers) in [(1, LARGE, 5, 0), (2, LARGE, 0, 6), (9, LARGE, 0, 6), (9, 100, 3, 0)] {
+fn a_relay_of_an_epidemic_pushes_small_rumors_and_offers_others() {
+    for (hop, bytes, pushes, offers) in [(1, LARGE, 0, 6), (9, LARGE, 0, 6), (1, 100, 3, 0), (9, 100, 3, 0)] {
         let (mut driver, mut receiver) = (Driver::of(100), node(0));
         let pushed = Rumor { size: bytes.into(), ..rumor(numbered(7, 1, 1), hop) };
         let (answer, out) = driver.ask(&mut receiver, 7, Request::Push(pushed));
@@ -207,14 +225,14 @@ fn a_relay_sends_to_both_of_its_neighbours_and_an_origin_to_random_peers_only() 
 
 #[test]
 fn a_fanout_of_one_is_one_random_peer() {
-    let (mut driver, mut receiver) = (Driver::of(100), node(0));
+    let (mut driver, mut origin) = (Driver::of(100), node(0));
     driver.fanout = 1;
-    let mut chosen = std::collections::BTreeSet::new();
-    for sequence in 1..=50 {
-        let sent = sends(&driver.ask(&mut receiver, 7, Request::Push(rumor(numbered(7, 1, sequence), 1))).1);
+    let mut chosen = BTreeSet::new();
+    for _ in 0..50 {
+        let sent = sends(&driver.broadcast(&mut origin, LARGE));
         assert_eq!(sent.len(), 1);
         chosen.insert(sent[0].1);
-        driver.answer(&mut receiver, &sent[0], Answer::Fresh);
+        driver.answer(&mut origin, &sent[0], Answer::Fresh);
     }
     assert!(chosen.len() > 20, "{chosen:?}");
 }
@@ -340,7 +358,7 @@ fn waiting_rumors_are_combined_into_one_offer() {
     for sent in first {
         later.extend(sends(&driver.answer(&mut receiver, &sent, Answer::Noted)));
     }
-    assert_eq!(later.len(), 3, "a busy relay offers to its neighbours and one random peer");
+    assert_eq!(later.len(), 6, "a relay offers to its neighbours and four random peers");
     assert!(later.iter().all(|(_, _, request)| matches!(request, Request::Offer(ids) if ids.len() == 49)));
 }
 
@@ -362,7 +380,7 @@ fn a_rumor_at_the_hop_limit_is_neither_passed_on_nor_held() {
     assert_eq!((answer, performs(&out), sends(&out).len()), (Answer::Fresh, 1, 0));
     assert_eq!(receiver.load().retained, 0);
     let (_, out) = driver.ask(&mut receiver, 7, Request::Push(rumor(numbered(7, 1, 2), 2)));
-    assert_eq!(sends(&out).len(), 6);
+    assert_eq!(sends(&out).len(), driver.fanout);
 }
 
 #[test]

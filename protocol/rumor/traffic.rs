@@ -2,13 +2,14 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    ops::{Range, RangeInclusive},
+    ops::RangeInclusive,
     sync::Arc,
     time::Duration,
 };
 
 use super::{
-    Output, Timer,
+    Output, Timer, Token,
+    arcs::Handover,
     doubts::Doubts,
     message::{Id, Size},
     seen::Birth,
@@ -29,17 +30,11 @@ pub(super) struct Traffic<P> {
     pub(super) next_round: Birth,
     /// The memory that the messages in both queues take.
     pub(super) queue_bytes: usize,
-    /// When the timer for the rumors that wait expires, if it is running.
+    /// When the timer for the rumors and receipts that are awaited expires, if it is running.
     pub(super) timer: Option<Birth>,
     /// The requests that last sent calm rumors, while none of them has been answered, and the time at which they were
     /// sent.
     pub(super) calm_turn: Option<(RangeInclusive<u64>, Duration)>,
-    /// The numbers of the requests that have last offered the rumors of others.
-    pub(super) offering: Range<u64>,
-    /// When these were sent, if they offer a stream and are under way.
-    pub(super) streaming: Option<Duration>,
-    /// From the time at which a stream may be offered again, until it counts as ended.
-    pub(super) stream: Range<Birth>,
     /// The requests under way. There are at most about [`GossipConfig::requests`](super::GossipConfig::requests), so
     /// that a search through them is short.
     pub(super) sent: Vec<(u64, Sent<P>)>,
@@ -62,15 +57,30 @@ pub(super) enum Queue {
 pub(super) struct QueuedRumor<P> {
     pub(super) id: Id<P>,
     pub(super) size: Size,
-    /// The node from which the rumor came, which does not lack it.
+    /// A node to which it is not sent: the one from which it came, or one that has just failed.
     pub(super) from: Option<P>,
+    /// The members to bring it to. Without an arc, an own rumor starts, and that of another origin spreads as an epidemic.
+    pub(super) arc: Option<Handover>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Sent<P> {
     pub(super) to: P,
     pub(super) what: Sending<P>,
+    pub(super) at: Duration,
     pub(super) is_notice: bool,
+    pub(super) arc: Option<Handover>,
+    /// When the time for the receipt begins.
+    pub(super) waits_from: Birth,
+    /// Whether that time is over, and the arc has been served again.
+    pub(super) is_late: bool,
+}
+
+impl<P> Sent<P> {
+    /// The first pushes of an origin carry arcs, too, but their answers are results.
+    pub(super) const fn awaits_receipt(&self) -> bool {
+        self.arc.is_some() && !matches!(self.what, Sending::Push { first: true, .. })
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -90,6 +100,17 @@ pub(super) enum Sending<P> {
     Verify(Arc<[Id<P>]>),
 }
 
+impl<P> Sending<P> {
+    /// Returns the rumor that is pushed, or the first one that is offered.
+    pub(super) fn id(&self) -> Option<&Id<P>> {
+        match self {
+            Sending::Push { id, .. } => Some(id),
+            Sending::Offer { ids, .. } => ids.first(),
+            Sending::Pull(_) | Sending::Verify(_) => None,
+        }
+    }
+}
+
 impl<P> Default for Traffic<P> {
     fn default() -> Self {
         Traffic {
@@ -102,9 +123,6 @@ impl<P> Default for Traffic<P> {
             queue_bytes: 0,
             timer: None,
             calm_turn: None,
-            offering: 0..0,
-            streaming: None,
-            stream: Birth::MIN..Birth::MIN,
             sent: Vec::new(),
             own: BTreeMap::new(),
         }
@@ -136,9 +154,9 @@ impl<P: Copy + Ord> Traffic<P> {
         self.sent.iter().filter(|(_, sent)| matches!(sent.what, Sending::Pull(_))).count()
     }
 
-    /// Returns whether the last offers are under way, except for one to a peer that may be dead.
-    pub(super) fn is_offering(&self) -> bool {
-        self.sent.iter().filter(|(number, _)| self.offering.contains(number)).count() > 1
+    /// Returns a request under way.
+    pub(super) fn find(&self, token: Token) -> Option<&Sent<P>> {
+        self.sent.iter().rev().find(|(number, _)| *number == token.number).map(|(_, sent)| sent)
     }
 
     /// Returns whether an offer to this peer is under way.
@@ -146,28 +164,12 @@ impl<P: Copy + Ord> Traffic<P> {
         self.sent.iter().any(|(_, sent)| sent.to == peer && matches!(sent.what, Sending::Offer { .. }))
     }
 
-    /// Sets the timer for the rumors that wait, unless it expires by then.
+    /// Sets the timer for the rumors and receipts that are awaited, unless it expires by then.
     pub(super) fn wake_at<M>(&mut self, now: Birth, due: Birth, out: &mut Vec<Output<P, M>>) {
         if self.timer.is_none_or(|timer| due < timer) {
             self.timer = Some(due);
             out.push(Output::Timer { after: Duration::from_micros((due - now).unsigned_abs()), timer: Timer::Calm });
         }
-    }
-
-    /// Returns the next rumor to spread. Those of other origins gather while the last offers are under way, and in the pause after
-    /// these. The more load there is, the more rumors therefore share an offer, and a lone one waits for nothing.
-    pub(super) fn next_to_spread(&mut self, me: P, now: Birth) -> Option<QueuedRumor<P>> {
-        if self.queue.is_empty() || (now >= self.stream.start && !self.is_offering()) {
-            return self.next_waiting();
-        }
-        let own = self
-            .own
-            .values()
-            .any(|pushes| *pushes == 0)
-            .then(|| self.queue.iter().position(|queued| queued.id.origin() == Some(me)));
-        let waiting = self.queue.remove(own.flatten()?)?;
-        self.queue_bytes -= waiting.size.memory;
-        Some(waiting)
     }
 
     pub(super) fn next_waiting(&mut self) -> Option<QueuedRumor<P>> {

@@ -77,7 +77,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn ask_origin(&mut self, turn: &mut Turn<'_, P, M>) -> bool {
         let batch = self.config.batch;
         let Some((origin, ids)) = self.doubts().and_then(|doubts| doubts.begin_request(batch)) else { return false };
-        self.send(origin, Sending::Verify(ids), turn.out);
+        self.send(turn, origin, Sending::Verify(ids));
         true
     }
 

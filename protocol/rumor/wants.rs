@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::message::Id;
+use super::{arcs::Handover, message::Id};
 
 /// The number of offerers that are remembered per rumor: enough for one of them to be alive.
 const OFFERERS: usize = 8;
@@ -10,6 +10,10 @@ const OFFERERS: usize = 8;
 /// The number of pulls for a rumor before the node waits for another offer or a comparison. At 30% loss per message a
 /// pull fails with probability 51%, so one node in 50,000 gives up. If each offerer were asked once, one in 200 would.
 const ATTEMPTS: u8 = 16;
+
+/// After how many failed pulls a node on a network that loses requests makes two at a time. Simulated among 100 nodes at 30% loss, that
+/// shortens the time to the last node by a fifth, for 2% more payloads.
+const SINGLE_ATTEMPTS: u8 = 3;
 
 #[derive(Clone, Debug)]
 pub(super) struct Wants<P> {
@@ -29,6 +33,19 @@ struct Want<P> {
     attempts: u8,
     /// Whether a comparison found the rumor first, so that it is not new in the group.
     compared: bool,
+    /// The arcs that this node serves once it has the rumor.
+    arcs: Vec<Handover>,
+}
+
+/// What was known of a rumor before it arrived.
+#[derive(Debug, Default)]
+pub(super) struct Expected {
+    /// The pull under way for it.
+    pub(super) pull: Option<u64>,
+    /// Whether a comparison found it first.
+    pub(super) compared: bool,
+    /// The arcs that came with its offers.
+    pub(super) arcs: Vec<Handover>,
 }
 
 /// Why a pull did not bring a rumor.
@@ -64,10 +81,16 @@ impl<P: Copy + Ord> Wants<P> {
                 want.offerers.push(from);
             }
         } else if self.wanted.len() < limit.max(1) {
-            let want = Want { offerers: vec![from], pull: None, attempts: 0, compared };
+            let want = Want { offerers: vec![from], pull: None, attempts: 0, compared, arcs: Vec::new() };
             self.wanted.insert(id.clone(), Box::new(want));
             self.ready.push_back(id.clone());
         }
+    }
+
+    /// Keeps an arc until its rumor arrives. Returns whether the rumor is wanted, and there is room for the arc.
+    pub(super) fn add_arc(&mut self, id: &Id<P>, arc: Handover) -> bool {
+        let want = self.wanted.get_mut(id).filter(|want| want.arcs.len() < OFFERERS);
+        want.map(|want| want.arcs.push(arc)).is_some()
     }
 
     /// Returns the next peer to ask, and the rumors to ask for: the one that has waited longest, and others that the
@@ -99,6 +122,11 @@ impl<P: Copy + Ord> Wants<P> {
         peer.map(|peer| (peer, ids))
     }
 
+    /// Returns a further peer to ask for a rumor whose pulls keep failing. It can be the same one.
+    pub(super) fn second_offerer(&self, id: &Id<P>) -> Option<P> {
+        self.wanted.get(id).filter(|want| want.attempts > SINGLE_ATTEMPTS)?.offerers.last().copied()
+    }
+
     /// Notes that a pull has ended and did not bring this rumor.
     pub(super) fn unanswered(&mut self, id: &Id<P>, peer: P, number: u64, outcome: Unanswered) {
         let Some(want) = self.wanted.get_mut(id).filter(|want| want.pull == Some(number)) else {
@@ -125,9 +153,10 @@ impl<P: Copy + Ord> Wants<P> {
         }
     }
 
-    /// Forgets a rumor that arrived. Returns the pull under way for it, and whether a comparison found it first.
-    pub(super) fn arrived(&mut self, id: &Id<P>) -> (Option<u64>, bool) {
-        self.wanted.remove(id).map_or((None, false), |want| (want.pull, want.compared))
+    /// Forgets a rumor that arrived.
+    pub(super) fn arrived(&mut self, id: &Id<P>) -> Expected {
+        let expected = |want: Box<Want<P>>| Expected { pull: want.pull, compared: want.compared, arcs: want.arcs };
+        self.wanted.remove(id).map(expected).unwrap_or_default()
     }
 
     /// Returns whether pull `number` asks for this rumor, which has not arrived otherwise.

@@ -1,6 +1,6 @@
 //! What a test does to the nodes of a simulation, and to the network between them.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use chinwag_protocol::identity::Gid;
 
@@ -137,6 +137,25 @@ impl Net {
         });
         self.note(Fault::Pause(index), false);
         self.0.network.changed.notify_waiters();
+    }
+
+    /// Makes a node spend this time on each message that arrives, as on an overloaded machine. Its work and its timers wait meanwhile, so
+    /// more messages make it slower. A new connection costs four messages. This lasts until the node restarts, or is given no time.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use chinwag_simulation::Simulation;
+    ///
+    /// Simulation::realistic(1).nodes(5).run(|net| async move {
+    ///     (0..5).for_each(|node| net.slow(node, Duration::from_millis(20)));
+    ///     net.tell(0, "it rains");
+    ///     assert!(net.until_all_heard("it rains", Duration::from_secs(10)).await);
+    /// })?;
+    /// # Ok::<(), chinwag_simulation::SimulationError>(())
+    /// ```
+    pub fn slow(&self, index: usize, each: Duration) {
+        self.0.network.event(format_args!("slow {index} {}", each.as_millis()));
+        self.slot(index, |slot| slot.process.slow_down(each));
     }
 
     /// Divides the nodes into sides that cannot reach each other, and replaces an earlier partition. The nodes that are

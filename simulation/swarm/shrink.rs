@@ -196,7 +196,7 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
                 }
                 return !on.is_empty();
             }
-            Action::Roll { nodes, .. } => {
+            Action::Roll { nodes, .. } | Action::Slow { nodes, .. } => {
                 nodes.retain(|node| kept.contains(node));
                 nodes.iter_mut().for_each(number);
                 return !nodes.is_empty();

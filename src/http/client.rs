@@ -21,9 +21,10 @@ use chinwag_protocol::{
     auth::Keyring,
     call::{Call, CallContext, CallError, ErrorKind, Reply, reply_from_pair},
     host,
-    identity::NodeAddr,
+    identity::{Nid, NodeAddr},
     link::{Lane, Parcel},
     peer::{self, Outgoing},
+    rumor::Ring,
     value::Text,
     wire::{self, Limits},
 };
@@ -352,7 +353,8 @@ impl Transport for HttpTransport {
     }
 
     fn ask(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<peer::Reply> {
-        let asking = self.clone().tell(to.clone(), request, (Instant::now() + time_left, Manner::Repeatable));
+        let how = (Instant::now() + time_left, Manner::of(&request));
+        let asking = self.clone().tell(to.clone(), request, how);
         Box::pin(asking.map(|reply| reply.unwrap_or_else(|| Err(CallError::other("a request has left as a notice")))))
     }
 
@@ -374,6 +376,14 @@ impl Transport for HttpTransport {
 
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.links().has(to)
+    }
+
+    fn linked(&self) -> Option<Rc<Ring<Nid>>> {
+        self.is_eager.then(|| self.links().linked())
+    }
+
+    fn keep_link(&self, to: &NodeAddr) {
+        self.links().keep(to);
     }
 
     fn links(&self) -> Vec<ListedLink> {

@@ -37,6 +37,9 @@ const MIN_SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest interval between two searches.
 const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(16);
 
+/// A search that is this late shows a busy machine, on which no link is opened ahead of time. A guess.
+const LATE: Duration = Duration::from_millis(10);
+
 /// The actor that drives the gossip of all groups.
 pub(crate) struct Gossip {
     pub(super) state: Rc<NodeState>,
@@ -47,6 +50,7 @@ pub(crate) struct Gossip {
     /// Wakes the future that polls the pending requests.
     pub(super) waker: Option<Waker>,
     search_interval: Duration,
+    next_search: Duration,
 }
 
 impl Gossip {
@@ -57,7 +61,16 @@ impl Gossip {
         liveness: LivenessObserver,
         inbox: Rc<Inbox>,
     ) -> Gossip {
-        Gossip { state, caller, shared, liveness, inbox, waker: None, search_interval: MIN_SEARCH_INTERVAL }
+        Gossip {
+            state,
+            caller,
+            shared,
+            liveness,
+            inbox,
+            waker: None,
+            search_interval: MIN_SEARCH_INTERVAL,
+            next_search: Duration::ZERO,
+        }
     }
 
     /// Runs `act` on the state machine of a group and carries out the machine's outputs. Creates the machine if the group
@@ -145,7 +158,7 @@ impl Gossip {
     }
 
     /// Starts gossip in the groups where this node has company and no state machine yet. It starts in `all` only if
-    /// membership is on. Repeats itself.
+    /// membership is on. Also opens the links that the groups need. Repeats itself.
     fn search_groups(&mut self, context: &mut Context<Gossip>) {
         let found: Vec<Gid> = {
             let (groups, machines) = (self.state.groups.borrow(), self.shared.groups.borrow());
@@ -164,13 +177,16 @@ impl Gossip {
         self.delete_groups(&deleted, context);
         self.shared.deleted_groups.borrow_mut().expire(self.state.now());
         self.shared.outcomes.borrow_mut().expire(self.state.now());
-        self.search_interval =
-            if found.is_empty() { (2 * self.search_interval).min(MAX_SEARCH_INTERVAL) } else { MIN_SEARCH_INTERVAL };
+        let is_at_rest = found.is_empty();
         for gid in found {
             if let Err(why) = self.drive(&gid, context, |_, _, _, _| Ok(())) {
                 log::debug!(target: "chinwag::gossip", cause:% = why; "gossip does not start in {gid}: {why}");
             }
         }
+        let is_at_rest = !self.keep_links(self.state.now() > self.next_search + LATE) && is_at_rest;
+        self.search_interval =
+            if is_at_rest { (2 * self.search_interval).min(MAX_SEARCH_INTERVAL) } else { MIN_SEARCH_INTERVAL };
+        self.next_search = self.state.now() + self.search_interval;
         context.run_later(self.state.clock.to_real(self.search_interval), Gossip::search_groups);
     }
 

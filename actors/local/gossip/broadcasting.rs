@@ -2,9 +2,9 @@
 
 use actix::{Context, Handler, ResponseFuture};
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, GroupReply, Remote, Reply},
+    call::{CallError, ErrorKind, GroupReply, Reply},
     identity::{Gid, Sid},
-    peer::{self, Shared},
+    peer::Shared,
     rumor::Manner,
 };
 use tokio::{
@@ -29,9 +29,7 @@ impl Handler<Broadcast> for Gossip {
     type Result = ResponseFuture<Reply>;
 
     fn handle(&mut self, message: Broadcast, context: &mut Context<Gossip>) -> ResponseFuture<Reply> {
-        let Remote { gid, service, method, .. } = &message.remote;
-        let is_news = gid.is_local() && service == "gossip" && method != "bundle";
-        if is_news { self.start(message, context) } else { self.start_in_turn(message, context) }
+        if message.message.is_news() { self.start(message, context) } else { self.start_in_turn(message, context) }
     }
 }
 
@@ -49,9 +47,9 @@ impl Gossip {
         message: Broadcast,
         context: &mut Context<Gossip>,
     ) -> Result<impl Future<Output = Result<GroupReply, CallError>> + use<>, CallError> {
-        let Broadcast { gid, arguments, remote, origin, urgency, replay } = message;
+        let Broadcast { gid, message, origin, urgency, replay } = message;
         let rights = origin.sender().rights;
-        let message = peer::Message::new(arguments, remote).with_rights(rights);
+        let message = message.with_rights(rights);
         let (call, letters) = to_call(&message, rights)?;
         // Otherwise every member would reject an invalid name, or a call that the sender may not make.
         call.check_names()?;

@@ -1,7 +1,9 @@
 //! The gossip of one group on this node: its state machine, its options, and the senders that wait for replies.
 
 use std::{
+    cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
+    rc::Rc,
     sync::Arc,
     time::Duration,
 };
@@ -16,12 +18,16 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     life::LifeLimits,
     peer::{Method, Shared},
-    rumor::{self, Answer, BroadcastError, Context, Input, Manner, Output, Place, Request, Step, Timer, View},
+    rumor::{
+        self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Place, Request, Ring, RingView, Step,
+        Timer, View,
+    },
 };
 use tokio::sync::oneshot;
 
 use super::{
     flow::{Flow, NewRumor},
+    links::LinkPlan,
     options::{FanoutOption, Options},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
 };
@@ -57,6 +63,7 @@ pub(crate) struct GroupGossip {
     /// The broadcasts whose senders wait, by the life and the sequence of the rumor.
     broadcasts: BTreeMap<(u64, u64), PendingBroadcast>,
     pub(super) flow: Flow,
+    pub(super) links: LinkPlan,
     /// Resolved when this node has entered the group.
     entry_waiters: Vec<oneshot::Sender<()>>,
     /// Distinguishes this state machine from all others that the node has created.
@@ -74,6 +81,9 @@ struct GroupView<'a> {
     group: &'a Group,
     reference_nodes: &'a BTreeSet<Nid>,
     silent: &'a BTreeSet<Nid>,
+    has_arcs: bool,
+    /// Read when the machine first needs it.
+    linked: OnceCell<Option<Rc<Ring<Nid>>>>,
     lives: &'a KnownLives,
     limits: LifeLimits,
     state: &'a NodeState,
@@ -103,6 +113,11 @@ impl View<Nid> for GroupView<'_> {
 
     fn around(&self, peer: Nid) -> Option<[Nid; 2]> {
         self.group.around(&peer)
+    }
+
+    fn ring(&self) -> Option<RingView<'_, Nid>> {
+        let linked = || self.linked.get_or_init(|| self.state.transport.linked()).as_deref();
+        self.has_arcs.then(|| RingView { members: self.group.ring(), linked: linked(), silent: self.silent })
     }
 
     fn is_reference(&self, peer: Nid) -> bool {
@@ -153,6 +168,7 @@ impl GroupGossip {
             external_senders: BTreeMap::new(),
             broadcasts: BTreeMap::new(),
             flow: Flow::default(),
+            links: LinkPlan::default(),
             entry_waiters: Vec::new(),
             instance,
             timers: [None, None, None],
@@ -272,6 +288,30 @@ impl GroupGossip {
         self.machine.is_notice(token)
     }
 
+    pub(super) fn awaits_receipt(&self, token: rumor::Token) -> bool {
+        self.machine.awaits_receipt(token)
+    }
+
+    pub(super) fn handover(&self, token: rumor::Token) -> Option<Handover> {
+        self.machine.handover(token).cloned()
+    }
+
+    /// Returns how long a rumor may be under way until it counts as missing.
+    pub(super) fn lateness(&self) -> Duration {
+        self.machine.lateness()
+    }
+
+    /// Reports that a peer has taken the arc of a request.
+    pub(super) fn receipt(
+        &mut self,
+        entry: &Entry,
+        state: &NodeState,
+        token: rumor::Token,
+        out: &mut Vec<Output<Nid, Shared>>,
+    ) {
+        self.with_machine(entry, state, |machine, context| machine.receipt(context, token, out));
+    }
+
     pub(super) fn knows(&self, id: &RumorId) -> bool {
         self.machine.knows(id)
     }
@@ -368,7 +408,12 @@ impl GroupGossip {
         (self.computed_fanout, self.computed_for) = (Some(peers), Some(members));
     }
 
-    fn fanout(&self, members: usize) -> usize {
+    /// Returns whether rumors can spread by arcs. A reference node would get each rumor from several nodes, and may perform it twice.
+    pub(super) fn has_arcs(&self, members: &Group) -> bool {
+        self.options.has_arcs && !self.reference_nodes.iter().any(|nid| members.contains(nid))
+    }
+
+    pub(super) fn fanout(&self, members: usize) -> usize {
         // A node never sends to itself, but it may be outside the group, so the fan-out can be as large as the group.
         let most = members.max(1);
         match &self.options.fanout {
@@ -397,6 +442,8 @@ impl GroupGossip {
             group: &entry.members,
             reference_nodes,
             silent: &self.silent,
+            has_arcs: self.has_arcs(&entry.members),
+            linked: OnceCell::new(),
             lives,
             limits,
             state,
@@ -419,18 +466,21 @@ impl GroupGossip {
         self.with_machine(entry, state, |machine, context| machine.handle(context, input, out));
     }
 
-    /// Answers a request of a peer.
+    /// Answers a request of a peer, and returns whether this node has taken its arc.
     pub(super) fn respond(
         &mut self,
         entry: &Entry,
         state: &NodeState,
         from: Option<Nid>,
-        request: Request<Nid, Shared>,
+        (request, arc): (Request<Nid, Shared>, Option<Handover>),
         out: &mut Vec<Output<Nid, Shared>>,
-    ) -> Answer<Nid, Shared> {
+    ) -> (Answer<Nid, Shared>, bool) {
         // A pull only responds to an offer of this node, so it does not show that the peer considers this node a member.
         self.addressed |= !matches!(request, Request::Pull(_));
-        self.with_machine(entry, state, |machine, context| machine.respond(context, from, request, out))
+        self.with_machine(entry, state, |machine, context| match arc {
+            Some(arc) => machine.take_over(context, from, (request, arc), out),
+            None => (machine.respond(context, from, request, out), false),
+        })
     }
 
     /// Starts a rumor. Returns its id, and the replies of the peers that it is sent to first.
@@ -462,12 +512,14 @@ impl GroupGossip {
     pub(super) fn own_push(
         &self,
         me: Nid,
-        to: &Nid,
+        (token, to): (rumor::Token, &Nid),
         request: &Request<Nid, Shared>,
         members: &Group,
     ) -> Option<OwnPush> {
+        // a push that makes up for a receipt is no first one
         let Request::Push(rumor) = request else { return None };
         match &rumor.id {
+            _ if self.machine.awaits_receipt(token) => None,
             RumorId::Numbered { origin, incarnation, sequence } if *origin == me => {
                 Some(self.broadcasts.get(&(*incarnation, *sequence))?.push_to(members.sid_of(to).cloned()))
             }
@@ -543,7 +595,8 @@ impl GroupGossip {
     pub(crate) fn load(&self, members: usize) -> [(&'static str, Fill); 17] {
         let (load, config) = (self.machine.load(), &*self.options.config);
         // The machine sends a rumor to all of its peers at once, which can exceed the bound on requests.
-        let peers = self.fanout(members).max(config.offers.max(config.pushes).saturating_add(2));
+        // An origin makes two requests to each.
+        let peers = self.fanout(members).max(config.offers.max(config.pushes).saturating_add(2)).saturating_mul(2) + 1;
         let requests = config.requests.max(1).saturating_add(peers).saturating_sub(1);
         let largest = config.queue_bytes.max(rumor::GossipConfig::default().queue_bytes);
         [

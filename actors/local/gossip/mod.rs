@@ -43,6 +43,7 @@ mod flow;
 mod group;
 mod heard;
 mod leaving;
+mod links;
 mod options;
 mod ordering;
 mod outcomes;

@@ -6,7 +6,8 @@
 //! | `tick` | milliseconds between two comparisons with a random peer, at least 1 | 200 |
 //! | `requestTimeout` | milliseconds after which an unanswered request counts as lost, at least 1 | 2,000 |
 //! | `hopLimit` | how many times a rumor is relayed, at least 1 | no limit |
-//! | `eagerBytes` | payloads up to this size are pushed where larger ones are offered | 1,024 |
+//! | `epidemic` | whether every rumor spreads as an epidemic, and none by arcs | `false` |
+//! | `eagerBytes` | payloads up to this size are pushed also to a peer that may have them; larger ones are offered | 1,024 |
 //! | `round` | milliseconds between two rounds in which a relay pushes all its young, small rumors together | no rounds |
 //! | `replay` | whether newcomers perform every rumor that is still retained, not only those sent after they entered | `false` |
 //! | `retainedCount`, `retainedAge` | how many rumors are retained for peers that lack them, and for how many milliseconds | as the node's settings say |
@@ -30,6 +31,7 @@ pub(crate) struct Options {
     pub config: Arc<GossipConfig>,
     /// How long a peer may take to answer. A lost request is noticed after the same time.
     pub request_timeout: Duration,
+    pub has_arcs: bool,
 }
 
 /// The default request timeout in milliseconds. A guess: half of a call's default deadline, so that the next peer can be asked
@@ -81,7 +83,8 @@ impl Options {
         config.replay = boolean(group, "replay")?;
         let timeout = number(group, "requestTimeout", 1.0, 600_000.0)?.unwrap_or(REQUEST_TIMEOUT);
         let request_timeout = Duration::from_secs_f64(timeout / 1_000.0);
-        Ok(Options { fanout: fanout(group)?, config: Arc::new(config), request_timeout })
+        let has_arcs = !boolean(group, "epidemic")?;
+        Ok(Options { fanout: fanout(group)?, config: Arc::new(config), request_timeout, has_arcs })
     }
 }
 
@@ -151,6 +154,7 @@ mod tests {
             ("eagerBytes", Value::from(-1)),
             ("retainedCount", Value::from(f64::NAN)),
             ("replay", Value::from("yes")),
+            ("epidemic", Value::from(0)),
             ("subset", Value::from(0)),
             ("subset", Value::from(1.5)),
             ("subset", Value::from("many")),

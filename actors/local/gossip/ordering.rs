@@ -129,7 +129,9 @@ fn seek_missing(group: &mut GroupGossip, entry: &Entry, state: &NodeState, out: 
     group.flow.asked.retain(|asked| missing.iter().any(|(of, _)| of == asked));
     for (of, (id, since)) in missing {
         let ticks = now.saturating_sub(since).div_duration_f64(tick) as u32;
-        if (ticks < EAGER_TICKS || ticks.is_multiple_of(10)) && group.seek(entry, state, &id, out) {
+        // each rumor takes its own path, so one that is overtaken may still come
+        let is_late = now.saturating_sub(since) >= group.lateness();
+        if is_late && (ticks < EAGER_TICKS || ticks.is_multiple_of(10)) && group.seek(entry, state, &id, out) {
             group.flow.asked.insert(of);
         }
     }

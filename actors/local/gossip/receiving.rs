@@ -25,7 +25,7 @@ pub(crate) const METHODS: [&str; 6] = ["compare", "enter", "offer", "progress", 
 impl Gossip {
     fn receive(
         &mut self,
-        FromPeer { request, origin }: FromPeer,
+        FromPeer { request, arc, origin }: FromPeer,
         context: &mut Context<Gossip>,
     ) -> Result<Response<peer::Answer>, CallError> {
         let (method, deadline) = (request.method(), origin.deadline());
@@ -61,11 +61,11 @@ impl Gossip {
             rumor::Request::Push(rumor) if rumor.message.is_bundle() => Some(rumor.id.clone()),
             _ => None,
         };
-        let (answer, mut performed) = self.drive(&gid, context, |group, entry, state, out| {
+        let ((answer, has_taken_arc), mut performed) = self.drive(&gid, context, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
             }
-            Ok(group.respond(entry, state, nid, request, out))
+            Ok(group.respond(entry, state, nid, (request, arc), out))
         })?;
         let way = match answer {
             rumor::Answer::Fresh => Some(Way::Received),
@@ -74,6 +74,11 @@ impl Gossip {
         };
         if let Some((hearing, way)) = hearing.zip(way) {
             self.shared.heard.borrow_mut().note(hearing, way);
+        }
+        // the sender of any other push waits for the result of its call
+        if has_taken_arc && (quiet || method == peer::Method::Offer) {
+            self.keep_outcomes(&gid, performed);
+            return Ok(Response::Now(Ok(peer::Answer::receipt())));
         }
         let now = self.state.now();
         // Otherwise each bundle would wait until the one before it has spread.

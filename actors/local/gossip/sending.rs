@@ -39,11 +39,7 @@ impl Gossip {
         context: &mut Context<Gossip>,
     ) -> Vec<PendingOutcome> {
         let mut performed = Vec::new();
-        let name = self.state.settings.membership.cluster.as_str().into();
-        // peers see by this clock how long a request has been under way
-        let clock = Some(self.state.incarnation.saturating_add(self.state.now().as_millis() as u64));
-        let stated = Stated { statement: Statement { clock, ..self.liveness.statement() }, name, ..Stated::default() };
-        let mut writer = Writer::new(self.state.sender(), stated);
+        let mut writer = None;
         for output in outputs {
             match output {
                 // A node that sends to a group from outside obtains the rumors of others too, and does not perform them.
@@ -60,12 +56,13 @@ impl Gossip {
                 }
                 Output::Send { token, to, request } => {
                     self.shared.heard.borrow_mut().note_sent(&request);
-                    let own_push = group.own_push(self.state.nid, &to, &request, &entry.members);
+                    let own_push = group.own_push(self.state.nid, (token, &to), &request, &entry.members);
                     let address = entry.members.by_nid(&to).map(|member| member.node.clone());
                     let address = address.or_else(|| group.external_address(&to));
                     let address = address.or_else(|| self.origin_address(to, &request));
                     let missing = asks_for_missing(&mut group.flow, to, &request);
-                    let message = writer.message(gid, request, own_push.is_none());
+                    let writer = writer.get_or_insert_with(|| self.writer());
+                    let message = writer.message(gid, (request, group.handover(token)), own_push.is_none());
                     let method = message.request().method();
                     let timeout = group.request_timeout(method);
                     let reply = match address {
@@ -95,6 +92,14 @@ impl Gossip {
             }
         }
         performed
+    }
+
+    fn writer(&self) -> Writer {
+        let name = self.state.settings.membership.cluster.as_str().into();
+        // peers see by this clock how long a request has been under way
+        let clock = Some(self.state.incarnation.saturating_add(self.state.now().as_millis() as u64));
+        let stated = Stated { statement: Statement { clock, ..self.liveness.statement() }, name, ..Stated::default() };
+        Writer::new(self.state.sender(), stated)
     }
 
     /// Returns the address of a node of the cluster, if the request asks it for its own rumors. An origin need not be in this
@@ -169,12 +174,19 @@ impl Gossip {
             if conclusive && matches!(&reply, Err(error) if error.lacks_method()) {
                 group.note_reference_node(to, &entry.members);
             }
+            let awaits_receipt = group.awaits_receipt(token);
             let answer = match reply {
+                Ok(answer) if awaits_receipt && answer.is_receipt() => {
+                    group.receipt(entry, state, token, out);
+                    return Ok(());
+                }
                 Ok(peer::Answer::Gossip(answer)) => Some(answer),
                 Ok(peer::Answer::Performed(_)) => Some(rumor::Answer::Fresh),
                 Ok(_) => None,
                 Err(_) if is_unanswered => None,
-                Err(error) => peer::answer_of_failure(method, &error),
+                // a peer that lacks the group has declined, too
+                Err(error) => peer::answer_of_failure(method, &error)
+                    .or_else(|| (awaits_receipt && error.is_answer()).then_some(rumor::Answer::Busy)),
             };
             let input = match answer {
                 Some(answer) => Input::Answer { token, from: to, answer },

@@ -46,7 +46,7 @@ impl Gossip {
         let (gid, left) = (broadcast.gid.clone(), broadcast.origin.time_left());
         let (start, mut started) = oneshot::channel();
         // A caller with a deadline keeps half of it for the answers. The sender of a bundle has none, and sends it again.
-        let is_bundle = broadcast.remote.gid.is_local() && broadcast.remote.service == "gossip";
+        let is_bundle = broadcast.message.is_bundle();
         let due = (!is_bundle).then(|| self.state.now() + left / 2);
         let queued = self.drive(&gid, context, |group, _, _, _| {
             let waiting = &mut group.flow.own.get_or_insert_default().waiting;

@@ -6,7 +6,7 @@ use chinwag_protocol::{
     group::Member,
     identity::{Gid, Nid},
     peer::{Body, Gossip, Outgoing, Shared, Stated},
-    rumor::{Request, Rumor},
+    rumor::{Handover, Request, Rumor},
 };
 
 /// Turns requests into messages. The same request to several peers becomes one message that they share.
@@ -24,15 +24,22 @@ impl Writer {
     }
 
     /// Returns the message that carries a request.
-    pub(crate) fn message(&mut self, gid: &Gid, request: Request<Nid, Shared>, quiet: bool) -> Outgoing {
-        if let Some(last) = self.last.as_ref().filter(|last| carries(last, &request, quiet)) {
+    pub(crate) fn message(
+        &mut self,
+        gid: &Gid,
+        (request, arc): (Request<Nid, Shared>, Option<Handover>),
+        quiet: bool,
+    ) -> Outgoing {
+        if let Some(last) = self.last.as_ref().filter(|last| arc.is_none() && carries(last, &request, quiet)) {
             return last.clone();
         }
         let body = Body::Gossip(Gossip { gid: gid.clone(), quiet, direct: false, request });
         let (from, stated) = (Some(self.from.clone()), self.stated.clone());
-        let message = Outgoing::from(chinwag_protocol::peer::Request { from, stated, body });
-        self.last = Some(message.clone());
-        message
+        let request = chinwag_protocol::peer::Request { from, stated, body };
+        match arc {
+            Some(arc) => Outgoing::with_handover(request, arc),
+            None => self.last.insert(request.into()).clone(),
+        }
     }
 }
 
@@ -85,7 +92,7 @@ mod tests {
         let stated = Stated { statement: Statement::default(), name: "west".into(), ..Stated::default() };
         let mut writer = Writer::new(Member::from(NodeAddr::new("127.0.0.1", 2)), stated);
         let message = Arc::new(Message::new(Value::Null, Remote::new("s", "m")));
-        let mut send = |request, quiet| writer.message(&Gid::all(), request, quiet);
+        let mut send = |request, quiet| writer.message(&Gid::all(), (request, None), quiet);
         let same = |one: &Outgoing, other: &Outgoing| std::ptr::eq(one.request(), other.request());
         let first = send(push(&message, 1), true);
         assert_eq!(first.request().stated, Stated::default(), "a passive node states nothing");

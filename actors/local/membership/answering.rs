@@ -110,7 +110,7 @@ impl Membership {
     /// Answers a request of a peer.
     pub(super) fn respond(
         &mut self,
-        FromPeer { request, origin }: FromPeer,
+        FromPeer { request, origin, .. }: FromPeer,
         context: &mut Context<Membership>,
     ) -> Result<Response<Answer>, CallError> {
         let method = request.method().name();

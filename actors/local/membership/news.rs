@@ -164,8 +164,7 @@ impl Membership {
             for _ in 0..MAX_BUSY_ATTEMPTS {
                 let message = Broadcast {
                     gid: Gid::all(),
-                    arguments: arguments.clone(),
-                    remote: Remote::new("gossip", method),
+                    message: peer::Message::new(arguments.clone(), Remote::new("gossip", method)),
                     origin: Origin::starting(timeout, clock),
                     urgency: Urgency::Calm,
                     replay: true,

@@ -194,7 +194,7 @@ pub async fn measure(row: Row, protection: Protection, quick: bool) -> (f64, Opt
     let time = super::time(quick);
     let nodes = match row {
         Row::Requests(..) | Row::Tell => 2,
-        Row::Stream(nodes) | Row::Burst(nodes) | Row::One(nodes) | Row::Call(nodes) => nodes,
+        Row::Stream(nodes) | Row::Burst(nodes) | Row::One(nodes) | Row::OneLater(nodes) | Row::Call(nodes) => nodes,
     };
     let cluster = Cluster::start(nodes, protection).await;
     let measured = match row {
@@ -210,13 +210,15 @@ pub async fn measure(row: Row, protection: Protection, quick: bool) -> (f64, Opt
             for end in (1..=3).map(|_| cluster.sent.get() + BURST) {
                 rates.push(cluster.gossip_while(|| cluster.sent.get() < end).await.0);
             }
+            let (began, group) = (Instant::now(), cluster.driver.with_deadline(Duration::from_secs(1)).group("work"));
+            let answers = group.status().get("sid").await.unwrap().into_value();
+            assert_eq!(answers.as_object().unwrap().len(), nodes, "not all have answered after a burst");
+            eprintln!("after the burst, all answer a status call in {:.0?}", began.elapsed());
             (median(&rates), None)
         }
         Row::Tell => (cluster.tell(time).await, None),
-        Row::One(_) => {
-            let is_long = nodes >= 100 && protection == Protection::None && !quick;
-            (cluster.one_message(if is_long { Duration::from_secs(60) } else { time }).await, None)
-        }
+        Row::One(_) => (cluster.one_message(0, Duration::from_secs(8)).await, None),
+        Row::OneLater(_) => (cluster.one_message(200, Duration::from_secs(if quick { 11 } else { 60 })).await, None),
         Row::Call(_) => (cluster.call().await, None),
     };
     cluster.stop().await;
@@ -318,9 +320,7 @@ impl Cluster {
 
     /// Returns how many payloads the members have received.
     async fn copies(&self) -> f64 {
-        // this is not timed, and after a burst the members can be busy for seconds
-        let group = self.driver.with_deadline(Duration::from_secs(60)).group("work");
-        let metrics = group.status().get("metrics").await.unwrap().into_value();
+        let metrics = self.driver.group("work").status().get("metrics").await.unwrap().into_value();
         let traffic = metrics.as_object().unwrap().values().map(|metrics| metrics.get("gossip").unwrap());
         traffic
             .flat_map(|traffic| {
@@ -343,10 +343,10 @@ impl Cluster {
         }
     }
 
-    /// Returns the milliseconds until all have one message, after 200 others and a pause.
-    pub(super) async fn one_message(&self, pause: Duration) -> f64 {
+    /// Returns the milliseconds until all have one message, after some others and a pause.
+    pub(super) async fn one_message(&self, others: usize, pause: Duration) -> f64 {
         let (notes, mut times) = (self.actor::<Note>("note"), Vec::new());
-        for _ in 0..200 {
+        for _ in 0..others {
             notes.gossip(self.note()).await.unwrap();
             tokio::time::sleep(BETWEEN / 5).await;
         }

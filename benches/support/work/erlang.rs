@@ -68,7 +68,7 @@ impl Erlang {
             Row::Stream(nodes) => (nodes, format!("work:stream({nodes}, {milliseconds})")),
             Row::Burst(nodes) => (nodes, format!("work:burst({nodes}, {BURST})")),
             Row::Tell => (2, format!("work:tell({milliseconds})")),
-            Row::One(nodes) => (nodes, format!("work:one({nodes})")),
+            Row::One(nodes) | Row::OneLater(nodes) => (nodes, format!("work:one({nodes})")),
             Row::Call(nodes) => (nodes, format!("work:call({nodes})")),
         };
         let port = TcpListener::bind("127.1.0.1:0").unwrap().local_addr().unwrap().port();

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! requests    one TCP connection, CBOR with the names of fields, and an actix mailbox; what is ready leaves in one write
-//! one rumor   processes of one thread; one that gets 200 bytes for the first time writes them to 5 random peers and its two neighbours
+//! one rumor   processes of one thread; one that gets 200 bytes and an arc of the ring splits it into five parts, and writes to a random member of each
 //! ```
 
 use std::{
@@ -16,7 +16,6 @@ use std::{
 
 use actix::Actor as _;
 use futures_util::future::join_all;
-use rand::seq::IteratorRandom as _;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -107,12 +106,16 @@ pub async fn requests(load: Load, in_flight: usize, time: Duration) -> f64 {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Connections {
     Open,
-    /// A new one for each send.
+    /// A new one for each send, on which the receiver answers.
     New,
 }
 
-/// A rumor. Its first byte is its number.
+/// A rumor. Its first byte is its number. The next ones are the first member of its arc and the length of the arc, and the members
+/// through which it has come, two bytes for each.
 type Rumor = [u8; 200];
+
+/// The place of the first member through which a rumor has come, among its pairs of bytes. They are counted from 1, and 0 ends the list.
+const PASSED: usize = 3;
 
 /// A process that passes rumors on.
 struct Relay {
@@ -135,18 +138,37 @@ impl Relay {
     }
 
     fn take(&self, rumor: &Rumor) {
-        if rumor[0] <= self.last.get().0 {
-            return;
-        }
         self.last.set((rumor[0], now()));
-        let count = self.addresses.len();
-        let random = (0..count).filter(|peer| *peer != self.index).sample(&mut rand::rng(), 5);
-        for peer in random.into_iter().chain([(self.index + 1) % count, (self.index + count - 1) % count]) {
+        let mut fields: [usize; 100] =
+            std::array::from_fn(|at| u16::from_le_bytes([rumor[2 * at], rumor[2 * at + 1]]).into());
+        let (count, [_, first, length, ..]) = (self.addresses.len(), fields);
+        let end = PASSED + fields[PASSED..].iter().position(|member| *member == 0).unwrap();
+        fields[end] = self.index + 1;
+        let rest = Vec::from_iter(
+            (first..first + length).filter(|place| !fields[PASSED..=end].contains(&(place % count + 1))),
+        );
+        let parts = rest.len().min(5);
+        for part in (0..parts).map(|part| &rest[part * rest.len() / parts..(part + 1) * rest.len() / parts]) {
+            (fields[1], fields[2]) = (part[0], part[part.len() - 1] + 1 - part[0]);
+            let rumor: Rumor = std::array::from_fn(|at| (fields[at / 2] as u16).to_le_bytes()[at % 2]);
+            let peer = part[rand::random_range(..part.len())] % count;
             match self.open.borrow_mut().get_mut(&peer) {
-                Some(socket) => socket.write_all(rumor).unwrap(),
-                None => self.dial(peer).write_all(rumor).unwrap(),
+                Some(socket) => socket.write_all(&rumor).unwrap(),
+                None => {
+                    let mut socket = self.dial(peer);
+                    socket.write_all(&rumor).and_then(|()| socket.set_nonblocking(true)).unwrap();
+                    actix::spawn(async move { TcpStream::from_std(socket).unwrap().read_u8().await.unwrap() });
+                }
             }
         }
+    }
+
+    /// Starts a rumor with the whole ring as its arc.
+    fn start(&self, number: u8) {
+        let (count, mut rumor) = (self.addresses.len() as u16, [0; 200]);
+        let head = [number.into(), rand::random_range(..count), count].map(u16::to_le_bytes);
+        rumor[..2 * PASSED].copy_from_slice(head.as_flattened());
+        self.take(&rumor);
     }
 }
 
@@ -168,12 +190,17 @@ pub fn relay() {
                     // a read that leaves room shows that no further one is needed
                     while let Ok(length @ 1..) = socket.read(&mut bytes).await {
                         bytes[..length].as_chunks().0.iter().for_each(|rumor| relay.take(rumor));
+                        if !stays_open {
+                            return socket.write_u8(0).await.unwrap();
+                        }
                     }
                 });
             }
         });
         while let Ok(start) = driver.read_u8().await {
-            relay.take(&[start; 200]);
+            if start > 0 {
+                relay.start(start);
+            }
             let (number, time) = relay.last.get();
             driver.write_u64((time.as_micros() as u64) << 8 | u64::from(number)).await.unwrap();
         }

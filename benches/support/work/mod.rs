@@ -8,7 +8,7 @@
 //!                   in flight, Erlang sends to each process without acknowledgement or repair, and NATS to subscribers that count bytes
 //! a burst           the same for 1,000 messages
 //! one-way messages  the same messages, told to one actor of another process for 2 s
-//! one message       the median time until the last process has it, after 200 others and, among 100, a pause of a minute
+//! one message       the median time until the last process has it, from 8 s after the group has formed; or after 200 others and a minute
 //! a call on all     the median time until all have answered
 //! ```
 //!
@@ -42,6 +42,8 @@ pub enum Row {
     Burst(usize),
     Tell,
     One(usize),
+    /// One message over links that have rested.
+    OneLater(usize),
     Call(usize),
 }
 
@@ -50,7 +52,7 @@ const BURST: u64 = 1_000;
 const SINGLES: usize = 21;
 const BETWEEN: Duration = Duration::from_millis(150);
 
-pub const ROWS: [Row; 12] = [
+pub const ROWS: [Row; 13] = [
     Row::Requests(Load::Text, 1),
     Row::Requests(Load::Text, 64),
     Row::Requests(Load::Rows, 16),
@@ -62,12 +64,13 @@ pub const ROWS: [Row; 12] = [
     Row::Burst(100),
     Row::One(5),
     Row::One(100),
+    Row::OneLater(100),
     Row::Call(100),
 ];
 
 impl Row {
     pub fn decimals(self) -> usize {
-        if matches!(self, Row::One(_) | Row::Call(_)) { 2 } else { 0 }
+        if matches!(self, Row::One(_) | Row::OneLater(_) | Row::Call(_)) { 2 } else { 0 }
     }
 }
 
@@ -81,6 +84,7 @@ impl fmt::Display for Row {
             Row::Burst(nodes) => write!(f, "messages/s to all of {nodes}, a burst of {BURST}"),
             Row::Tell => write!(f, "one-way messages/s, 100 bytes, to one actor"),
             Row::One(nodes) => write!(f, "one message to {nodes} processes, ms"),
+            Row::OneLater(nodes) => write!(f, "the same to {nodes} after a pause, ms"),
             Row::Call(nodes) => write!(f, "a call on {nodes} processes, ms"),
         }
     }
@@ -112,7 +116,9 @@ pub async fn compare(report: &mut Report, rows: &[Row], quick: bool) {
             theirs.extend(erlang.as_ref().map(|erlang| erlang.measure(row, time(quick))));
             match row {
                 Row::Requests(load, in_flight) => floors.push(floor::requests(load, in_flight, time(quick)).await),
-                Row::One(nodes) => floors.push(floor::one_rumor(nodes, floor::Connections::Open).await),
+                Row::One(nodes) | Row::OneLater(nodes) => {
+                    floors.push(floor::one_rumor(nodes, floor::Connections::Open).await)
+                }
                 _ => {}
             }
         }

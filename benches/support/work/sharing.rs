@@ -91,7 +91,7 @@ async fn one_write(nodes: usize, time: Duration) -> (f64, f64) {
     let members = members(&cluster).await;
     join_all(members.iter().map(|member| tell(&cluster, member, "watch", ()))).await;
     let (rumor, map, mut times) =
-        (cluster.one_message(time).await, cluster.driver.group("work").map::<String, Said>("watched"), Vec::new());
+        (cluster.one_message(200, time).await, cluster.driver.group("work").map::<String, Said>("watched"), Vec::new());
     for number in 0..21 {
         let began = now() / 1_000;
         map.set("key", Said::new(number, false)).await.unwrap();

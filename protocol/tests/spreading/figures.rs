@@ -3,6 +3,7 @@
 //! One-way latency is 1 ms. A request whose answer has not come after 4 ms has failed, whether it was performed or
 //! not. A tick is 200 ms. Every member knows every other.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +37,10 @@ pub(crate) struct Scenario {
     pub fanout: Fanout,
     /// The size of the message.
     pub bytes: usize,
+    /// Whether the rumor spreads by arcs, and not as an epidemic.
+    pub has_arcs: bool,
+    /// The share of nodes that are dead and silent.
+    pub dead: f64,
     /// The settings.
     pub config: GossipConfig,
 }
@@ -43,7 +48,7 @@ pub(crate) struct Scenario {
 /// The result of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Run {
-    /// The number of nodes that performed the rumor, including the origin.
+    /// The number of nodes that performed the rumor, including the origin and the dead.
     pub reached: u32,
     /// The number of repeated performances, which must be 0.
     pub repeated: u32,
@@ -62,8 +67,8 @@ pub(crate) struct Run {
 /// Delivers after one latency, or loses, what is sent. Ticks happen on time.
 struct Timetable {
     loss: f64,
-    /// The number of the last tick that was started, by node.
-    ticks: Vec<u64>,
+    /// The number of the last timer that was started, by node and by whether it is the tick.
+    timers: BTreeMap<(u32, bool), u64>,
     queue: Queue<Event>,
 }
 
@@ -71,18 +76,24 @@ impl Schedule for Timetable {
     fn send(&mut self, now: Duration, sent: Event, chance: &mut Chance) {
         let (at, event) = match sent {
             sent if self.loss == 0.0 || !chance.random_bool(self.loss) => (now + LATENCY, sent),
-            Event::Request { from, token, .. } => (now + TIMEOUT, Event::Failure { node: from, token }),
+            Event::Request { from, to, token, .. } => (now + TIMEOUT, Event::Failure { node: from, token, peer: to }),
             // The request was sent one latency ago.
-            Event::Answer { to, token, .. } => (now + TIMEOUT - LATENCY, Event::Failure { node: to, token }),
+            Event::Answer { from, to, token, .. } => {
+                (now + TIMEOUT - LATENCY, Event::Failure { node: to, token, peer: from })
+            }
             Event::Failure { .. } | Event::Timer { .. } => return,
         };
         self.queue.add(at, event);
     }
 
     fn start_timer(&mut self, now: Duration, node: u32, timer: Timer, after: Duration) {
-        // Every node is in the group from its beginning, and no rumor is calm.
-        if timer == Timer::Tick {
-            self.ticks[node as usize] = self.queue.add(now + after, Event::Timer { node, timer });
+        let number = self.queue.add(now + after, Event::Timer { node, timer });
+        self.timers.insert((node, timer == Timer::Tick), number);
+    }
+
+    fn lose(&mut self, now: Duration, request: Event) {
+        if let Event::Request { from, to, token, .. } = request {
+            self.queue.add(now + TIMEOUT - LATENCY, Event::Failure { node: from, token, peer: to });
         }
     }
 
@@ -90,7 +101,7 @@ impl Schedule for Timetable {
         loop {
             match self.queue.pop_until(Duration::MAX)? {
                 // The node has started its timer again since.
-                (_, number, Event::Timer { node, .. }) if self.ticks[node as usize] != number => {}
+                (_, number, Event::Timer { node, timer }) if self.timers[&(node, timer == Timer::Tick)] != number => {}
                 (at, _, event) => return Some((at, event)),
             }
         }
@@ -106,16 +117,19 @@ pub(crate) fn spread(scenario: &Scenario, seed: u64) -> Run {
     let count = scenario.members;
     let fanout = scenario.fanout.count(count as usize);
     let config = Arc::new(scenario.config.clone());
-    let timetable = Timetable { loss: scenario.loss, ticks: vec![0; count as usize], queue: Queue::default() };
+    let timetable = Timetable { loss: scenario.loss, timers: BTreeMap::new(), queue: Queue::default() };
     let mut network = Network::new(count, fanout, config, timetable, seed);
+    network.has_arcs = scenario.has_arcs;
+    network.dead.extend(1..=(f64::from(count) * scenario.dead) as u32);
+    let dead = network.dead.len() as u32;
     for node in 0..count {
         network.handle(node, Input::Start);
     }
     assert!(network.broadcast(0, scenario.bytes), "the first rumor of a node was refused");
     let tick = scenario.config.tick;
-    while network.reached < u64::from(count) && network.now <= tick * LAST_TICK && network.step() {}
+    while network.reached < u64::from(count - dead) && network.now <= tick * LAST_TICK && network.step() {}
     Run {
-        reached: network.reached as u32,
+        reached: network.reached as u32 + dead,
         repeated: network.repeated as u32,
         latencies: micros(network.now) / micros(LATENCY),
         ticks: micros(network.now) / micros(tick),

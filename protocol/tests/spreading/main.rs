@@ -11,7 +11,7 @@ mod schedules;
 use figures::{Scenario, Summary, spread, summarize};
 
 fn scenario(members: u32, loss: f64, bytes: usize) -> Scenario {
-    Scenario { members, loss, fanout: Fanout::Log, bytes, config: GossipConfig::default() }
+    Scenario { members, loss, fanout: Fanout::Log, bytes, has_arcs: true, dead: 0.0, config: GossipConfig::default() }
 }
 
 /// A row of the targets: the most that the figures of a summary may be.
@@ -65,6 +65,37 @@ fn a_thousand_nodes_converge() {
     let most = Most { payloads: 1.5, requests: NO_BOUND, median: NO_BOUND, ninetieth: NO_BOUND, ticks: 6.5 };
     hold(&scenario(1_000, 0.1, 4096), 4, &most);
     hold(&scenario(1_000, 0.3, 4096), 8, &most);
+}
+
+#[test]
+fn arcs_take_one_request_for_each_node_and_few_hops_at_any_size() {
+    for (members, hops) in [(100, 3.0), (1_000, 4.0)] {
+        for bytes in [100, 4096] {
+            let most = Most { payloads: 1.0, requests: 1.05, median: hops, ninetieth: hops, ticks: NO_BOUND };
+            hold(&scenario(members, 0.0, bytes), 10, &most);
+        }
+    }
+}
+
+#[test]
+fn arcs_pass_silent_nodes_and_loss_in_few_latencies() {
+    for (share, ninetieth) in [(0.1, 24.0), (0.3, 45.0)] {
+        for bytes in [200, 4096] {
+            let most = Most { payloads: NO_BOUND, requests: NO_BOUND, median: NO_BOUND, ninetieth, ticks: NO_BOUND };
+            hold(&Scenario { dead: share, ..scenario(100, 0.0, bytes) }, 50, &most);
+            hold(&scenario(100, share, bytes), 50, &most);
+        }
+    }
+}
+
+#[test]
+fn the_epidemic_alone_reaches_all_and_sends_a_large_payload_about_once() {
+    let epidemic = |loss, bytes| Scenario { has_arcs: false, ..scenario(100, loss, bytes) };
+    let most = Most { payloads: 1.1, requests: 7.0, median: 13.0, ninetieth: 16.0, ticks: NO_BOUND };
+    hold(&epidemic(0.0, 4096), 50, &most);
+    hold(&epidemic(0.0, 100), 50, &Most { payloads: NO_BOUND, requests: 3.5, median: 7.0, ninetieth: 9.0, ..most });
+    let most = Most { payloads: 1.5, requests: NO_BOUND, median: NO_BOUND, ninetieth: NO_BOUND, ticks: 5.0 };
+    hold(&epidemic(0.3, 4096), 50, &most);
 }
 
 #[test]

@@ -4,23 +4,25 @@
 //! what happens next, and what is lost. There are two: constant latency for `figures`, and arbitrary orders for
 //! `schedules`.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use chinwag_protocol::Chance;
-use chinwag_protocol::rumor::{Answer, Context, Gossip, GossipConfig, Id, Input, Output, Request, Timer, Token, View};
+use chinwag_protocol::rumor::{
+    Answer, Context, Gossip, GossipConfig, Handover, Id, Input, Output, Request, Ring, RingView, Timer, Token, View,
+};
 
 /// What can happen in the network. Nodes and messages are numbered.
 #[derive(Clone, Debug)]
 pub(crate) enum Event {
     /// A request arrives.
-    Request { from: u32, to: u32, token: Token, request: Request<u32, u32> },
-    /// An answer arrives.
-    Answer { from: u32, to: u32, token: Token, answer: Answer<u32, u32> },
+    Request { from: u32, to: u32, token: Token, request: Request<u32, u32>, arc: Option<Handover> },
+    /// An answer arrives, or `None` for a receipt.
+    Answer { from: u32, to: u32, token: Token, answer: Option<Answer<u32, u32>> },
     /// A node learns that its request has failed.
-    Failure { node: u32, token: Token },
+    Failure { node: u32, token: Token, peer: u32 },
     /// A timer of a node expires.
     Timer { node: u32, timer: Timer },
 }
@@ -29,6 +31,9 @@ pub(crate) enum Event {
 pub(crate) trait Schedule {
     /// Takes a request or an answer that is sent at `now`.
     fn send(&mut self, now: Duration, sent: Event, chance: &mut Chance);
+
+    /// Takes a request that has arrived at a dead node.
+    fn lose(&mut self, _now: Duration, _request: Event) {}
 
     /// Takes a timer that a node starts at `now`.
     fn start_timer(&mut self, now: Duration, node: u32, timer: Timer, after: Duration);
@@ -46,31 +51,34 @@ pub(crate) enum Views {
     Each(Vec<Vec<u32>>),
 }
 
-/// The members that one node knows.
-enum Members<'a> {
-    /// The members 0 to n - 1, without a list of them.
-    First(u32),
-    Listed(&'a [u32]),
+/// The members that one node knows, and those of them that have not answered.
+struct Members<'a> {
+    /// `None` for the members from 0 to `count - 1`.
+    listed: Option<&'a [u32]>,
+    count: u32,
+    ring: Option<&'a Ring<u32>>,
+    silent: &'a BTreeSet<u32>,
 }
 
 impl View<u32> for Members<'_> {
     fn len(&self) -> usize {
-        match self {
-            Members::First(count) => *count as usize,
-            Members::Listed(peers) => peers.len(),
-        }
+        self.listed.map_or(self.count as usize, <[u32]>::len)
     }
     fn peer(&self, place: usize) -> u32 {
-        match self {
-            Members::First(_) => place as u32,
-            Members::Listed(peers) => peers[place],
-        }
+        self.listed.map_or(place as u32, |peers| peers[place])
     }
     fn around(&self, peer: u32) -> Option<[u32; 2]> {
-        match *self {
-            Members::First(count) => (count > 1).then(|| [(peer + count - 1) % count, (peer + 1) % count]),
-            Members::Listed(peers) => peers.around(peer),
+        let count = self.count;
+        match self.listed {
+            None => (count > 1).then(|| [(peer + count - 1) % count, (peer + 1) % count]),
+            Some(peers) => peers.around(peer),
         }
+    }
+    fn ring(&self) -> Option<RingView<'_, u32>> {
+        self.ring.map(|members| RingView { members, linked: None, silent: self.silent })
+    }
+    fn is_silent(&self, peer: u32) -> bool {
+        self.silent.contains(&peer)
     }
 }
 
@@ -89,6 +97,13 @@ pub(crate) struct Traffic {
 pub(crate) struct Network<S> {
     pub nodes: Vec<Gossip<u32, u32>>,
     pub views: Views,
+    /// Whether rumors spread by arcs.
+    pub has_arcs: bool,
+    /// The nodes that hear nothing and do nothing.
+    pub dead: BTreeSet<u32>,
+    all: Ring<u32>,
+    /// The peers whose last request from each node has failed.
+    silent: Vec<BTreeSet<u32>>,
     pub schedule: S,
     pub now: Duration,
     pub chance: Chance,
@@ -113,6 +128,10 @@ impl<S: Schedule> Network<S> {
         let mut network = Network {
             nodes: Vec::new(),
             views: Views::All,
+            has_arcs: true,
+            dead: BTreeSet::new(),
+            all: Ring::from_iter(0..count),
+            silent: Vec::new(),
             schedule,
             now: Duration::ZERO,
             chance: Chance::new(seed),
@@ -133,6 +152,8 @@ impl<S: Schedule> Network<S> {
 
     /// Adds a node, and when it entered the group, if it has.
     pub(crate) fn add(&mut self, node: Gossip<u32, u32>, entered: Option<Duration>) {
+        self.all.insert(self.nodes.len() as u32);
+        self.silent.push(BTreeSet::new());
         self.nodes.push(node);
         self.performed.push(BTreeMap::new());
         self.entered.push(entered);
@@ -166,21 +187,44 @@ impl<S: Schedule> Network<S> {
         };
         self.now = now;
         match event {
+            Event::Timer { node, .. } | Event::Failure { node, .. } | Event::Answer { to: node, .. }
+                if self.dead.contains(&node) => {}
+            Event::Request { to, .. } if self.dead.contains(&to) => self.schedule.lose(now, event),
             Event::Timer { node, timer } => self.handle(node, Input::Timer(timer)),
-            Event::Failure { node, token } => self.handle(node, Input::Failure { token }),
-            Event::Answer { from, to, token, answer } => self.handle(to, Input::Answer { token, from, answer }),
-            Event::Request { from, to, token, request } => {
+            Event::Failure { node, token, peer } => {
+                self.silent[node as usize].insert(peer);
+                self.handle(node, Input::Failure { token });
+            }
+            Event::Answer { from, to, token, answer } => {
+                self.silent[to as usize].remove(&from);
+                match answer {
+                    Some(answer) => self.handle(to, Input::Answer { token, from, answer }),
+                    None => self.at(to, |node, context, out| node.receipt(context, token, out)),
+                }
+            }
+            Event::Request { from, to, token, request, arc } => {
                 let comparison = matches!(request, Request::Compare { .. });
                 if let Request::Push(rumor) = &request {
                     self.traffic.last_hop = self.traffic.last_hop.max(rumor.hop);
                 }
-                let answer = self.respond(to, Some(from), request);
+                let wants_receipt = self.nodes[from as usize].awaits_receipt(token);
+                let (answer, has_taken) = match arc {
+                    Some(arc) => {
+                        self.at(to, |node, context, out| node.take_over(context, Some(from), (request, arc), out))
+                    }
+                    None => (self.respond(to, Some(from), request), false),
+                };
                 if let Answer::Rumors { rumors, .. } = &answer {
                     self.traffic.payloads += rumors.len() as u64;
                     self.traffic.last_hop = rumors.iter().map(|rumor| rumor.hop).fold(self.traffic.last_hop, u32::max);
                 }
                 self.traffic.requests += u64::from(comparison && answer != Answer::Same);
-                let sent = Event::Answer { from: to, to: from, token, answer };
+                let sent = Event::Answer {
+                    from: to,
+                    to: from,
+                    token,
+                    answer: (!has_taken || !wants_receipt).then_some(answer),
+                };
                 self.schedule.send(self.now, sent, &mut self.chance);
             }
         }
@@ -192,10 +236,10 @@ impl<S: Schedule> Network<S> {
         node: u32,
         call: impl FnOnce(&mut Gossip<u32, u32>, &mut Context<'_, Members>, &mut Vec<Output<u32, u32>>) -> T,
     ) -> T {
-        let members = match &self.views {
-            Views::All => Members::First(self.nodes.len() as u32),
-            Views::Each(views) => Members::Listed(&views[node as usize]),
-        };
+        let listed = if let Views::Each(views) = &self.views { Some(&*views[node as usize]) } else { None };
+        let own = listed.map(|peers| Ring::from_iter(peers.iter().copied()));
+        let ring = self.has_arcs.then(|| own.as_ref().unwrap_or(&self.all));
+        let members = Members { listed, count: self.nodes.len() as u32, ring, silent: &self.silent[node as usize] };
         let mut context = Context { now: self.now, view: &members, fanout: self.fanout, chance: &mut self.chance };
         let result = call(&mut self.nodes[node as usize], &mut context, &mut self.out);
         self.carry_out(node);
@@ -210,7 +254,8 @@ impl<S: Schedule> Network<S> {
                 Output::Send { token, to, request } => {
                     self.traffic.payloads += u64::from(matches!(request, Request::Push(_)));
                     self.traffic.requests += u64::from(!matches!(request, Request::Compare { .. }));
-                    let sent = Event::Request { from: node, to, token, request };
+                    let arc = self.nodes[node as usize].handover(token).cloned();
+                    let sent = Event::Request { from: node, to, token, request, arc };
                     self.schedule.send(self.now, sent, &mut self.chance);
                 }
                 Output::Timer { after, timer } => self.schedule.start_timer(self.now, node, timer, after),

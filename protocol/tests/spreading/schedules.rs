@@ -22,12 +22,12 @@ struct AnyOrder {
 
 impl Schedule for AnyOrder {
     fn send(&mut self, _now: Duration, sent: Event, chance: &mut Chance) {
-        let (asker, token) = match sent {
-            Event::Request { from, token, .. } => (from, token),
-            Event::Answer { to, token, .. } => (to, token),
+        let (asker, peer, token) = match sent {
+            Event::Request { from, to, token, .. } => (from, to, token),
+            Event::Answer { from, to, token, .. } => (to, from, token),
             Event::Failure { .. } | Event::Timer { .. } => return,
         };
-        let failure = Event::Failure { node: asker, token };
+        let failure = Event::Failure { node: asker, token, peer };
         if chance.random_bool(self.loss) {
             return self.under_way.push(failure);
         }
@@ -48,8 +48,8 @@ impl Schedule for AnyOrder {
         if self.under_way.is_empty() || chance.random_ratio(1, 50) {
             let node = chance.random_range(0..nodes);
             self.tick = Some(node);
-            // a round of an entry, if one is under way
-            return Some((now, Event::Timer { node, timer: Timer::Entry }));
+            // a round of an entry, or a look at the receipts, if any are awaited
+            return Some((now, Event::Timer { node, timer: if chance.random() { Timer::Entry } else { Timer::Calm } }));
         }
         let at = chance.random_range(0..self.under_way.len() as u64) as usize;
         let event = self.under_way.swap_remove(at);
@@ -64,7 +64,9 @@ impl Schedule for AnyOrder {
 impl Network<AnyOrder> {
     fn in_any_order(count: u32, fanout: usize, loss: f64, config: &GossipConfig, seed: u64) -> Self {
         let order = AnyOrder { loss, under_way: Vec::new(), tick: None };
-        Network::new(count, fanout, Arc::new(config.clone()), order, seed)
+        let mut network = Network::new(count, fanout, Arc::new(config.clone()), order, seed);
+        network.has_arcs = !seed.is_multiple_of(3);
+        network
     }
 
     /// Sends a rumor of a node that does not number its rumors or state its address.

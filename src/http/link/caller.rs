@@ -100,8 +100,8 @@ impl Caller {
         if !call.is_protocol() {
             return Ok(self.crossing.dispatch_packed(call, message));
         }
-        let request = peer::Request::unpack_after(&call.method, &message, &mut self.sender.borrow_mut())?;
-        if let Some((identity, from)) = self.identity.as_ref().zip(request.from.as_ref()) {
+        let request = peer::Request::unpack_with_arc(&call.method, &message, &mut self.sender.borrow_mut())?;
+        if let Some((identity, from)) = self.identity.as_ref().zip(request.0.from.as_ref()) {
             check_node(identity, &from.node).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
         Ok(self.crossing.answer_packed(call, request))

@@ -120,10 +120,11 @@ async fn connect<W: Wire>(
 /// Asks a peer to make a connection a link.
 async fn upgrade(requests: Requests, to: NodeAddr, url: &Uri, wire: Box<dyn Wire>) -> Opened {
     let (identity, mut stream, host) = (wire.identity(), Stream::new(wire), to.authority());
-    let (key, [latest, first]) = (BASE64_STANDARD.encode(rand::random::<[u8; 16]>()), PROTOCOLS.map(|(name, _)| name));
+    let (key, protocols) =
+        (BASE64_STANDARD.encode(rand::random::<[u8; 16]>()), PROTOCOLS.map(|(name, _)| name).join(", "));
     let mut request = format!(
         "GET {} HTTP/1.1\r\nhost: {host}\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
-         sec-websocket-key: {key}\r\nsec-websocket-protocol: {latest}, {first}\r\n{VERSION}: {CURRENT_VERSION}\r\n",
+         sec-websocket-key: {key}\r\nsec-websocket-protocol: {protocols}\r\n{VERSION}: {CURRENT_VERSION}\r\n",
         url.path()
     )
     .into_bytes();

@@ -30,7 +30,8 @@ export class Ring {
     this.guide = s("circle", { class: "guide", cx: CENTRE, cy: CENTRE });
     this.lines = s("g", { class: "lines" });
     this.dots = s("g", { class: "dots" });
-    svg.replaceChildren(this.guide, this.lines, this.dots);
+    this.origin = s("g", { class: "origin", transform: `translate(${CENTRE} ${CENTRE})` });
+    svg.replaceChildren(this.guide, this.lines, this.origin, this.dots);
     svg.addEventListener("click", (event) => {
       const node = event.target.closest("[data-sid]");
       if (node) pick(node.dataset.sid);
@@ -80,9 +81,13 @@ export class Ring {
   message(told) {
     this.told = told.filter(({ sid }) => this.places.has(sid));
     this.drawn = [];
+    // An origin that is no member stands in the middle.
+    const outsider = this.told.find(({ from, hop }) => hop === 1 && from && !this.places.has(from))?.from;
+    this.origin.replaceChildren(...(outsider ? [s("path", { d: SHAPES.alive }), s("title", {}, `${outsider} sent it, and is no member`)] : []));
     this.lines.replaceChildren(
       ...this.told.map(({ sid, from }) => {
         const [a, b] = [this.places.get(from), this.places.get(sid)];
+        if (from && from === outsider) return s("path", { pathLength: 1, d: `M${CENTRE} ${CENTRE}L${rounded(b.x)} ${rounded(b.y)}` });
         if (!a || a === b) return s("path");
         const apart = Math.abs(Math.atan2(Math.sin(a.angle - b.angle), Math.cos(a.angle - b.angle))) / Math.PI;
         const pull = 0.9 - 0.75 * apart;
@@ -114,7 +119,7 @@ export class Ring {
 // heard it before the node that told it.
 export function timed(hearings) {
   const bySid = new Map(hearings.map((hearing) => [hearing.sid, hearing]));
-  const origin = hearings.find(({ from }) => !from) ?? hearings[0];
+  const origin = hearings.find(({ from }) => !from) ?? hearings.reduce((a, b) => (b.at < a.at ? b : a), hearings[0]);
   const times = new Map();
   const timeOf = (hearing, depth = 0) => {
     if (!hearing) return 0;

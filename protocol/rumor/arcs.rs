@@ -1,0 +1,192 @@
+//! Arcs: the members for which the receiver of a push is responsible, and how it divides them among its own peers.
+//!
+//! ```text
+//! the origin O       O·a·b·c·d·e·f·g·h·i·j·k·l      the whole ring, from a random point
+//! with fan-out 3       [a·B·c·d][e·f·G·h][I·j·k·l]   three parts, and a random member of each
+//! B                    [A] [C][D]                    does the same with the rest of its part
+//! ```
+//!
+//! An arc is a range of ids, so it takes a few bytes, and the receiver serves the members that it knows there. The parts of an arc leave
+//! no id out, so they also cover members that the sender does not know.
+
+use std::{collections::BTreeSet, fmt};
+
+use rand::RngExt as _;
+use serde::{Deserialize, Serialize};
+
+use crate::{Chance, peer_id::PeerId, ring::Ring};
+
+/// The most members that an arc leaves out. Further ones get a duplicate.
+const MOST_SKIPPED: usize = 16;
+
+/// What a node needs to spread rumors by arcs.
+#[derive(Clone, Copy, Debug)]
+pub struct RingView<'a, P> {
+    /// The members of the group.
+    pub members: &'a Ring<P>,
+    /// The nodes to which a link is open, or `None` if the transport has no links. A link delivers what it is given, unless it ends.
+    pub linked: Option<&'a Ring<P>>,
+    /// The members that are [silent](super::View::is_silent).
+    pub silent: &'a BTreeSet<P>,
+}
+
+/// An arc of the ring that goes with a push or an offer. Its receiver brings the rumor to the members in it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Handover {
+    /// The lowest and the highest [bits](PeerId::bits) in the arc. If `last` is the lower one, the arc passes the end of the ring.
+    pub(super) first: u64,
+    pub(super) last: u64,
+    /// The members in the arc that need nothing: those through which the rumor has come, and those that have refused it.
+    pub(super) skipped: Vec<u64>,
+    /// The [digest](Ring::digest) of the sender's ring.
+    pub(super) view: u64,
+    /// How often members of this arc were handed over before. They may have the rumor then, so a large one is only offered.
+    pub(super) repeats: u8,
+}
+
+/// A part of an arc, and the member that gets it.
+pub(super) type Part<P> = (P, Handover);
+
+/// The form among values: the numbers in hexadecimal, divided by slashes.
+impl fmt::Display for Handover {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Handover { first, last, skipped, view, repeats } = self;
+        write!(f, "{first:x}/{last:x}/{view:x}/{repeats:x}")?;
+        skipped.iter().try_for_each(|bits| write!(f, "/{bits:x}"))
+    }
+}
+
+impl Handover {
+    /// Reads the form among values.
+    pub(crate) fn read(text: &str) -> Option<Handover> {
+        let mut numbers = text.split('/').map(|number| u64::from_str_radix(number, 16).ok());
+        let [first, last, view, repeats] = [(); 4].map(|()| numbers.next().flatten());
+        let (skipped, repeats) = (numbers.take(MOST_SKIPPED).collect::<Option<_>>()?, repeats?.try_into().ok()?);
+        Some(Handover { first: first?, last: last?, skipped, view: view?, repeats })
+    }
+
+    /// Returns the whole ring, which must not be empty, from a random member on.
+    pub(super) fn whole<P: PeerId>(ring: &Ring<P>, chance: &mut Chance) -> Handover {
+        let first = ring.at(chance.random_range(0..ring.len() as u64) as usize).bits();
+        Handover { first, last: first.wrapping_sub(1), skipped: Vec::new(), view: ring.digest(), repeats: 0 }
+    }
+
+    pub(super) const fn contains(&self, bits: u64) -> bool {
+        bits.wrapping_sub(self.first) <= self.last.wrapping_sub(self.first)
+    }
+
+    /// Returns whether this arc is a part of the one from `first` to `last`.
+    pub(super) const fn is_within(&self, (first, last): (u64, u64)) -> bool {
+        let (start, end) = (self.first.wrapping_sub(first), self.last.wrapping_sub(first));
+        start <= end && end <= last.wrapping_sub(first)
+    }
+
+    /// Returns whether the arc leaves out no more members than a node ever does.
+    pub(crate) const fn is_bounded(&self) -> bool {
+        self.skipped.len() <= MOST_SKIPPED
+    }
+
+    /// Leaves a member out.
+    pub(super) fn skip(&mut self, member: impl PeerId) {
+        let bits = member.bits();
+        if self.contains(bits) && !self.skipped.contains(&bits) {
+            if self.skipped.len() >= MOST_SKIPPED {
+                self.skipped.remove(0);
+            }
+            self.skipped.push(bits);
+        }
+    }
+
+    /// Iterates over the members in the arc.
+    pub(super) fn members<P: PeerId>(&self, ring: &Ring<P>) -> impl Iterator<Item = P> {
+        let members = ring.places(self.first, self.last).map(|place| ring.at(place));
+        members.filter(|member| !self.skipped.contains(&member.bits()))
+    }
+
+    /// Returns the part from `first` to `last`.
+    pub(super) fn part(&self, first: u64, last: u64) -> Handover {
+        let mut part = Handover { first, last, skipped: Vec::new(), ..*self };
+        part.skipped = self.skipped.iter().copied().filter(|bits| part.contains(*bits)).collect();
+        part
+    }
+
+    /// Divides the arc into as many parts as the fan-out, and draws a member of each, if possible one with a link. The `unfit` members
+    /// are not drawn, and so are served by others. Returns nothing if there are no others.
+    ///
+    /// With `joins`, a part without a link goes with a neighbouring one that has one, because opening a link costs as much as several hops.
+    pub(super) fn split<P: PeerId>(
+        &self,
+        view: &RingView<'_, P>,
+        (fanout, joins): (usize, bool),
+        unfit: &[P],
+        chance: &mut Chance,
+    ) -> Vec<Part<P>> {
+        let (ring, places) = (view.members, view.members.places(self.first, self.last));
+        let passed_over = self.skipped.iter().copied().chain(unfit.iter().map(PeerId::bits));
+        let holes = passed_over.filter(|bits| self.contains(*bits)).filter_map(|bits| ring.place_of(bits));
+        let mut holes =
+            Vec::from_iter(holes.map(|place| if place < places.start { place + ring.len() } else { place }));
+        holes.sort_unstable();
+        holes.dedup();
+        let fit = |index: usize| {
+            ring.at(holes.iter().fold(places.start + index, |place, hole| place + usize::from(*hole <= place)))
+        };
+        let is_fit = |peer: P| !unfit.contains(&peer) && !self.skipped.contains(&peer.bits()) && ring.contains(peer);
+        let count = places.len() - holes.len();
+        let (wanted, joins) = (fanout.min(count), joins && count > fanout);
+        let mut parts: Vec<(Part<P>, bool)> = Vec::with_capacity(wanted);
+        for number in 0..wanted {
+            let (start, end) = (number * count / wanted, (number + 1) * count / wanted);
+            let first = if start == 0 { self.first } else { fit(start).bits() };
+            let last = if end == count { self.last } else { fit(end).bits().wrapping_sub(1) };
+            let linked = view.linked.and_then(|linked| linked.draw(linked.places(first, last), chance, is_fit));
+            let peer = linked.unwrap_or_else(|| fit(chance.random_range(start as u64..end as u64) as usize));
+            parts.push(((peer, self.part(first, last)), linked.is_some()));
+        }
+        if joins && let Some(first_linked) = parts.iter().position(|(_, is_linked)| *is_linked) {
+            parts.drain(..first_linked);
+            parts[0].0.1 = self.part(self.first, parts[0].0.1.last);
+            parts.dedup_by(|((_, next), is_linked), ((_, joined), _)| {
+                if !*is_linked {
+                    *joined = self.part(joined.first, next.last);
+                }
+                !*is_linked
+            });
+        }
+        parts.into_iter().map(|(part, _)| part).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection::btree_set, prelude::*};
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn the_parts_of_an_arc_have_each_id_once_and_go_to_fit_members_of_their_own(
+            members in btree_set(0_u32..60, 1..60), linked in proptest::option::of(btree_set(0_u32..60, 0..30)),
+            unfit in btree_set(0_u32..60, 0..20), skipped in btree_set(0_u32..60, 0..5),
+            ends: (u64, u64), fanout in 1_usize..9, joins: bool, seed: u64,
+        ) {
+            let (ring, linked, unfit) = (Ring::from_iter(members), linked.map(Ring::from_iter), Vec::from_iter(unfit));
+            let mut arc = Handover { first: ends.0, last: ends.1, skipped: Vec::new(), view: 0, repeats: 0 };
+            skipped.into_iter().for_each(|member| arc.skip(member));
+            let view = RingView { members: &ring, linked: linked.as_ref(), silent: &BTreeSet::new() };
+            let parts = arc.split(&view, (fanout, joins), &unfit, &mut Chance::new(seed));
+            let fit = arc.members(&ring).filter(|member| !unfit.contains(member)).count();
+            prop_assert!(parts.len() == fanout.min(fit) || joins && (1..fanout).contains(&parts.len()));
+            for (peer, part) in &parts {
+                prop_assert!(part.members(&ring).any(|member| member == *peer) && !unfit.contains(peer));
+                prop_assert!(part.is_within((arc.first, arc.last)));
+                let is_linked = |peer: u32| linked.as_ref().is_some_and(|linked| linked.contains(peer));
+                prop_assert!(is_linked(*peer) || !part.members(&ring).any(|other| is_linked(other) && !unfit.contains(&other)));
+            }
+            // a receiver may know members that the sender does not
+            let everybody = Ring::from_iter(0_u32..200);
+            let served = Vec::from_iter(parts.iter().flat_map(|(_, part)| part.members(&everybody)));
+            prop_assert!(fit == 0 || served.into_iter().eq(arc.members(&everybody)));
+        }
+    }
+}
