@@ -370,8 +370,27 @@ pub enum AddrError {
 /// assert_eq!(nid.sid().as_str(), &nid.to_string()[..5]);
 /// # Ok::<(), chinwag_protocol::identity::NameError>(())
 /// ```
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Nid([u8; 32]);
+
+/// The order of the bytes. Every request looks up several NIDs, and the derived order would call the C library for each step.
+impl Ord for Nid {
+    #[inline]
+    fn cmp(&self, other: &Nid) -> std::cmp::Ordering {
+        let halves = |nid: &Nid| {
+            let half = |bytes: Option<&[u8; 16]>| bytes.map_or(0, |bytes| u128::from_be_bytes(*bytes));
+            (half(nid.0.first_chunk()), half(nid.0.last_chunk()))
+        };
+        halves(self).cmp(&halves(other))
+    }
+}
+
+impl PartialOrd for Nid {
+    #[inline]
+    fn partial_cmp(&self, other: &Nid) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl Nid {
     /// Returns the identifier of the value whose `JSON.stringify` text this is.

@@ -19,6 +19,7 @@ impl PeerId for Nid {
         *self.as_bytes()
     }
 
+    #[inline]
     fn bits(&self) -> u64 {
         self.as_bytes().first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
     }

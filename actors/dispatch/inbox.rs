@@ -17,6 +17,8 @@
 use std::{
     cell::RefCell,
     collections::{BTreeMap, VecDeque, btree_map},
+    ops::Range,
+    panic::{AssertUnwindSafe, catch_unwind},
     pin::{Pin, pin},
     rc::Rc,
     time::Duration,
@@ -48,9 +50,12 @@ use crate::{
     outbound::choice::check_tags,
     persistence::backlog::{Receipt, Running},
     request::{Request, Response, Source, value},
-    runtime::task::spawn,
+    runtime::{errors::crashed, task::spawn},
     settings::defaults::TASK_BYTES,
-    telemetry::reports::{MessageKind, is_missing},
+    telemetry::{
+        meters::Meter,
+        reports::{MessageKind, is_missing},
+    },
     wiring::doors::Ingress as _,
 };
 
@@ -64,8 +69,8 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The most letters that an actor gets before the thread's other work has a turn. Their number doubles while they take less than
-/// [`QUICK`] together. Both are guesses.
-const MOST_AT_ONCE: usize = 32;
+/// [`QUICK`] together, and shrinks to what fits into that time otherwise. Both are guesses.
+const MOST_AT_ONCE: usize = 64;
 const QUICK: Duration = Duration::from_millis(1);
 
 /// How many rumors of a line are stored as seen together at first, and again after a batch that took longer than [`BRISK`]. A crash loses those
@@ -82,7 +87,8 @@ pub(crate) struct Inbox {
     unfinished: RefCell<BTreeMap<Client, usize>>,
     /// Held while messages are handed to their service. actix empties a mailbox without yielding, so an actor on the node's thread
     /// that got all messages at once would keep the node from answering probes.
-    handing_over: Mutex<()>,
+    /// It has the service that got the last letters, and how many it gets at once.
+    handing_over: Mutex<(Text, usize)>,
 }
 
 /// A sender, a group and a service.
@@ -162,25 +168,37 @@ impl Queued {
 /// A message that has gone into the pipeline.
 enum Started {
     Call(Response),
-    Letter(Response<Packed>),
+    /// The inbox counts a letter itself if it has the meter.
+    Letter(Response<Packed>, Option<Rc<Meter>>),
 }
 
 impl Started {
-    /// Returns the reply if it is there, or else its future.
-    fn now(self) -> Result<Reply, LocalBoxFuture<'static, Reply>> {
-        let read = |reply: Result<Packed, CallError>| {
+    /// Returns the reply if it is there, or else its future. `took` is the time since it `began`.
+    fn now(self, service: &Text, (began, took): (Instant, Duration)) -> Result<Reply, LocalBoxFuture<'static, Reply>> {
+        let (response, meter) = match self {
+            Started::Call(response) => return response.now(),
+            Started::Letter(response, meter) => (response, meter),
+        };
+        let read = move |reply: Result<Packed, CallError>, took: Duration| {
+            meter.iter().for_each(|meter| meter.count(took, reply.as_ref().map_or(true, Packed::is_error)));
             reply.and_then(|result| if result.is_error() { result.to_reply() } else { value(Value::Null) })
         };
-        match self {
-            Started::Call(response) => response.now(),
-            Started::Letter(response) => response.now().map(read).map_err(|reply| reply.map(read).boxed_local()),
+        // the code that writes an answer is the application's, and may panic
+        match catch_unwind(AssertUnwindSafe(|| response.now())).unwrap_or_else(|_| Ok(Err(crashed(service)))) {
+            Ok(reply) => Ok(read(reply, took)),
+            Err(reply) => {
+                let (service, reply) = (service.clone(), AssertUnwindSafe(reply).catch_unwind());
+                Err(reply
+                    .map(move |reply| read(reply.unwrap_or_else(|_| Err(crashed(&service))), began.elapsed()))
+                    .boxed_local())
+            }
         }
     }
 }
 
 impl Inbox {
     pub(crate) fn new(pipeline: Rc<Pipeline>) -> Inbox {
-        Inbox { pipeline, lines: RefCell::default(), unfinished: RefCell::default(), handing_over: Mutex::new(()) }
+        Inbox { pipeline, lines: RefCell::default(), unfinished: RefCell::default(), handing_over: Mutex::default() }
     }
 
     /// Checks that the sender may make the call of some letters, and that this node has the method of one.
@@ -268,7 +286,8 @@ impl Inbox {
 
     /// Hands the messages of a line to their service, in order.
     async fn empty(self: Rc<Inbox>, line: Line) {
-        let (state, mut at_once, mut batch) = (&self.pipeline.state, 1, FIRST_BATCH);
+        let (state, mut batch) = (&self.pipeline.state, FIRST_BATCH);
+        let mut at_once = self.handing_over.try_lock().ok().filter(|last| last.0 == line.2).map_or(1, |last| last.1);
         let (turns, added) = (&state.budgets.performing, self.pipeline.table.borrow().added.clone());
         let mut change = pin!(added.notified());
         loop {
@@ -376,17 +395,23 @@ impl Inbox {
                     }
                 }
             }
-            let (handing_over, began) = (self.handing_over.lock().await, Instant::now());
+            let (mut handing_over, began) = (self.handing_over.lock().await, Instant::now());
             let indices = next..next + count;
-            let names = self.names_of(&message);
-            let started: Vec<Started> =
-                indices.clone().map(|index| self.start(&message, names.clone(), index)).collect();
+            let started = self.start(&message, indices.clone());
             yield_now().await;
+            let took = began.elapsed();
+            let fitting = count * QUICK.as_micros() as usize / (took.as_micros() as usize).max(1);
+            (next, *at_once) =
+                (indices.end, if took < QUICK { MOST_AT_ONCE.min(2 * *at_once) } else { fitting.max(1) });
+            *handing_over = (message.call.service.clone(), *at_once);
             drop(handing_over);
-            (next, *at_once) = (indices.end, if began.elapsed() < QUICK { MOST_AT_ONCE.min(2 * *at_once) } else { 1 });
+            if let Some(Letter { method, .. }) = message.letter(indices.start) {
+                let name = format_args!("{}.{}.{method}", message.call.gid, message.call.service);
+                self.pipeline.caller.doors().reports.ran_without_pause(&name, took);
+            }
             for (index, started) in indices.zip(started) {
                 let running = running.pop();
-                let is_taken = match started.now() {
+                let is_taken = match started.now(&message.call.service, (began, took)) {
                     Ok(reply) => {
                         last = if reply.is_ok() { reply } else { Box::pin(self.retry(&message, index, reply)).await };
                         self.end(&message, index, last.as_ref().map(drop));
@@ -425,15 +450,15 @@ impl Inbox {
         }
     }
 
-    /// `call` has the [names](Self::names_of) of the message.
-    fn start(&self, message: &Accepted, mut call: Call, index: usize) -> Started {
-        let pipeline = self.pipeline.clone();
+    /// Puts a call, or the letters with these indices, into the pipeline.
+    fn start(&self, message: &Accepted, indices: Range<usize>) -> Vec<Started> {
+        let (pipeline, mut call) = (self.pipeline.clone(), self.names_of(message));
         (call.arguments, call.context) = (message.call.arguments.clone(), message.call.context.clone());
-        match message.letter(index) {
-            None => Started::Call(pipeline.run(Source::Inbox, Request::one_way(call, self.pipeline.state.clock))),
-            Some(Letter { method, message }) => {
-                let request = Request::one_way(Call { method: method.clone(), ..call }, self.pipeline.state.clock);
-                Started::Letter(pipeline.run_packed(Source::Inbox, request, message.clone()))
+        match &message.letters {
+            None => vec![Started::Call(pipeline.run(Source::Inbox, Request::one_way(call, self.pipeline.state.clock)))],
+            Some(letters) => {
+                let started = pipeline.run_letters(call, &letters[indices]).into_iter();
+                started.map(|(response, meter)| Started::Letter(response, meter)).collect()
             }
         }
     }
@@ -446,10 +471,12 @@ impl Inbox {
         {
             debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             clock.sleep(RETRY_PAUSE).await;
-            reply = match self.start(message, self.names_of(message), index).now() {
-                Ok(reply) => reply,
-                Err(reply) => reply.await,
-            };
+            for started in self.start(message, index..index + 1) {
+                reply = match started.now(&message.call.service, (Instant::now(), Duration::ZERO)) {
+                    Ok(reply) => reply,
+                    Err(reply) => reply.await,
+                };
+            }
         }
         reply
     }

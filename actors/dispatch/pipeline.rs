@@ -10,6 +10,7 @@ use std::{
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed},
     identity::Gid,
+    link::posts::Letter,
     packed::Packed,
     peer,
     value::Text,
@@ -18,7 +19,7 @@ use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
 use super::{
-    rights::{check_rights, check_rights_of_packed},
+    rights::{check_rights, check_rights_of_packed, may_ship_code},
     route::{Kind, Route},
     table::Table,
 };
@@ -218,6 +219,35 @@ impl Pipeline {
                 finish(&name, reply, waited.without_pause)
             })),
         }
+    }
+
+    /// Begins typed messages of the inbox for one service, in order. Those with the same method are checked and routed together. The caller
+    /// counts each that has a meter, and catches a panic of its answer.
+    pub(super) fn run_letters(
+        self: &Rc<Pipeline>,
+        call: Call,
+        letters: &[Letter],
+    ) -> Vec<(Response<Packed>, Option<Rc<Meter>>)> {
+        let (mut request, mut started) = (Request::one_way(call, self.state.clock), Vec::with_capacity(letters.len()));
+        for letters in letters.chunk_by(|one, next| one.method == next.method) {
+            request.call.method = letters[0].method.clone();
+            let routed =
+                check_rights_of_packed(&request.call, &letters[0].message).and_then(|()| self.route(&request.call));
+            for Letter { message, .. } in letters {
+                let (own, message) = (request.clone(), message.clone());
+                started.push(match &routed {
+                    Ok(Routed::Here(route, _)) if !may_ship_code(&request.call, &message) => {
+                        self.state.meters.count_served();
+                        let invoke = AssertUnwindSafe(|| route.service.invoke_packed(own, message));
+                        let response =
+                            catch_unwind(invoke).unwrap_or_else(|_| Response::Now(Err(crashed(&request.call))));
+                        (response, Some(self.meter(&routed, &request.call)))
+                    }
+                    _ => (self.clone().run_packed(Source::Inbox, own, message), None),
+                });
+            }
+        }
+        started
     }
 
     /// Returns the counts of a call's method. Callbacks and addresses have random names, so each kind counts as one.

@@ -38,11 +38,16 @@ pub(crate) fn check_rights_of_packed(call: &Call, message: &Packed) -> Result<()
         return Err(CallError::new(ErrorKind::BadCall, format!("{call} takes no typed message")));
     }
     check_rights(call)?;
-    if call.context.rights.has(Rights::CODE) || !(message.may_embed_values() || call.service == "status") {
+    if !may_ship_code(call, message) {
         return Ok(());
     }
     let value = message.to_value().map_err(|why| CallError::argument(&call.to_string(), 1, "message", why))?;
     check_rights(&Call { arguments: vec![value], ..call.clone() })
+}
+
+/// Whether a typed message has to be searched for code that its sender may not ship.
+pub(super) fn may_ship_code(call: &Call, message: &Packed) -> bool {
+    !call.context.rights.has(Rights::CODE) && (message.may_embed_values() || call.service == "status")
 }
 
 /// Whether an argument contains a function that is not a callback.

@@ -13,8 +13,9 @@
 use std::{
     cell::{Cell, RefCell},
     fmt,
+    panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
-    sync::Arc,
+    sync::{Arc, PoisonError},
 };
 
 use chinwag_protocol::{
@@ -98,8 +99,15 @@ impl Crossing {
             return Response::Now(Err(why));
         }
         let (doors, gid) = (self.0.doors.clone(), request.gid());
-        let answer = doors.answer(FromPeer { request, arc, origin: Request::new(call, doors.clock).origin() });
-        Response::Later(Box::pin(async move { answer.await??.pack(&gid, &doors.me) }))
+        let request = FromPeer { request, arc, origin: Request::new(call, doors.clock).origin() };
+        let here = doors.gossip_here.lock().unwrap_or_else(PoisonError::into_inner).as_ref().and_then(ThreadBound::get);
+        let answer = match here.filter(|_| request.request.method().is_gossip()) {
+            // a panic ends this request, and not the link
+            Some(gossip) => catch_unwind(AssertUnwindSafe(|| gossip.answer(request)))
+                .unwrap_or_else(|_| Response::Now(Err(crashed(&"gossip")))),
+            None => Response::delivered(doors.answer(request)),
+        };
+        answer.map(move |answer| answer?.pack(&gid, &doors.me))
     }
 
     /// Answers a call from outside whose only argument is a typed message. Such calls reach their actors in the order in which they are made.

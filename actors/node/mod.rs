@@ -165,6 +165,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         started: state.started,
         groups: Arc::new(groups.clone()),
         gossip: Arc::new(gossip.clone()),
+        gossip_here: Default::default(),
 
         membership: members.clone().map(|members| Arc::new(members) as Arc<dyn MembershipDoor>),
         lifecycle: Arc::new(lifecycle.clone()),

@@ -91,6 +91,12 @@ pub(crate) trait Ingress {
     fn run_packed(self: Rc<Self>, source: Source, request: Request, message: Packed) -> Response<Packed>;
 }
 
+/// Gossip, as links on the node's own thread reach it without a message.
+pub(crate) trait AnswersPeers {
+    /// Answers a request of a peer.
+    fn answer(&self, request: FromPeer) -> Response<peer::Answer>;
+}
+
 /// Finds what calls other nodes on the thread that asks, if that is not the node's.
 pub(crate) trait Threads: Send + Sync {
     /// Returns the thread's actor of `comm`.
@@ -128,6 +134,8 @@ pub(crate) struct Doors {
     pub started: Instant,
     pub groups: Arc<dyn GroupsDoor>,
     pub gossip: Arc<dyn GossipDoor>,
+    /// Set while the actor of gossip runs.
+    pub gossip_here: Mutex<Option<ThreadBound<dyn AnswersPeers>>>,
     /// `None` on a node that does not take part in membership.
     pub membership: Option<Arc<dyn MembershipDoor>>,
     pub lifecycle: Arc<dyn LifecycleDoor>,

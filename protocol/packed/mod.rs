@@ -147,6 +147,10 @@ impl Packed {
     /// # Errors
     /// If the result cannot be serialized. The error says that the handler has run.
     pub fn of_result<R: Serialize + DeserializeOwned>(result: &R) -> Result<Packed, CallError> {
+        // most handlers of one-way messages return nothing
+        if std::any::type_name::<R>() == std::any::type_name::<()>() {
+            return Ok(Packed::NOTHING);
+        }
         let head = if is_result::<R>() { &[] } else { OK };
         write::after(head, result).map(Packed).map_err(|why| CallError::from(why).of_handler())
     }

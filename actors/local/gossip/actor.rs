@@ -1,6 +1,6 @@
 //! The actor that drives the gossip of all groups.
 
-use std::{rc::Rc, task::Waker, time::Duration};
+use std::{rc::Rc, sync::PoisonError, time::Duration};
 
 use actix::{Actor, AsyncContext, Context, Handler};
 use chinwag_protocol::{
@@ -17,10 +17,12 @@ use super::{
     options::Options,
     outcomes::PendingOutcome,
     state::{GossipState, bound_retained},
+    timers::Wait,
 };
 use crate::{
     dispatch::inbox::Inbox,
     local::membership::LivenessObserver,
+    runtime::thread_bound::ThreadBound,
     wiring::{
         caller::Caller,
         messages::{Deleted, SetFanout},
@@ -41,14 +43,15 @@ const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(16);
 const LATE: Duration = Duration::from_millis(10);
 
 /// The actor that drives the gossip of all groups.
+#[derive(Clone)]
 pub(crate) struct Gossip {
     pub(super) state: Rc<NodeState>,
     pub(super) caller: Caller,
     pub(super) shared: Rc<GossipState>,
     pub(super) liveness: LivenessObserver,
     pub(super) inbox: Rc<Inbox>,
-    /// Wakes the future that polls the pending requests.
-    pub(super) waker: Option<Waker>,
+    /// The clone that answers links, for as long as this actor lives.
+    door: Option<Rc<Gossip>>,
     search_interval: Duration,
     next_search: Duration,
 }
@@ -67,7 +70,7 @@ impl Gossip {
             shared,
             liveness,
             inbox,
-            waker: None,
+            door: None,
             search_interval: MIN_SEARCH_INTERVAL,
             next_search: Duration::ZERO,
         }
@@ -76,9 +79,8 @@ impl Gossip {
     /// Runs `act` on the state machine of a group and carries out the machine's outputs. Creates the machine if the group
     /// has none. The result includes the messages that this node now performs.
     pub(super) fn drive<T>(
-        &mut self,
+        &self,
         gid: &Gid,
-        context: &mut Context<Gossip>,
         act: impl FnOnce(&mut GroupGossip, &Entry, &NodeState, &mut Vec<Output<Nid, Shared>>) -> Result<T, CallError>,
     ) -> Result<(T, Vec<PendingOutcome>), CallError> {
         if let Some(saving) = self.state.saving.as_ref().filter(|_| self.caller.doors().is_stopping()) {
@@ -117,8 +119,8 @@ impl Gossip {
         if group.has_changes() {
             self.state.touch();
         }
-        let performed = self.carry_out(gid, group, &entry, outputs, context);
-        self.release(gid, group, &entry, context);
+        let performed = self.carry_out(gid, group, &entry, outputs);
+        self.release(gid, group, &entry);
         if group.retained_bytes() > retained || shared.is_full.get() {
             shared.is_full.set(bound_retained(&mut groups, shared.most_bytes));
         }
@@ -126,7 +128,7 @@ impl Gossip {
     }
 
     /// Drops the state of deleted groups.
-    fn delete_groups(&self, gids: &[Gid], context: &mut Context<Gossip>) {
+    fn delete_groups(&self, gids: &[Gid]) {
         if gids.is_empty() {
             return;
         }
@@ -136,9 +138,7 @@ impl Gossip {
             if let Some(group) = self.shared.groups.borrow_mut().get_mut(gid) {
                 self.release_all(gid, group);
             }
-            for timer in self.shared.delete_group(gid, &self.state) {
-                context.cancel_future(timer);
-            }
+            self.shared.delete_group(gid, &self.state);
         }
         self.shared.is_full.set(bound_retained(&mut self.shared.groups.borrow_mut(), self.shared.most_bytes));
         self.wake();
@@ -174,12 +174,12 @@ impl Gossip {
             machines.keys().filter(|gid| groups.entry(gid).is_err()).cloned().collect()
         };
         // A `Deleted` message usually comes first, but it is lost if the actor panics.
-        self.delete_groups(&deleted, context);
+        self.delete_groups(&deleted);
         self.shared.deleted_groups.borrow_mut().expire(self.state.now());
         self.shared.outcomes.borrow_mut().expire(self.state.now());
         let is_at_rest = found.is_empty();
         for gid in found {
-            if let Err(why) = self.drive(&gid, context, |_, _, _, _| Ok(())) {
+            if let Err(why) = self.drive(&gid, |_, _, _, _| Ok(())) {
                 log::debug!(target: "chinwag::gossip", cause:% = why; "gossip does not start in {gid}: {why}");
             }
         }
@@ -190,13 +190,28 @@ impl Gossip {
         context.run_later(self.state.clock.to_real(self.search_interval), Gossip::search_groups);
     }
 
+    /// Starts a timer of a group, in place of one of the same kind.
+    pub(super) fn set_timer(&self, gid: &Gid, group: &mut GroupGossip, wait: Wait, after: Duration) {
+        let of = (gid, group.instance, &mut group.deadlines);
+        if self.shared.timers.borrow_mut().set(of, wait, self.state.clock.after(after)) {
+            self.wake();
+        }
+    }
+
+    /// Handles a timer that has expired.
+    pub(super) fn expired(&self, (gid, instance, wait): (Gid, u64, Wait), context: &mut Context<Gossip>) {
+        match wait {
+            Wait::Machine(timer) => self.timer(&gid, instance, timer),
+            Wait::Flow => self.look(&gid, instance, context),
+        }
+    }
+
     /// Handles a timer of a group's state machine.
-    pub(super) fn timer(&mut self, gid: &Gid, instance: u64, timer: Timer, context: &mut Context<Gossip>) {
+    fn timer(&self, gid: &Gid, instance: u64, timer: Timer) {
         if !self.shared.is_current(gid, instance) {
             return;
         }
-        let handled = self.drive(gid, context, |group, entry, state, out| {
-            *group.timer(timer) = None;
+        let handled = self.drive(gid, |group, entry, state, out| {
             group.input(entry, state, Input::Timer(timer), out);
             Ok(())
         });
@@ -217,24 +232,19 @@ pub(super) fn left_group() -> CallError {
 impl Actor for Gossip {
     type Context = Context<Gossip>;
 
-    /// Starts, or continues after a panic. The timers belonged to the former actor; the state machines and the pending
-    /// requests have survived it.
+    /// Starts, or continues after a panic. The state machines, their timers and the pending requests have survived that, but the former
+    /// actor may have been handling one of the timers.
     fn started(&mut self, context: &mut Context<Gossip>) {
-        let timers = [Timer::Tick, Timer::Entry, Timer::Calm];
-        let mut groups: Vec<(Gid, u64)> = Vec::new();
-        for (gid, group) in &mut *self.shared.groups.borrow_mut() {
-            for timer in timers {
-                *group.timer(timer) = None;
-            }
-            group.flow.timer = None;
-            groups.push((gid.clone(), group.instance));
-        }
+        let groups =
+            Vec::from_iter(self.shared.groups.borrow().iter().map(|(gid, group)| (gid.clone(), group.instance)));
         for (gid, instance) in groups {
-            for timer in timers {
-                self.timer(&gid, instance, timer, context);
-            }
+            Wait::ALL.into_iter().for_each(|wait| self.expired((gid.clone(), instance, wait), context));
         }
-        self.take_over(context);
+        self.take_over();
+        let door = Rc::new(self.clone());
+        *self.caller.doors().gossip_here.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(ThreadBound::new(door.clone()));
+        self.door = Some(door);
         self.search_groups(context);
         self.start_polling(context);
     }
@@ -243,10 +253,10 @@ impl Actor for Gossip {
 impl Handler<Deleted> for Gossip {
     type Result = ();
 
-    fn handle(&mut self, Deleted(gid): Deleted, context: &mut Context<Gossip>) {
+    fn handle(&mut self, Deleted(gid): Deleted, _: &mut Context<Gossip>) {
         // The group may have been put again meanwhile.
         if self.state.groups.borrow().entry(&gid).is_err() {
-            self.delete_groups(&[gid], context);
+            self.delete_groups(&[gid]);
         }
     }
 }
@@ -254,9 +264,9 @@ impl Handler<Deleted> for Gossip {
 impl Handler<SetFanout> for Gossip {
     type Result = ();
 
-    fn handle(&mut self, SetFanout { gid, members, peers }: SetFanout, context: &mut Context<Gossip>) {
+    fn handle(&mut self, SetFanout { gid, members, peers }: SetFanout, _: &mut Context<Gossip>) {
         // A deleted group needs no fan-out.
-        let _ = self.drive(&gid, context, |group, _, _, _| {
+        let _ = self.drive(&gid, |group, _, _, _| {
             group.set_fanout(members, peers);
             Ok(())
         });

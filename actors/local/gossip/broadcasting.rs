@@ -29,23 +29,22 @@ impl Handler<Broadcast> for Gossip {
     type Result = ResponseFuture<Reply>;
 
     fn handle(&mut self, message: Broadcast, context: &mut Context<Gossip>) -> ResponseFuture<Reply> {
-        if message.message.is_news() { self.start(message, context) } else { self.start_in_turn(message, context) }
+        if message.message.is_news() { self.start(message) } else { self.start_in_turn(message, context) }
     }
 }
 
 impl Gossip {
     /// Starts a rumor now, and returns the future of the replies.
-    pub(super) fn start(&mut self, message: Broadcast, context: &mut Context<Gossip>) -> ReplyFuture {
-        match self.broadcast(message, context) {
+    pub(super) fn start(&self, message: Broadcast) -> ReplyFuture {
+        match self.broadcast(message) {
             Ok(replies) => Box::pin(async move { Ok(replies.await?.into()) }),
             Err(error) => ready(Err(error)),
         }
     }
 
     fn broadcast(
-        &mut self,
+        &self,
         message: Broadcast,
-        context: &mut Context<Gossip>,
     ) -> Result<impl Future<Output = Result<GroupReply, CallError>> + use<>, CallError> {
         let Broadcast { gid, message, origin, urgency, replay } = message;
         let rights = origin.sender().rights;
@@ -57,7 +56,7 @@ impl Gossip {
         let own_sid = self.state.groups.borrow().get(&gid)?.sid_of(&self.state.nid).cloned();
         // peers can have the rumor before this thread goes on
         let began = self.state.now();
-        let (((id, replies), message), _) = self.drive(&gid, context, |group, entry, state, out| {
+        let (((id, replies), message), _) = self.drive(&gid, |group, entry, state, out| {
             let place = (!message.is_news()).then(|| group.next_place(state.now())).flatten();
             let message = Shared::new(message.at(place));
             Ok((group.broadcast(entry, state, message.clone(), Manner { urgency, replay }, out)?, message))

@@ -9,13 +9,13 @@ use crate::wiring::messages::{Differs, Enter};
 impl Handler<Enter> for Gossip {
     type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, Enter { gid, through }: Enter, context: &mut Context<Gossip>) -> ResponseFuture<()> {
+    fn handle(&mut self, Enter { gid, through }: Enter, _: &mut Context<Gossip>) -> ResponseFuture<()> {
         let has_machine = self.shared.groups.borrow().contains_key(&gid);
         if gid.is_all() && !has_machine && !self.state.settings.membership.on {
             // Without membership, `all` carries no rumors until a user gossips in it. It is entered then.
             return Box::pin(async {});
         }
-        let entering = self.drive(&gid, context, |group, entry, state, out| {
+        let entering = self.drive(&gid, |group, entry, state, out| {
             let through = through.filter(|through| through.nid() != state.nid).map(|through| {
                 let nid = through.nid();
                 group.note_external_sender(nid, through, &entry.members);
@@ -41,9 +41,9 @@ impl Handler<Enter> for Gossip {
 impl Handler<Differs> for Gossip {
     type Result = ();
 
-    fn handle(&mut self, Differs { gid, peer }: Differs, context: &mut Context<Gossip>) {
+    fn handle(&mut self, Differs { gid, peer }: Differs, _: &mut Context<Gossip>) {
         // A deleted group has nothing to compare.
-        let _ = self.drive(&gid, context, |group, entry, state, out| {
+        let _ = self.drive(&gid, |group, entry, state, out| {
             group.input(entry, state, Input::Differs { peer }, out);
             Ok(())
         });

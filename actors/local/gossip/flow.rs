@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use actix::SpawnHandle;
 use chinwag_protocol::{
     call::Reply,
     identity::Nid,
@@ -28,8 +27,8 @@ pub(super) struct Flow {
     pub own: Option<Box<Own>>,
     /// The place up to which the own rumors are with a member that stays, or in this node's file.
     pub confirmed: Place,
-    /// The timer that looks at what waits, and when it expires.
-    pub timer: Option<(SpawnHandle, Duration)>,
+    /// When the timer expires that looks at what waits.
+    pub next_look: Option<Duration>,
 }
 
 /// A rumor that this node has to perform.

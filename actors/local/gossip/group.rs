@@ -8,7 +8,6 @@ use std::{
     time::Duration,
 };
 
-use actix::SpawnHandle;
 use chinwag_protocol::{
     PeerId as _,
     call::{CallError, Client, ErrorKind},
@@ -20,7 +19,7 @@ use chinwag_protocol::{
     peer::{Method, Shared},
     rumor::{
         self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Place, Request, Ring, RingView, Step,
-        Timer, View,
+        View,
     },
 };
 use tokio::sync::oneshot;
@@ -30,6 +29,7 @@ use super::{
     links::LinkPlan,
     options::{FanoutOption, Options},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
+    timers::Deadlines,
 };
 use crate::{limits::load::Fill, local::membership::KnownLives, settings::Settings, wiring::state::NodeState};
 
@@ -68,8 +68,7 @@ pub(crate) struct GroupGossip {
     entry_waiters: Vec<oneshot::Sender<()>>,
     /// Distinguishes this state machine from all others that the node has created.
     pub instance: u64,
-    /// The running timers of the current actor. See [`GroupGossip::timer`].
-    timers: [Option<SpawnHandle>; 3],
+    pub(super) deadlines: Deadlines,
     /// Whether the machine's timers have stopped because the group was gone. It is started again if the group is back.
     pub stopped: bool,
     /// Whether a peer has sent this node a rumor of the group, and so considers it a member.
@@ -171,15 +170,15 @@ impl GroupGossip {
             links: LinkPlan::default(),
             entry_waiters: Vec::new(),
             instance,
-            timers: [None, None, None],
+            deadlines: Deadlines::default(),
             stopped: false,
             addressed: false,
         }
     }
 
-    /// Takes the state machine and the running timers of a group that was deleted.
-    pub(super) fn into_machine_and_timers(self) -> (rumor::Gossip<Nid, Shared>, Vec<SpawnHandle>) {
-        (self.machine, self.timers.into_iter().flatten().chain(self.flow.timer.map(|(timer, _)| timer)).collect())
+    /// Takes the state machine of a group that was deleted.
+    pub(super) fn into_machine(self) -> rumor::Gossip<Nid, Shared> {
+        self.machine
     }
 
     /// Records what this node has seen in the group.
@@ -218,15 +217,6 @@ impl GroupGossip {
         match method {
             Method::Enter => self.options.config.entry_time,
             _ => self.options.request_timeout,
-        }
-    }
-
-    /// The handle of a timer, if it is running.
-    pub(super) fn timer(&mut self, timer: Timer) -> &mut Option<SpawnHandle> {
-        match timer {
-            Timer::Tick => &mut self.timers[0],
-            Timer::Entry => &mut self.timers[1],
-            Timer::Calm => &mut self.timers[2],
         }
     }
 

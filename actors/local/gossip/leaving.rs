@@ -2,7 +2,6 @@
 
 use std::{rc::Rc, time::Duration};
 
-use actix::Context;
 use chinwag_protocol::{
     durable::{LeftRumor, Purpose},
     rumor::Input,
@@ -13,7 +12,7 @@ use crate::{persistence::backlog::Backlog, wiring::state::NodeState};
 
 impl Gossip {
     /// Begins the backlog with the rumors of the former process, unless this actor replaces one that has panicked.
-    pub(super) fn take_over(&mut self, context: &mut Context<Gossip>) {
+    pub(super) fn take_over(&self) {
         let Some(saving) = self.state.saving.clone().filter(|_| self.shared.backlog.get().is_none()) else { return };
         let left = saving.take_rumors();
         let (shared, state) = (Rc::downgrade(&self.shared), Rc::downgrade(&self.state));
@@ -33,7 +32,7 @@ impl Gossip {
                     rumor.age += Duration::from_micros(self.state.time_of_day().saturating_sub(at));
                     saving.record(|recorder| recorder.remove_rumor(number));
                     // a group that is gone has no members who lack the rumor
-                    let _ = self.drive(&gid, context, |group, entry, state, out| {
+                    let _ = self.drive(&gid, |group, entry, state, out| {
                         group.hold_again(state.now(), rumor);
                         group.input(entry, state, Input::Enter { through: None }, out);
                         Ok(())

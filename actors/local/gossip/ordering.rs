@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use actix::{AsyncContext as _, Context};
+use actix::Context;
 use chinwag_protocol::{
     call::{Client, ErrorKind},
     group::Entry,
@@ -15,6 +15,7 @@ use super::{
     actor::Gossip,
     flow::{Flow, NewRumor},
     group::{GroupGossip, origin},
+    timers::Wait,
 };
 use crate::{cluster::events::Event, request::value, wiring::state::NodeState};
 
@@ -53,7 +54,7 @@ impl Gossip {
     }
 
     /// Performs the rumors whose turn has come, as far as the inbox has room, and sets the timer if anything still waits.
-    pub(super) fn release(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry, context: &mut Context<Gossip>) {
+    pub(super) fn release(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry) {
         let (now, mut is_full) = (self.state.now(), false);
         for of in group.flow.order.origins() {
             let client =
@@ -80,14 +81,9 @@ impl Gossip {
             false if group.flow.order.waiting() > 0 => group.config().tick,
             false => return,
         };
-        if group.flow.timer.is_none_or(|(_, due)| now + after < due) {
-            let (gid, instance) = (gid.clone(), group.instance);
-            let timer = context.run_later(self.state.clock.to_real(after), move |gossip, context| {
-                gossip.look(&gid, instance, context)
-            });
-            if let Some((replaced, _)) = group.flow.timer.replace((timer, now + after)) {
-                context.cancel_future(replaced);
-            }
+        if group.flow.next_look.is_none_or(|due| now + after < due) {
+            group.flow.next_look = Some(now + after);
+            self.set_timer(gid, group, Wait::Flow, after);
         }
     }
 
@@ -99,11 +95,11 @@ impl Gossip {
     }
 
     /// Looks at what waits in a group.
-    fn look(&mut self, gid: &Gid, instance: u64, context: &mut Context<Gossip>) {
+    pub(super) fn look(&self, gid: &Gid, instance: u64, context: &mut Context<Gossip>) {
         if self.shared.is_current(gid, instance) {
             // in a deleted group nothing waits
-            let _ = self.drive(gid, context, |group, entry, state, out| {
-                group.flow.timer = None;
+            let _ = self.drive(gid, |group, entry, state, out| {
+                group.flow.next_look = None;
                 seek_missing(group, entry, state, out);
                 Ok(())
             });

@@ -46,8 +46,21 @@ pub(crate) enum Awaited {
     Notice(LocalBoxFuture<'static, Option<peer::Reply>>),
 }
 
+impl Awaited {
+    fn poll(&mut self, task: &mut task::Context<'_>) -> Poll<Option<peer::Reply>> {
+        match self {
+            Awaited::Reply(reply) => reply.as_mut().poll(task).map(Some),
+            Awaited::Notice(reply) => reply.as_mut().poll(task),
+        }
+    }
+}
+
 impl PendingRequest {
-    pub(crate) fn new(sent: SentRequest, reply: Awaited) -> PendingRequest {
+    /// Begins a request. The first poll gives it to its link, so that it leaves before this node performs the rumor.
+    pub(crate) fn begin(sent: SentRequest, mut reply: Awaited) -> PendingRequest {
+        if let Poll::Ready(ended) = reply.poll(&mut task::Context::from_waker(task::Waker::noop())) {
+            reply = Awaited::Notice(Box::pin(std::future::ready(ended)));
+        }
         PendingRequest { sent: Some(sent), reply }
     }
 
@@ -61,10 +74,7 @@ impl Future for PendingRequest {
     type Output = (SentRequest, Option<peer::Reply>);
 
     fn poll(mut self: Pin<&mut Self>, task: &mut task::Context<'_>) -> Poll<Self::Output> {
-        let reply = task::ready!(match &mut self.reply {
-            Awaited::Reply(reply) => reply.as_mut().poll(task).map(Some),
-            Awaited::Notice(reply) => reply.as_mut().poll(task),
-        });
+        let reply = task::ready!(self.reply.poll(task));
         // a request that has resolved is not polled again
         self.sent.take().map_or(Poll::Pending, |sent| Poll::Ready((sent, reply)))
     }

@@ -17,17 +17,14 @@ use super::{
 use crate::{
     request::{FromPeer, Response},
     runtime::errors::unknown_method,
+    wiring::doors::AnswersPeers,
 };
 
 /// The methods that peers can call.
 pub(crate) const METHODS: [&str; 6] = ["compare", "enter", "offer", "progress", "pull", "recv"];
 
 impl Gossip {
-    fn receive(
-        &mut self,
-        FromPeer { request, arc, origin }: FromPeer,
-        context: &mut Context<Gossip>,
-    ) -> Result<Response<peer::Answer>, CallError> {
+    fn receive(&self, FromPeer { request, arc, origin }: FromPeer) -> Result<Response<peer::Answer>, CallError> {
         let (method, deadline) = (request.method(), origin.deadline());
         let peer::Request { from, stated: Stated { mut statement, name, .. }, body } = request;
         let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, mut request }) = body else {
@@ -61,7 +58,7 @@ impl Gossip {
             rumor::Request::Push(rumor) if rumor.message.is_bundle() => Some(rumor.id.clone()),
             _ => None,
         };
-        let ((answer, has_taken_arc), mut performed) = self.drive(&gid, context, |group, entry, state, out| {
+        let ((answer, has_taken_arc), mut performed) = self.drive(&gid, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
             }
@@ -111,11 +108,17 @@ impl Gossip {
     }
 }
 
+impl AnswersPeers for Gossip {
+    fn answer(&self, request: FromPeer) -> Response<peer::Answer> {
+        self.state.meters.count_served();
+        self.receive(request).unwrap_or_else(|error| Response::Now(Err(error)))
+    }
+}
+
 impl Handler<FromPeer> for Gossip {
     type Result = Response<peer::Answer>;
 
-    fn handle(&mut self, request: FromPeer, context: &mut Context<Gossip>) -> Response<peer::Answer> {
-        self.state.meters.count_served();
-        self.receive(request, context).unwrap_or_else(|error| Response::Now(Err(error)))
+    fn handle(&mut self, request: FromPeer, _: &mut Context<Gossip>) -> Response<peer::Answer> {
+        self.answer(request)
     }
 }

@@ -15,7 +15,10 @@ use chinwag_protocol::{
     swim::Statement,
 };
 use futures_util::Stream as _;
-use tokio::sync::oneshot;
+use tokio::{
+    sync::oneshot,
+    time::{Sleep, sleep_until},
+};
 
 use super::{
     actor::{Gossip, left_group},
@@ -25,6 +28,7 @@ use super::{
     ordering::{asks_for_missing, denies},
     outcomes::PendingOutcome,
     pending::{Awaited, PendingRequest, SentRequest},
+    timers::Wait,
     writer::Writer,
 };
 
@@ -36,7 +40,6 @@ impl Gossip {
         group: &mut GroupGossip,
         entry: &Entry,
         outputs: Vec<Output<Nid, Shared>>,
-        context: &mut Context<Gossip>,
     ) -> Vec<PendingOutcome> {
         let mut performed = Vec::new();
         let mut writer = None;
@@ -72,24 +75,18 @@ impl Gossip {
                     };
                     let (gid, instance) = (gid.clone(), group.instance);
                     let sent = SentRequest { gid, instance, token, to, method, own_push, missing };
-                    self.shared.requests.borrow_mut().push(PendingRequest::new(sent, reply));
-                    self.wake();
+                    self.shared.requests.borrow_mut().push(PendingRequest::begin(sent, reply));
                 }
                 // The machine ignores an answer that it no longer needs.
                 Output::Cancel { .. } => {}
-                Output::Timer { after, timer } => {
-                    let (gid, instance) = (gid.clone(), group.instance);
-                    let handle = context.run_later(self.state.clock.to_real(after), move |gossip, context| {
-                        gossip.timer(&gid, instance, timer, context)
-                    });
-                    if let Some(replaced) = group.timer(timer).replace(handle) {
-                        context.cancel_future(replaced);
-                    }
-                }
+                Output::Timer { after, timer } => self.set_timer(gid, group, Wait::Machine(timer), after),
                 Output::Settled { id } => group.settle(&id),
                 Output::Reissued { from, to } => group.reissue(&from, &to),
                 Output::Entered => group.notify_entered(),
             }
+        }
+        if writer.is_some() {
+            self.wake();
         }
         performed
     }
@@ -110,23 +107,23 @@ impl Gossip {
         all.by_nid(&to).filter(|_| ids.iter().all(|id| id.origin() == Some(to))).map(|member| member.node.clone())
     }
 
-    /// Makes the actor poll the pending requests again.
+    /// Makes the actor poll the pending requests and the timers again.
     pub(super) fn wake(&self) {
-        if let Some(waker) = &self.waker {
+        if let Some(waker) = &*self.shared.waker.borrow() {
             waker.wake_by_ref();
         }
     }
 
-    /// Starts to poll the pending requests.
+    /// Starts to poll them.
     pub(super) fn start_polling(&self, context: &mut Context<Gossip>) {
-        context.spawn(PollRequests);
+        context.spawn(Polling(None));
     }
 
     /// Handles a notice that a link has taken.
-    fn note_sent(&mut self, SentRequest { gid, instance, token, to, .. }: SentRequest, context: &mut Context<Gossip>) {
+    fn note_sent(&self, SentRequest { gid, instance, token, to, .. }: SentRequest) {
         if self.shared.is_current(&gid, instance) {
             // a deleted group needs no report
-            let _ = self.drive(&gid, context, |group, entry, state, out| {
+            let _ = self.drive(&gid, |group, entry, state, out| {
                 group.input(entry, state, Input::Answer { token, from: to, answer: rumor::Answer::Noted }, out);
                 Ok(())
             });
@@ -134,7 +131,7 @@ impl Gossip {
     }
 
     /// Handles a request that a peer has answered, or that has failed.
-    fn complete(&mut self, sent: SentRequest, reply: peer::Reply, context: &mut Context<Gossip>) {
+    fn complete(&self, sent: SentRequest, reply: peer::Reply) {
         let SentRequest { gid, instance, token, to, method, own_push, missing } = sent;
         self.liveness.reply_received(to, &reply);
         if let Err(why) = &reply {
@@ -155,7 +152,7 @@ impl Gossip {
             let hearings = rumors.iter().filter_map(|rumor| Hearing::of(&gid, rumor, Some(to), now));
             hearings.for_each(|hearing| self.shared.heard.borrow_mut().note(hearing, Way::Pulled));
         }
-        let handled = self.drive(&gid, context, |group, entry, state, out| {
+        let handled = self.drive(&gid, |group, entry, state, out| {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {
                 group.flow.order.denied(&id);
             }
@@ -202,29 +199,41 @@ impl Gossip {
     }
 }
 
-/// Handles answers to pending requests, for as long as the actor lives.
-struct PollRequests;
+/// Handles answers and timers, for as long as the actor lives. It has the timer of the runtime.
+struct Polling(Option<Pin<Box<Sleep>>>);
 
-impl ActorFuture<Gossip> for PollRequests {
+impl ActorFuture<Gossip> for Polling {
     type Output = ();
 
     fn poll(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         gossip: &mut Gossip,
         context: &mut Context<Gossip>,
         task: &mut task::Context<'_>,
     ) -> Poll<()> {
-        if !gossip.waker.as_ref().is_some_and(|waker| waker.will_wake(task.waker())) {
-            gossip.waker = Some(task.waker().clone());
-        }
+        // what this poll sets needs no further one
+        let waker = gossip.shared.waker.take().filter(|waker| waker.will_wake(task.waker()));
         loop {
+            // answers come first, so that none counts as late while it waits here
             let completed = Pin::new(&mut *gossip.shared.requests.borrow_mut()).poll_next(task);
             match completed {
-                Poll::Ready(Some((sent, Some(reply)))) => gossip.complete(sent, reply, context),
-                Poll::Ready(Some((sent, None))) => gossip.note_sent(sent, context),
-                Poll::Ready(None) | Poll::Pending => break,
+                Poll::Ready(Some((sent, Some(reply)))) => gossip.complete(sent, reply),
+                Poll::Ready(Some((sent, None))) => gossip.note_sent(sent),
+                Poll::Ready(None) | Poll::Pending => {
+                    let Some(first) = gossip.shared.timers.borrow().first() else { break };
+                    let timer = self.0.get_or_insert_with(|| Box::pin(sleep_until(first)));
+                    if timer.deadline() != first {
+                        timer.as_mut().reset(first);
+                    }
+                    if timer.as_mut().poll(task).is_pending() {
+                        break;
+                    }
+                    let expired = gossip.shared.timers.borrow_mut().take_expired(first);
+                    expired.into_iter().for_each(|expired| gossip.expired(expired, context));
+                }
             }
         }
+        gossip.shared.waker.replace(Some(waker.unwrap_or_else(|| task.waker().clone())));
         Poll::Pending
     }
 }

@@ -4,10 +4,10 @@ use std::{
     cell::{Cell, OnceCell, Ref, RefCell},
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
+    task::Waker,
     time::Duration,
 };
 
-use actix::SpawnHandle;
 use chinwag_protocol::{
     durable::Recorder,
     identity::{Gid, Nid},
@@ -17,7 +17,7 @@ use futures_util::stream::FuturesUnordered;
 
 use super::{
     deleted_groups::DeletedGroups, group::GroupGossip, heard::Heard, options::Options, outcomes::Outcomes,
-    pending::PendingRequest,
+    pending::PendingRequest, timers::Timers,
 };
 use crate::{
     limits::load::Fill,
@@ -46,6 +46,9 @@ pub(crate) struct GossipState {
     pub(super) groups: RefCell<BTreeMap<Gid, Box<GroupGossip>>>,
     /// The requests to peers that have not been answered yet.
     pub(super) requests: RefCell<FuturesUnordered<PendingRequest>>,
+    pub(super) timers: RefCell<Timers>,
+    /// Wakes the future that polls the requests and the timers.
+    pub(super) waker: RefCell<Option<Waker>>,
     pub(super) deleted_groups: RefCell<DeletedGroups>,
     pub(super) outcomes: RefCell<Outcomes>,
     /// How the last messages came to this node.
@@ -86,7 +89,8 @@ impl GossipState {
             founded,
             groups: RefCell::default(),
             requests: RefCell::default(),
-
+            timers: RefCell::default(),
+            waker: RefCell::default(),
             deleted_groups: RefCell::default(),
             outcomes: RefCell::default(),
             heard: RefCell::default(),
@@ -192,18 +196,18 @@ impl GossipState {
         }
     }
 
-    /// Drops the state of a deleted group and returns its timers, which the caller cancels. Senders that still wait get
+    /// Drops the state of a deleted group, and its timers. Senders that still wait get
     /// the replies that have arrived, or the error that the group was deleted.
-    pub(super) fn delete_group(&self, gid: &Gid, state: &NodeState) -> Vec<SpawnHandle> {
-        let Some(mut group) = self.groups.borrow_mut().remove(gid) else { return Vec::new() };
+    pub(super) fn delete_group(&self, gid: &Gid, state: &NodeState) {
+        let Some(mut group) = self.groups.borrow_mut().remove(gid) else { return };
         if let Some(saving) = state.saving.as_ref().filter(|saving| !saving.is_frozen()) {
             // its messages that wait are still performed, and this is the last chance to store them as seen
             group.reserve_all();
             saving.record(|recorder| group.record(gid, recorder));
         }
         let deleted = group.instance;
-        let (machine, timers) = group.into_machine_and_timers();
-        self.deleted_groups.borrow_mut().remember(gid.clone(), machine, state.now());
+        self.timers.borrow_mut().cancel(deleted, &group.deadlines);
+        self.deleted_groups.borrow_mut().remember(gid.clone(), group.into_machine(), state.now());
         self.outcomes.borrow_mut().remove_group(gid);
         let mut requests = self.requests.borrow_mut();
         if requests.len() > MAX_ORPHANED_REQUESTS {
@@ -218,7 +222,6 @@ impl GossipState {
                 *requests = std::mem::take(&mut *requests).into_iter().filter(kept).collect();
             }
         }
-        timers
     }
 }
 

@@ -42,13 +42,13 @@ const MOST_WAITING: usize = 8_192;
 impl Gossip {
     /// Starts a rumor of an application, once the earlier ones have started and no member is too far behind. A call of `gossip.send` starts
     /// its rumor after half of its time in any case, so that one slow member does not make the calls of all origins fail.
-    pub(super) fn start_in_turn(&mut self, broadcast: Broadcast, context: &mut Context<Gossip>) -> ReplyFuture {
+    pub(super) fn start_in_turn(&self, broadcast: Broadcast, context: &mut Context<Gossip>) -> ReplyFuture {
         let (gid, left) = (broadcast.gid.clone(), broadcast.origin.time_left());
         let (start, mut started) = oneshot::channel();
         // A caller with a deadline keeps half of it for the answers. The sender of a bundle has none, and sends it again.
         let is_bundle = broadcast.message.is_bundle();
         let due = (!is_bundle).then(|| self.state.now() + left / 2);
-        let queued = self.drive(&gid, context, |group, _, _, _| {
+        let queued = self.drive(&gid, |group, _, _, _| {
             let waiting = &mut group.flow.own.get_or_insert_default().waiting;
             (waiting.len() < MOST_WAITING)
                 .then(|| waiting.push_back(Waiting { broadcast, start, due }))
@@ -69,13 +69,13 @@ impl Gossip {
     }
 
     /// Starts the rumors that may start, and asks the members whose turn it is.
-    pub(super) fn pace(&mut self, gid: &Gid, context: &mut Context<Gossip>) {
+    pub(super) fn pace(&self, gid: &Gid, context: &mut Context<Gossip>) {
         let Ok(entry) = self.state.groups.borrow().entry(gid).cloned() else { return };
         loop {
             let next = self.shared.groups.borrow_mut().get_mut(gid).and_then(|group| self.next_to_start(group, &entry));
             let Some(Waiting { broadcast, start, .. }) = next else { break };
             // the sender has not given up, because it runs on this thread
-            drop(start.send(self.start(broadcast, context)));
+            drop(start.send(self.start(broadcast)));
         }
         let mut groups = self.shared.groups.borrow_mut();
         let Some(group) = groups.get_mut(gid) else { return };
@@ -137,7 +137,7 @@ impl Gossip {
         }
     }
 
-    fn answer_progress(&mut self, call: Call, context: &mut Context<Gossip>) -> Reply {
+    fn answer_progress(&self, call: Call) -> Reply {
         if !call.context.rights.has(Rights::PROTOCOL) {
             return Err(CallError::new(
                 ErrorKind::Forbidden,
@@ -149,7 +149,7 @@ impl Gossip {
         let place: Place = place.parse().map_err(|why| CallError::argument("gossip.progress", 3, "place", why))?;
         let (id, inbox) =
             (Id::Numbered { origin: of, incarnation: place.life, sequence: place.previous }, self.inbox.clone());
-        let (progress, _) = self.drive(&gid, context, |group, entry, state, out| {
+        let (progress, _) = self.drive(&gid, |group, entry, state, out| {
             let lacks = !group.knows(&id) && group.seek(entry, state, &id, out);
             if lacks && !group.flow.order.refuses(&id, &group.config()) {
                 group.flow.order.add(
@@ -186,7 +186,7 @@ fn behind() -> CallError {
 impl Handler<Request> for Gossip {
     type Result = Response;
 
-    fn handle(&mut self, request: Request, context: &mut Context<Gossip>) -> Response {
-        Response::Now(self.answer_progress(request.call, context))
+    fn handle(&mut self, request: Request, _: &mut Context<Gossip>) -> Response {
+        Response::Now(self.answer_progress(request.call))
     }
 }

@@ -327,7 +327,7 @@ fn calm_rumors_that_come_together_are_offered_together() {
     assert_eq!(relay.load().queued, 199);
 
     // one offer holds 128
-    let mut offered = std::collections::BTreeSet::new();
+    let mut offered = BTreeSet::new();
     for expected in [128, 71] {
         driver.now += Duration::from_millis(100);
         let out = driver.tell(&mut relay, Input::Timer(Timer::Calm));
