@@ -6,6 +6,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "../tests/support/faults.rs"]
+mod faults;
 mod support;
 
 use std::{
@@ -19,6 +21,7 @@ use chinwag_simulation::{
     protocols::{Flood, Push, PushPull},
     spread::{Percentiles, Run, Spread},
 };
+use faults::Fault;
 use support::{Cell, Options, Report, count, figure, none, proc, words};
 
 /// The number of runs with 100 nodes. A tenfold number of nodes takes a tenth of the runs.
@@ -56,6 +59,12 @@ fn measure(options: Options) -> Report {
         "protocols",
         &["loss", "protocol", "reached %", "complete", "latencies", "requests", "payload kB"],
         &protocols(2 * runs),
+    );
+    report.line("one rumor to 100 nodes, 25 ms a message; latencies until the last living node has it");
+    report.table(
+        "faults",
+        &["fault", "200 bytes: median", "90th percentile", "4 kB: median", "90th percentile"],
+        &with_faults(2 * runs),
     );
     report.line("25 nodes, 100 ms a message, 100 operations a second for 20 s, half of them local reads; answers count as messages");
     let broadcasts = [("log", None), ("all", None), ("log", Some(60)), ("log", Some(80))].map(broadcasts);
@@ -97,6 +106,22 @@ fn protocols(runs: u64) -> Vec<Vec<Cell>> {
         ]
     };
     [0.0, 0.1, 0.3].into_iter().flat_map(|loss| protocols.map(|protocol| row(loss, protocol))).collect()
+}
+
+fn with_faults(runs: u64) -> Vec<Vec<Cell>> {
+    let row = |fault| {
+        let name = match fault {
+            Fault::Loss(percent) => format!("{percent}% loss"),
+            Fault::Silent(percent) => format!("{percent}% silent"),
+        };
+        let times = [200, 4_096]
+            .map(|bytes| Percentiles::of(&faults::latencies(Simulation::new, fault, bytes, runs)).expect("times"));
+        [words(name)]
+            .into_iter()
+            .chain(times.iter().flat_map(|times| [figure(times.p50, 0), figure(times.p90, 0)]))
+            .collect()
+    };
+    [Fault::Loss(0), Fault::Loss(10), Fault::Loss(30), Fault::Silent(10), Fault::Silent(30)].map(row).into()
 }
 
 /// Our reproduction of the efficient broadcast of the Gossip Glomers challenges. A read is local, and costs no message.

@@ -48,7 +48,7 @@ const RUMOR: Duration = Duration::from_secs(30);
 /// How long the program waits for the next of its nodes to end once it has told them to stop.
 const STOP: Duration = Duration::from_secs(3);
 
-/// The time between two comparisons of gossip, in milliseconds. It is the default of every group.
+/// The least time between two comparisons of gossip, in milliseconds. It is the default of every group.
 const TICK: u32 = 200;
 
 /// The most nodes that are listed.
@@ -227,7 +227,7 @@ async fn run_group(
     let (fanout, peers) = (args.fanout, args.fanout.count(nodes.into()).max(1));
     say(&format_args!("{heard} of {everyone} have heard the rumor ({rumor} ms)"));
     say(&format_args!(
-        "gossip: fan-out {fanout} ({peers} of {nodes} nodes), a comparison with one peer every {TICK} ms"
+        "gossip: fan-out {fanout} ({peers} of {nodes} nodes), a comparison with one peer at most every {TICK} ms"
     ));
     if args.json {
         out.line(json!({

@@ -154,8 +154,9 @@ impl Host for Called {
     }
 
     fn perform(&mut self, parcel: Parcel) -> Response<Packed> {
+        let answer = if parcel.call.method == "arc" { Packed::RECEIPT } else { Packed::NOTHING };
         self.0.performed.borrow_mut().push(parcel.call.method.into());
-        Response::Now(Ok(Packed::NOTHING))
+        Response::Now(Ok(answer))
     }
 }
 
@@ -258,6 +259,30 @@ fn a_link_that_a_nat_has_forgotten_costs_no_call() {
 }
 
 #[test]
+fn arcs_need_no_ping_after_a_pause_and_their_receipts_share_a_batch() {
+    Linked::run(async |linked, wire| {
+        sleep(DAY).await;
+        let before = wire.written.clone().map(Cell::into_inner);
+        let push = async |after| {
+            sleep(Duration::from_millis(after)).await;
+            assert!(matches!(linked.carry("arc", Manner::Handover).await, Carried::Answered(..)));
+        };
+        tokio::join!(push(0), push(5), push(10));
+        assert_eq!(wire.written.clone().map(Cell::into_inner), [before[0] + 3, before[1] + 1]);
+    });
+}
+
+#[test]
+fn an_arc_on_a_link_that_a_nat_has_forgotten_costs_no_other_call() {
+    Linked::run(async |linked, wire| {
+        sleep(DAY).await;
+        wire.set_frozen(true);
+        let (_, once) = tokio::join!(linked.carry("arc", Manner::Handover), linked.carry("once", Manner::Once));
+        assert!(matches!(once, Carried::Answered(..)));
+    });
+}
+
+#[test]
 fn a_later_message_waits_for_an_earlier_one_on_a_silent_link() {
     Linked::run(async |linked, wire| {
         wire.set_frozen(true);
@@ -293,6 +318,11 @@ fn links_beyond_those_that_are_kept_close_when_unused() {
         (1..=5).for_each(|port| links.open(&peer(port)));
         sleep(DAY).await;
         assert_eq!([1, 2, 3, 4, 5].map(|port| links.has(&peer(port))), [true, true, true, false, false]);
+        // those that gossip needs take the places of others
+        [2, 6, 7].into_iter().for_each(|port| links.keep(&peer(port)));
+        sleep(DAY).await;
+        assert_eq!([1, 2, 3, 6, 7].map(|port| links.has(&peer(port))), [false, true, false, true, true]);
+        assert_eq!(*links.linked(), [2, 6, 7].map(|port| peer(port).key()).into_iter().collect());
     });
 }
 

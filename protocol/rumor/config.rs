@@ -22,30 +22,25 @@ use super::message::Urgency;
 pub struct GossipConfig {
     /// The time between two comparisons with a random peer. From 1 ms; default 200 ms.
     ///
-    /// A node that spreading missed waits for about one tick. Each tick costs one small request per node, even when
-    /// nothing happens. Every interval is drawn from 90% to 110% of it, so that nodes do not synchronize. Default:
-    /// memberlist's LAN gossip interval.
+    /// Nodes compare this often after a sign of loss, and each comparison is one small request. A rumor that is younger is left to
+    /// its arcs. Every interval is drawn from 90% to 110% of it, so that nodes do not synchronize. Default: memberlist's LAN gossip
+    /// interval.
     pub tick: Duration,
     /// The most ticks between two comparisons while they find no difference. From 1; default 16.
     ///
-    /// Two comparisons without a difference double the interval, and anything new resets it to one tick. A node that
+    /// Two comparisons without a difference double the interval, and a sign of loss resets it to one tick. A node that
     /// spreading missed and no peer compares with waits this long at worst. A node with fewer than four peers waits at
     /// most four ticks for each: in a star, the hub draws one of all leaves, so the leaves have to ask. Default: at 200
     /// ms, one request in three seconds.
     pub idle_ticks: u32,
-    /// The number of random peers to which each node offers a rumor, besides its two neighbours. From 0; default 4.
+    /// The number of random peers to which each node of an epidemic offers a rumor, besides its two neighbours. From 0; default 4.
     ///
-    /// Each further peer costs one request per node. Default: simulated without loss, the last node has a rumor after 8
-    /// and 12 latencies at the median with 3, after 8 and 9 with 4 (n = 100 and 1,000).
+    /// Each further peer costs one request per node. Guessed.
     pub offers: usize,
-    /// The number of random peers for a payload that is always pushed, which saves the pull and two of three latencies.
-    /// From 0; default 1.
-    ///
-    /// Default: simulated at n = 100, the last node has a rumor after 5 latencies at the median and 6 at the 90th
-    /// percentile; with 2, after 5 and 5, for a third more requests. At 10% loss they are 6 and 45, with 2 they are 5
-    /// and 10.
+    /// The same for a payload that is pushed, which saves the pull and two of three latencies. From 0; default 1. Guessed.
     pub pushes: usize,
-    /// Payloads of at most this many bytes on the wire are always pushed. From 0; default 1,024.
+    /// An epidemic pushes payloads of at most this many bytes on the wire, and so does a node that serves an arc again. Larger ones are
+    /// offered to peers that may have them. From 0; default 1,024.
     ///
     /// A request with its headers and two ids has several hundred bytes anyway, and a push saves the pull. Guessed.
     pub eager_bytes: usize,

@@ -1,4 +1,4 @@
-//! How often a node compares: once per tick while something is new, and less often otherwise.
+//! How often a node compares: once per tick after a sign of loss, and less often otherwise.
 
 use std::time::Duration;
 
@@ -104,7 +104,7 @@ impl ComparisonSchedule {
         self.has_had_arcs && u128::from((now.as_millis() as u32).wrapping_sub(self.last_arc)) < within.as_millis()
     }
 
-    /// Notes that something is new.
+    /// Notes a sign of loss.
     pub(super) fn quicken(&mut self) {
         self.quiet = 0;
         self.stretch = 1;

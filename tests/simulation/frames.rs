@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chinwag::GroupConfig;
+use chinwag::{GroupConfig, membership::Settings};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -15,21 +15,29 @@ async fn link_all(net: &Net) {
 }
 
 #[test]
-fn a_lone_rumor_takes_about_three_frames_for_each_member_also_after_a_pause() {
-    for nodes in [10, 30] {
-        let simulation = Simulation::realistic(1).nodes(nodes).without_scripts();
+fn a_lone_rumor_takes_a_push_and_a_receipt_for_each_member_also_after_a_pause() {
+    for nodes in [10, 40] {
+        // without probes, only gossip opens links and sends frames
+        let simulation =
+            Simulation::realistic(1).nodes(nodes).without_scripts().seeds([]).settings(Settings::off().into());
         let counts = simulation.run(async |net| {
-            link_all(&net).await;
-            net.advance(Duration::from_secs(25)).await;
+            net.advance(MINUTE).await;
             let before = net.counts();
             net.tell(0, "it rains");
-            // no comparison is due that soon
             net.advance(Duration::from_millis(12)).await;
             assert!(net.until_all_heard("it rains", Duration::ZERO).await);
-            net.counts().since(before)
+            let pushes = net.counts().since(before).frames;
+            net.advance(Duration::from_secs(10)).await;
+            let (after, with_rumor) = (net.counts(), net.counts().since(before).frames);
+            net.advance(Duration::from_secs(10)).await;
+            (pushes, with_rumor, net.counts().since(after).frames)
         });
-        let counts = counts.unwrap();
-        assert!(counts.frames * 10 <= counts.requests * 14 && counts.frames <= 4 * nodes as u64, "{nodes}: {counts:?}");
+        let ((pushes, with_rumor, at_rest), nodes) = (counts.unwrap(), nodes as u64);
+        assert!(pushes * 10 <= nodes * 15, "{pushes} frames until {nodes} nodes have it");
+        assert!(
+            with_rumor * 10 <= at_rest * 10 + nodes * 25,
+            "{nodes} nodes: {with_rumor} frames, and {at_rest} at rest"
+        );
     }
 }
 

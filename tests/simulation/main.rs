@@ -5,6 +5,7 @@
 mod absences;
 mod accepted;
 mod application;
+mod arcs;
 mod bursts;
 mod by_key;
 mod choosing;
