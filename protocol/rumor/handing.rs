@@ -151,7 +151,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Sends an own rumor to its first peers, and returns their number. The answer to such a push is the result of the rumor's call, which
-    /// can take any time. An offer of the same arc therefore asks for the receipt.
+    /// can take any time. If it is not there soon, an offer of the same arc [asks for a receipt](Self::follow_up).
     pub(super) fn start_arcs(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>) -> usize {
         let mut whole = Handover::whole(ring.members, turn.chance);
         whole.skip(self.me);
@@ -167,16 +167,31 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let count = parts.len();
         for (peer, part) in parts {
+            let extra = self.extra_time(ring, id, peer);
             self.push(turn, peer, id, true).into_iter().for_each(|sent| sent.arc = Some(part.clone()));
-            self.give(turn, ring, id, (peer, part), true);
+            self.watch_last(turn, ring, extra);
         }
         count
+    }
+
+    /// Goes on with the arc of a request that has brought no receipt.
+    pub(super) fn follow_up(&mut self, turn: &mut Turn<'_, P, M>, sent: Sent<P>, why: Missing) {
+        match (self.ring(turn), sent.what.id(), &sent.arc) {
+            (Some(ring), Some(id), Some(arc)) if !sent.awaits_receipt() => {
+                self.give(turn, &ring, id, (sent.to, arc.clone()), true);
+            }
+            _ => self.serve_again(turn, sent, why),
+        }
     }
 
     /// Brings a rumor to the members in an arc. The request to `failed` has just ended in a way that another one would, too.
     pub(super) fn serve(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, mut arc: Handover, failed: Option<P>) {
         let Some((ring, size)) = self.ring(turn).zip(self.store.get(id).map(|held| held.size)) else { return };
-        let late = self.traffic.iter().flat_map(|traffic| &traffic.sent).filter(|(_, sent)| sent.is_late);
+        let late = self
+            .traffic
+            .iter()
+            .flat_map(|traffic| &traffic.sent)
+            .filter(|(_, sent)| sent.is_late && sent.awaits_receipt());
         let unfit = Vec::from_iter(late.map(|(_, sent)| sent.to).chain(ring.silent.iter().copied()).chain(failed));
         let is_large = size.wire > self.config.eager_bytes;
         let parts = arc.split(&ring, (turn.fanout, true), &unfit, turn.chance);
@@ -227,63 +242,88 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         (to, arc): Part<P>,
         offers: bool,
     ) {
-        let Some(size) = self.store.get(id).map(|held| held.size) else { return };
-        let patience = self.patience(ring);
-        let opening = if ring.linked.is_some_and(|linked| !linked.contains(to)) { patience } else { Duration::ZERO };
-        let backoff = patience * ((1 << (arc.repeats.min(TRIES) / 6)) - 1);
-        let extra = opening + backoff + PER_BYTE * u32::try_from(size.wire).unwrap_or(u32::MAX);
+        if self.store.get(id).is_none() {
+            return;
+        }
+        let backoff = self.patience(ring, true) * ((1 << (arc.repeats.min(TRIES) / 6)) - 1);
+        let extra = self.extra_time(ring, id, to) + backoff;
         let sent = match offers {
             true => self.send(turn, to, Sending::Offer { ids: [id.clone()].into(), replacements: 0 }),
             false => self.push(turn, to, id, false),
         };
         if let Some(sent) = sent {
-            (sent.arc, sent.waits_from) = (Some(arc), micros(turn.now + extra));
-            self.traffic_mut().wake_at(micros(turn.now), micros(turn.now + extra + patience), turn.out);
+            sent.arc = Some(arc);
+            self.watch_last(turn, ring, extra);
         }
     }
 
-    fn patience(&self, ring: &RingView<'_, P>) -> Duration {
-        let least = if ring.linked.is_some() { PATIENCE } else { LEAST_PATIENCE };
+    /// Returns the time that a rumor may take to reach a peer beyond a round trip.
+    fn extra_time(&self, ring: &RingView<'_, P>, id: &Id<P>, to: P) -> Duration {
+        let bytes = self.store.get(id).map_or(0, |held| u32::try_from(held.size.wire).unwrap_or(u32::MAX));
+        let lacks_link = ring.linked.is_some_and(|linked| !linked.contains(to));
+        PER_BYTE * bytes + self.patience(ring, true) * lacks_link.into()
+    }
+
+    /// Makes the last request count as late after the usual time, and this much more.
+    pub(super) fn watch_last(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, extra: Duration) {
+        let patience = [false, true].map(|for_receipt| self.patience(ring, for_receipt));
+        let traffic = self.traffic_mut();
+        let Some((_, sent)) = traffic.sent.last_mut() else { return };
+        sent.waits_from = Some(micros(turn.now + extra));
+        let due = micros(turn.now + extra + patience[usize::from(sent.awaits_receipt())]);
+        traffic.wake_at(micros(turn.now), due, turn.out);
+    }
+
+    /// Returns the usual time for an answer. A late result only costs an offer, so the time for it is shorter than that for a receipt.
+    fn patience(&self, ring: &RingView<'_, P>, for_receipt: bool) -> Duration {
+        let least = if for_receipt && ring.linked.is_some() { PATIENCE } else { LEAST_PATIENCE };
         self.round_trips.longest().map_or(PATIENCE, |longest| longest.max(least))
     }
 
     /// Learns from an answer how long peers take. On a link, it also shows that the later requests to the same peer make progress.
     pub(super) fn note_answer(&mut self, turn: &Turn<'_, P, M>, answered: &Sent<P>) {
-        if answered.is_notice || matches!(answered.what, Sending::Push { first: true, .. }) {
+        // a result that is not late says little more of its handler than of the way
+        if answered.is_notice || matches!(answered.what, Sending::Push { first: true, .. }) && !answered.is_watched() {
             return;
         }
         self.round_trips.note(turn.now.saturating_sub(answered.at));
         if self.ring(turn).is_some_and(|ring| ring.linked.is_some()) {
             for (_, sent) in self.traffic_mut().sent.iter_mut().filter(|(_, sent)| sent.to == answered.to) {
-                sent.waits_from = sent.waits_from.max(micros(turn.now));
+                sent.waits_from = sent.waits_from.map(|from| from.max(micros(turn.now)));
             }
         }
     }
 
-    /// Serves the arcs again whose receipts are late, and sets the timer for the next one.
+    /// Goes on with the requests that are late, and sets the timer for the next one.
     pub(super) fn check_receipts(&mut self, turn: &mut Turn<'_, P, M>) {
         let Some(ring) = self.ring(turn) else { return };
-        let (now, patience) = (micros(turn.now), micros(self.patience(&ring)));
+        let (now, patience) = (micros(turn.now), [false, true].map(|of_arc| micros(self.patience(&ring, of_arc))));
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
-        let awaited =
-            traffic.sent.iter_mut().map(|(_, sent)| sent).filter(|sent| sent.awaits_receipt() && !sent.is_late);
         let (mut late, mut next) = (Vec::new(), Birth::MAX);
-        for sent in awaited {
-            sent.is_late = sent.waits_from + patience <= now;
+        for (number, sent) in traffic.sent.iter_mut().filter(|(_, sent)| !sent.is_late) {
+            let Some(due) = sent.waits_from.map(|from| from + patience[usize::from(sent.awaits_receipt())]) else {
+                continue;
+            };
+            sent.is_late = due <= now;
             if sent.is_late {
-                late.push(sent.clone());
+                late.push((Token { number: *number }, sent.clone()));
             } else {
-                next = next.min(sent.waits_from + patience);
+                next = next.min(due);
             }
         }
         if next < Birth::MAX {
             traffic.wake_at(now, next, turn.out);
         }
-        late.into_iter().for_each(|sent| self.serve_again(turn, sent, Missing::Lost));
+        for (token, sent) in late {
+            match sent.what {
+                Sending::Pull(_) => self.failed(turn, token, sent),
+                _ => self.follow_up(turn, sent, Missing::Lost),
+            }
+        }
     }
 
     /// Serves an arc again whose peer has given no receipt.
-    pub(super) fn serve_again(&mut self, turn: &Turn<'_, P, M>, Sent { to, what, arc, .. }: Sent<P>, why: Missing) {
+    fn serve_again(&mut self, turn: &Turn<'_, P, M>, Sent { to, what, arc, .. }: Sent<P>, why: Missing) {
         let (Some(ring), Some(id), Some(mut arc)) = (self.ring(turn), what.id(), arc) else { return };
         let Some(size) = self.store.get(id).map(|held| held.size) else { return };
         arc.repeats = arc.repeats.saturating_add(1);

@@ -338,16 +338,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Answer::Stale { incarnation } = *answer {
             ids.iter().for_each(|id| self.refused_as_stale(turn, id, incarnation));
         }
-        if sent.awaits_receipt() && !sent.is_late {
-            self.serve_again(turn, sent, Missing::Declined);
+        // A first peer that has the rumor has its arc, too, or starts an epidemic. One without a link may be a reference node.
+        let is_linked = self.ring(turn).is_some_and(|ring| ring.linked.is_none_or(|linked| linked.contains(sent.to)));
+        let is_served = !sent.awaits_receipt() && is_linked && matches!(answer, Answer::Fresh | Answer::Had);
+        if sent.is_watched() && !is_served {
+            self.follow_up(turn, sent, Missing::Declined);
         }
     }
 
     pub(super) fn failed(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: Sent<P>) {
         match sent.what {
-            _ if sent.awaits_receipt() && !sent.is_late => {
+            _ if sent.is_watched() => {
                 let why = if turn.view.is_silent(sent.to) { Missing::Lost } else { Missing::Failed };
-                self.serve_again(turn, sent, why);
+                self.follow_up(turn, sent, why);
             }
             _ if sent.arc.is_some() => {}
             Sending::Pull(ids) => {

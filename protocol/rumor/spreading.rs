@@ -43,12 +43,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 && let Some((to, ids)) = traffic.wants.next(self.number + 1, self.config.batch)
             {
                 let has_room = traffic.sent.len() + 1 < limit && traffic.pulls() + 1 < self.config.pulls;
-                let second = traffic.wants.second_offerer(&ids[0]).map(|second| (second, ids[0].clone()));
+                let second = traffic.wants.second_offerer(&ids[0]).filter(|_| has_room).map(|to| (to, ids[0].clone()));
+                let has_arc = ids.iter().any(|id| traffic.wants.has_arc(id));
                 self.send(turn, to, Sending::Pull(ids.into()));
-                if let Some((second, id)) =
-                    second.filter(|_| has_room && self.ring(turn).is_some_and(|ring| ring.linked.is_none()))
-                {
-                    self.send(turn, second, Sending::Pull([id].into()));
+                // without links, requests get lost
+                if let Some(ring) = self.ring(turn).filter(|ring| ring.linked.is_none()) {
+                    if has_arc {
+                        self.watch_last(turn, &ring, Duration::ZERO);
+                    }
+                    second.into_iter().for_each(|(to, id)| _ = self.send(turn, to, Sending::Pull([id].into())));
                 }
                 continue;
             }
@@ -282,7 +285,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let (number, at) = (self.number, turn.now);
         turn.out.push(Output::Send { token: Token { number }, to, request });
         let sent = &mut self.traffic_mut().sent;
-        sent.push((number, Sent { to, what, at, is_notice: false, arc: None, waits_from: micros(at), is_late: false }));
+        sent.push((number, Sent { to, what, at, is_notice: false, arc: None, waits_from: None, is_late: false }));
         sent.last_mut().map(|(_, sent)| sent)
     }
 }

@@ -70,13 +70,18 @@ pub(super) struct Sent<P> {
     pub(super) at: Duration,
     pub(super) is_notice: bool,
     pub(super) arc: Option<Handover>,
-    /// When the time for the receipt begins.
-    pub(super) waits_from: Birth,
-    /// Whether that time is over, and the arc has been served again.
+    /// When the time for the answer begins, if the node does not wait for the transport's timeout.
+    pub(super) waits_from: Option<Birth>,
+    /// Whether that time is over, and the node has gone another way.
     pub(super) is_late: bool,
 }
 
 impl<P> Sent<P> {
+    /// Returns whether the request has an arc that nothing else serves.
+    pub(super) const fn is_watched(&self) -> bool {
+        self.arc.is_some() && !self.is_late
+    }
+
     /// The first pushes of an origin carry arcs, too, but their answers are results.
     pub(super) const fn awaits_receipt(&self) -> bool {
         self.arc.is_some() && !matches!(self.what, Sending::Push { first: true, .. })

@@ -11,8 +11,8 @@ const OFFERERS: usize = 8;
 /// pull fails with probability 51%, so one node in 50,000 gives up. If each offerer were asked once, one in 200 would.
 const ATTEMPTS: u8 = 16;
 
-/// After how many failed pulls a node on a network that loses requests makes two at a time. Simulated among 100 nodes at 30% loss, that
-/// shortens the time to the last node by a fifth, for 2% more payloads.
+/// After how many failed pulls a node on a network that loses requests makes two at a time. A guess: few nodes get that far, and
+/// they decide when the last one has a rumor.
 const SINGLE_ATTEMPTS: u8 = 3;
 
 #[derive(Clone, Debug)]
@@ -91,6 +91,11 @@ impl<P: Copy + Ord> Wants<P> {
     pub(super) fn add_arc(&mut self, id: &Id<P>, arc: Handover) -> bool {
         let want = self.wanted.get_mut(id).filter(|want| want.arcs.len() < OFFERERS);
         want.map(|want| want.arcs.push(arc)).is_some()
+    }
+
+    /// Returns whether an arc waits for a rumor.
+    pub(super) fn has_arc(&self, id: &Id<P>) -> bool {
+        self.wanted.get(id).is_some_and(|want| !want.arcs.is_empty())
     }
 
     /// Returns the next peer to ask, and the rumors to ask for: the one that has waited longest, and others that the

@@ -9,7 +9,7 @@ const LATENCY: Duration = Duration::from_millis(25);
 
 /// What is wrong while the rumor spreads, in percent.
 #[derive(Clone, Copy, Debug)]
-pub enum Fault {
+pub(crate) enum Fault {
     /// This many of the messages are lost.
     Loss(usize),
     /// This many of the members have vanished, and nobody has noticed.
@@ -18,7 +18,7 @@ pub enum Fault {
 
 /// Returns the latencies until the last living node has a rumor of so many bytes, for each seed and in ascending order. The group has
 /// default options.
-pub fn latencies(network: fn(u64) -> Simulation, fault: Fault, bytes: usize, runs: u64) -> Vec<f64> {
+pub(crate) fn latencies(network: fn(u64) -> Simulation, fault: Fault, bytes: usize, runs: u64) -> Vec<f64> {
     let run = |seed| {
         let latency = Latency::Constant(LATENCY.as_millis().try_into().unwrap());
         let took = network(seed).nodes(NODES).without_scripts().latency(latency).run(async |net| {

@@ -26,7 +26,6 @@ use tokio::sync::oneshot;
 
 use super::{
     flow::{Flow, NewRumor},
-    links::LinkPlan,
     options::{FanoutOption, Options},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
     timers::Deadlines,
@@ -34,6 +33,15 @@ use super::{
 use crate::{limits::load::Fill, local::membership::KnownLives, settings::Settings, wiring::state::NodeState};
 
 type RumorId = rumor::Id<Nid>;
+
+/// The links that one group needs.
+#[derive(Debug, Default)]
+pub(super) struct LinkPlan {
+    /// The digest of the members at the last look.
+    pub view: u64,
+    /// The members that have yet to get their link, the most useful one last. `None` until the view has been the same at two looks.
+    pub rest: Option<Vec<Nid>>,
+}
 
 /// The most senders outside the group whose addresses are kept.
 const MAX_EXTERNAL_SENDERS: usize = 64;

@@ -1,20 +1,9 @@
 //! Opens the links that arcs need, before a rumor needs them. [`Ring::links_for`](chinwag_protocol::rumor::Ring::links_for) decides which.
 
-use chinwag_protocol::identity::Nid;
-
-use super::actor::Gossip;
+use super::{actor::Gossip, group::LinkPlan};
 
 /// The most links that a node opens at one look, which is once a second. A guess: a node of a hundred is done in a few seconds.
 const AT_ONCE: usize = 8;
-
-/// The links that one group needs.
-#[derive(Debug, Default)]
-pub(super) struct LinkPlan {
-    /// The digest of the members at the last look.
-    view: u64,
-    /// The members that have yet to get their link, the most useful one last. `None` until the view has been the same at two looks.
-    rest: Option<Vec<Nid>>,
-}
 
 impl Gossip {
     /// Opens some of the links that are missing, unless the machine `is_busy`. Returns whether there is more to do.

@@ -39,6 +39,12 @@ impl Driver {
         (node(to), push, origin.handover(token).unwrap().clone())
     }
 
+    /// Lets a node start a rumor whose results stay out. Returns the offers that then ask for receipts.
+    fn unanswered(&mut self, origin: &mut Node, bytes: usize) -> Vec<Handed> {
+        self.broadcast(origin, bytes);
+        self.wait(origin, 250)
+    }
+
     /// Lets so much time pass, and the timer expire.
     fn wait(&mut self, node: &mut Node, milliseconds: u64) -> Vec<Handed> {
         self.now += Duration::from_millis(milliseconds);
@@ -55,12 +61,12 @@ fn an_origin_divides_the_ring_among_fresh_peers_and_starts_no_comparison() {
     for _ in 0..40 {
         let out = driver.broadcast(&mut origin, LARGE);
         assert!(!out.iter().any(|output| matches!(output, Output::Timer { timer: Timer::Tick, .. })));
-        let (pushes, parts) = (Vec::from_iter(sends(&out).into_iter().filter(is_push)), handed(&origin, &out));
-        assert!(pushes.iter().map(|push| push.1).eq(parts.iter().map(|(sent, _)| sent.1)) && pushes.len() == 5);
-        let mut members = Vec::from_iter(parts.iter().flat_map(|(_, arc)| driver.members_of(arc)));
+        let pushes = sends(&out);
+        assert!(pushes.len() == 5 && pushes.iter().all(is_push));
+        let mut members =
+            Vec::from_iter(pushes.iter().flat_map(|push| driver.members_of(origin.handover(push.0).unwrap())));
         members.sort_unstable();
         assert!(members.into_iter().eq(1..100));
-        parts.iter().for_each(|part| driver.receipt(&mut origin, part));
         let results = Vec::from_iter(pushes.iter().flat_map(|push| driver.answer(&mut origin, push, Answer::Fresh)));
         assert!(matches!(results[..], [Output::Settled { .. }]) && origin.traffic.is_none(), "{results:?}");
         drawn.extend(pushes.iter().map(|push| push.1));
@@ -71,9 +77,10 @@ fn an_origin_divides_the_ring_among_fresh_peers_and_starts_no_comparison() {
 #[test]
 fn a_slow_handler_of_a_first_peer_causes_no_second_arc() {
     let (mut driver, mut origin) = (linked(100), node(0));
-    let out = driver.broadcast(&mut origin, 100);
-    handed(&origin, &out).iter().for_each(|part| driver.receipt(&mut origin, part));
-    assert_eq!(driver.wait(&mut origin, 1_900), []);
+    let offers = driver.unanswered(&mut origin, 100);
+    assert!(offers.len() == 5 && offers.iter().all(|(sent, _)| is_offer(sent)));
+    offers.iter().for_each(|offer| driver.receipt(&mut origin, offer));
+    assert_eq!(driver.wait(&mut origin, 1_700), []);
 }
 
 #[test]
@@ -95,8 +102,7 @@ fn a_relay_serves_its_arc_once_and_starts_an_epidemic_only_if_its_view_differs()
 fn a_sender_takes_the_place_of_a_silent_relay_and_only_offers_a_large_rumor_then() {
     let mut driver = linked(100);
     let mut origin = node(0);
-    let out = driver.broadcast(&mut origin, LARGE);
-    let mut parts = handed(&origin, &out);
+    let mut parts = driver.unanswered(&mut origin, LARGE);
     let ((_, silent, _), arc) = parts.remove(0);
     parts.iter().for_each(|part| driver.receipt(&mut origin, part));
     assert_eq!(driver.wait(&mut origin, 150), []);
@@ -137,8 +143,7 @@ fn an_arc_that_is_declined_is_served_at_once_without_its_peer() {
 #[test]
 fn a_silent_member_is_tried_by_one_other_node_and_by_few_requests() {
     let (mut driver, mut origin) = (linked(3), node(0));
-    let out = driver.broadcast(&mut origin, 100);
-    let [silent, other] = <[Handed; 2]>::try_from(handed(&origin, &out)).unwrap();
+    let [silent, other] = <[Handed; 2]>::try_from(driver.unanswered(&mut origin, 100)).unwrap();
     driver.receipt(&mut origin, &other);
     let [((_, helper, push), arc)] = <[Handed; 1]>::try_from(driver.wait(&mut origin, 250)).unwrap();
     assert_eq!((helper, driver.members_of(&arc)), (other.0.1, [silent.0.1].into()));
@@ -151,10 +156,13 @@ fn a_silent_member_is_tried_by_one_other_node_and_by_few_requests() {
 #[test]
 fn receipts_that_are_all_late_make_a_node_wait_longer_and_send_nothing_twice() {
     let (mut driver, mut origin) = (linked(100), node(0));
+    let (mut relay, _, arc) = driver.first_relay(100);
     for load in [100, 180, 300, 500, 900, 1_500] {
-        let out = driver.broadcast(&mut origin, 100);
-        assert_eq!(driver.wait(&mut origin, load), [], "after {load} ms");
-        handed(&origin, &out).iter().for_each(|part| driver.receipt(&mut origin, part));
+        let (_, _, push) = sends(&driver.broadcast(&mut origin, 100)).remove(0);
+        let (_, out) = driver.hand(&mut relay, push, &arc);
+        let parts = handed(&relay, &out);
+        assert_eq!((parts.len(), driver.wait(&mut relay, load)), (5, Vec::new()), "after {load} ms");
+        parts.iter().for_each(|part| driver.receipt(&mut relay, part));
     }
 }
 
