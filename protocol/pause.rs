@@ -1,5 +1,4 @@
-//! The pause between two messages of a node. It grows with the time that peers take to answer, so that an overloaded
-//! machine gets less to do.
+//! Pauses that grow with the time that peers and timers take, so that an overloaded machine gets less to do.
 
 use std::time::Duration;
 
@@ -10,4 +9,10 @@ pub(crate) const LONGEST: u32 = 10;
 /// message, and at least as long after its answer as the answer took.
 pub(crate) fn due(sent: Duration, now: Duration, interval: Duration) -> Duration {
     (sent + interval).max(now + now.saturating_sub(sent))
+}
+
+/// Returns how much longer a node waits for others whose own timer was so late. Timers are late by a few milliseconds on any machine, and
+/// a busy one takes many turns of its processes for one answer. Both numbers are guesses.
+pub(crate) fn for_late_timer(late: Duration) -> Duration {
+    late.saturating_sub(Duration::from_millis(2)).saturating_mul(16)
 }

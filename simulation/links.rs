@@ -25,7 +25,10 @@ use chinwag_protocol::{
     packed::Packed,
     wire::Limits,
 };
-use tokio::time::{Instant, Sleep, sleep, sleep_until};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, Sleep, sleep, sleep_until},
+};
 
 use super::{
     address::index,
@@ -171,9 +174,8 @@ impl link::Network for NodeTransport {
                 return Dialled::Failed(CallError::refused(format!("nobody listens at {address}")));
             };
             let pipes: [Rc<RefCell<Pipe>>; 2] = Default::default();
-            let mut all = network.pipes.borrow_mut();
-            all.retain(|(_, pipe)| pipe.strong_count() > 0);
-            all.extend(pipes.iter().map(|pipe| ([from, to], Rc::downgrade(pipe))));
+            network.pipes.borrow_mut().retain(|(_, pipe)| pipe.strong_count() > 0);
+            network.pipes.borrow_mut().extend(pipes.iter().map(|pipe| ([from, to], Rc::downgrade(pipe))));
             let end = |me, peer, sending: usize| End {
                 network: network.clone(),
                 me,
@@ -183,7 +185,13 @@ impl link::Network for NodeTransport {
                 timers: [(); 2].map(|()| Box::pin(sleep(Duration::ZERO))),
             };
             [from, to].into_iter().for_each(|node| network.work(node, OPENING));
-            process.spawn(Called(end(to, from, 1), server, node).serve());
+            let (called, (accept, accepted)) = (Called(end(to, from, 1), server, node), oneshot::channel::<()>());
+            process.spawn(async move {
+                drop(accept);
+                called.serve().await;
+            });
+            // a slow peer takes its time
+            let _ = accepted.await;
             network.recorder.count(|counts| counts.frames += 2);
             Dialled::Open(end(from, to, 0), Peer { identity: (), version: VERSION })
         })

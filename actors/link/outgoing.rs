@@ -122,15 +122,20 @@ impl<I> Link<I> {
                     return Poll::Ready(Some(dialled));
                 }
                 let (check, spent) = (self.expire_waiting(), began.elapsed());
-                if spent >= SLOW_ATTEMPT {
+                if timer.is_elapsed() {
+                    self.end.borrow_mut().note_late(timer.deadline().elapsed());
+                }
+                let [slow, long] = [SLOW_ATTEMPT, ATTEMPT].map(|time| time + self.end.borrow().grace());
+                if spent >= slow {
                     self.health.set(Health::Doubted);
                 }
-                if spent < ATTEMPT {
-                    let next = began + if spent < SLOW_ATTEMPT { SLOW_ATTEMPT } else { ATTEMPT };
+                if spent < long {
+                    let next = began + if spent < slow { slow } else { long };
                     timer.as_mut().reset(check.unwrap_or(next).min(next));
                     ready!(timer.as_mut().poll(task));
                 } else if check.is_some() {
                     (dialling, began) = (network.dial(&self.to), Instant::now());
+                    timer.as_mut().reset(began + SLOW_ATTEMPT);
                 } else {
                     return Poll::Ready(None);
                 }
@@ -162,7 +167,8 @@ impl<I> Link<I> {
                 return Poll::Ready(());
             }
         }
-        if timer.take_if(|timer| timer.as_mut().poll(task).is_ready()).is_some() {
+        if let Some(expired) = timer.take_if(|timer| timer.as_mut().poll(task).is_ready()) {
+            self.end.borrow_mut().note_late(expired.deadline().elapsed());
             for Ended { caller, names: [service, method] } in self.end.borrow_mut().sweep(now, Replier::is_gone) {
                 let late = format!("{} did not answer {service}.{method} in time", self.to);
                 caller.reply(Err(CallError::new(ErrorKind::DeadlineExceeded, late)));

@@ -8,7 +8,7 @@ use super::{
     frames::{BATCH, Frames, Lane, Malformed},
     message::{Head, NOTICE, Parcel, Succession, read_answer},
 };
-use crate::{call::CallError, value::Text};
+use crate::{call::CallError, pause, value::Text};
 
 /// How often calls under way are checked for callers that have given up. A guess.
 const SWEEP: Duration = Duration::from_millis(100);
@@ -86,6 +86,8 @@ pub struct CallerEnd<T> {
     /// Whether the link is stale and its ping has no answer yet, and how long that may take.
     is_unproven: bool,
     proof_time: Duration,
+    /// How much of a silence does not count, because this machine or the peer is slow.
+    grace: Duration,
     /// Whether the link is stale and has taken calls without a ping.
     is_trusted: bool,
     /// No deadline is earlier than this.
@@ -108,6 +110,7 @@ impl<T> CallerEnd<T> {
             is_pinged: false,
             is_unproven: false,
             proof_time: PROOF,
+            grace: Duration::ZERO,
             is_trusted: false,
             next_sweep: None,
             is_hot: false,
@@ -118,10 +121,26 @@ impl<T> CallerEnd<T> {
     /// Notes that the connection has opened, which shows how long the peer takes to answer. A peer of version 1 is told no succession.
     pub fn opened(&mut self, now: Duration, succession: Option<Succession>) {
         self.proof_time = now.saturating_sub(self.last_heard).saturating_mul(2).clamp(PROOF, DOUBT);
+        self.note_pace(now.saturating_sub(self.last_heard));
         self.last_heard = now;
         if let Some(succession) = succession {
             self.frames.push(Lane::own(NOTICE), NOTICE, &Head::Follows(succession), Bytes::new());
         }
+    }
+
+    /// Notes that a timer of this link was so late. Another connection would be no sooner on a busy machine, and would add to its load.
+    pub fn note_late(&mut self, late: Duration) {
+        self.grace = self.grace.saturating_add(pause::for_late_timer(late)).min(RETIRE);
+    }
+
+    /// Notes that the peer has answered after a silence. Beyond the time of a ping, that shows how slow it is.
+    fn note_pace(&mut self, silence: Duration) {
+        self.grace = (self.grace / 2).max(silence.saturating_sub(PING).saturating_mul(2)).min(RETIRE);
+    }
+
+    /// Returns how much longer than usual the peer may take until the link is doubted.
+    pub fn grace(&self) -> Duration {
+        self.grace
     }
 
     /// Returns whether a call may be sent now. A stale link is pinged, and until it answers takes only calls that can be made again.
@@ -224,6 +243,7 @@ impl<T> CallerEnd<T> {
                 answer(pending.ended.caller, reply);
             }
         }
+        self.note_pace(self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since)));
         (self.silent_since, self.last_heard) = ((!self.pending.is_empty()).then_some(now), now);
         (self.is_pinged, self.is_unproven, self.is_trusted) = (false, false, false);
         // a timer for nothing wakes the process, and one that moves with every call costs a busy link more
@@ -243,7 +263,7 @@ impl<T> CallerEnd<T> {
                 self.frames.push(*lane, NOTICE, &Head::Cancel { id: *id }, Bytes::new());
             }
         }
-        if self.silence(now) >= PING {
+        if self.silent_since.is_some_and(|since| now >= since + PING) {
             self.ping();
         }
         if self.renewal == Renewal::Wanted && self.frames.unsent() == 0 {
@@ -252,7 +272,7 @@ impl<T> CallerEnd<T> {
             self.renewal = Renewal::Asked(id);
         }
         let deadlines = self.pending.iter().map(|pending| pending.deadline);
-        let proof = self.silent_since.filter(|_| self.is_unproven).map(|since| since + self.proof_time);
+        let proof = self.silent_since.filter(|_| self.is_unproven).map(|since| since + self.grace + self.proof_time);
         self.next_sweep = deadlines.chain(proof).chain(self.silent_since.map(|_| now + SWEEP)).min();
         over.into_iter().map(|pending| pending.ended).collect()
     }
@@ -296,7 +316,7 @@ impl<T> CallerEnd<T> {
     }
 
     fn silence(&self, now: Duration) -> Duration {
-        self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
+        self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since + self.grace))
     }
 
     /// Returns whether no call is under way or has been a moment ago, so that buffers can be freed.

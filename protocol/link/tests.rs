@@ -138,6 +138,19 @@ fn a_silent_link_is_pinged_doubted_and_retired_and_an_unused_one_is_over() {
 }
 
 #[test]
+fn a_stale_link_has_longer_for_its_ping_on_a_busy_machine_and_with_a_slow_peer() {
+    let ms = Duration::from_millis;
+    let lasts = |opening, late| {
+        let mut caller = CallerEnd::<()>::new(NOW, 10);
+        caller.opened(ms(opening), None);
+        caller.admits(MINUTE, true);
+        caller.note_late(ms(late));
+        (0..).step_by(50).find(|after| caller.health(MINUTE + ms(*after), Duration::MAX) == Health::Over).unwrap()
+    };
+    assert_eq!([lasts(1, 2), lasts(1, 102), lasts(1_500, 2), lasts(1, 60_000)], [250, 1_850, 4_000, 10_250]);
+}
+
+#[test]
 fn a_post_that_arrives_again_is_taken_once_and_only_by_the_process_that_opened_its_stream() {
     let mut streams = Streams::default();
     let letter = |number: u8| Letter { method: "take".into(), message: Packed::new(&number).unwrap() };

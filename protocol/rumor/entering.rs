@@ -248,7 +248,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // no rumor from before the entry is left
             return self.finish_entry(turn);
         }
-        let silent: Vec<usize> = (0..entering.asked).filter(|at| !entering.candidates[*at].done).collect();
+        // a link loses nothing, so a second request would only wait behind the first
+        let has_links = turn.view.ring().is_some_and(|ring| ring.linked.is_some());
+        let is_under_way = |at| has_links && entering.open.iter().any(|open| open.to == at);
+        let silent =
+            Vec::from_iter((0..entering.asked).filter(|at| !entering.candidates[*at].done && !is_under_way(*at)));
         let after = if entering.is_overdue { spent } else { self.entry_round().min(limit - spent) };
         turn.out.push(Output::Timer { after, timer: Timer::Entry });
         for at in silent {

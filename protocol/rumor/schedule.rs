@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{config::GossipConfig, seen::Birth};
+use crate::pause;
 
 /// The weights of a comparison without a difference and of one that failed. Failures count, so that a group of dead
 /// nodes does not keep this node busy, but less, because loss is no reason to slow down.
@@ -19,9 +20,6 @@ const TICKS_PER_PEER: usize = 4;
 /// Guessed: the maximum is the delay with which it notices that they no longer do.
 const STRETCH: u8 = 4;
 const LONGEST_STRETCH: u8 = 16;
-
-/// How many times as long as its timer was late a node waits for the next comparison. Guessed.
-const RELIEF: u32 = 16;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ComparisonSchedule {
@@ -81,7 +79,7 @@ impl ComparisonSchedule {
     pub(super) fn relief(&self, now: Birth, members: usize, config: &GossipConfig) -> Duration {
         let late = if self.due == Birth::MIN { 0 } else { now.saturating_sub(self.due).max(0) };
         let late = Duration::from_micros(late.unsigned_abs());
-        late.saturating_mul(RELIEF).min(config.tick * most_ticks(members, config))
+        pause::for_late_timer(late).min(config.tick * most_ticks(members, config))
     }
 
     /// Sets the end of the present tick.
@@ -147,7 +145,7 @@ mod tests {
     fn a_late_timer_delays_the_next_comparison_up_to_the_interval_at_rest() {
         let (mut schedule, config) = (ComparisonSchedule::default(), GossipConfig::default());
         schedule.set(1_000_000);
-        let relief = [900, 1_000, 1_100, 60_000].map(|ms| schedule.relief(1_000 * ms, 100, &config).as_millis());
+        let relief = [900, 1_000, 1_102, 60_000].map(|ms| schedule.relief(1_000 * ms, 100, &config).as_millis());
         assert_eq!(relief, [0, 0, 1_600, 3_200]);
     }
 }

@@ -14,6 +14,9 @@
 //! knows whether the others list the same peers, so each has a turn. The number of nodes whose turn has come grows fourfold
 //! with each step: few nodes ask if the first is slow, and a node that lists the peers alone waits for a few steps.
 //!
+//! On a slow machine, all turns would come before the first news. Every node would then ask every other and spread news of its own, which
+//! keeps the machine busy. A step therefore also lasts for some of the slowest answers that the node has had since the put.
+//!
 //! A node has at most [`SwimConfig::asks`](super::SwimConfig::asks) requests per period without an answer. A peer that does
 //! not answer is reported as unreachable, and asked again after a pause that grows with the number of members that share
 //! the work.
@@ -47,6 +50,11 @@ const PEERS_PER_PERIOD: f64 = 128.0;
 /// The shortest step between turns, in periods. A guess: longer than a rumor takes.
 const LEAST_STEP: f64 = 0.25;
 
+/// The number of answers for which a step lasts at least, and the most periods that these make it. Guesses: asking and spreading the news
+/// take about as many requests in a row.
+const ANSWERS_PER_STEP: u32 = 8;
+const LONGEST_STEP: u32 = 16;
+
 /// The periods that a new node leaves to another one that has asked it. A guess: enough for the news if the machine is ten times
 /// slower than the steps assume.
 const ASKED: u32 = 3;
@@ -65,10 +73,15 @@ impl<P: PeerId> Swim<P> {
         self.asking.first_probed.get_or_insert(now);
     }
 
+    /// Notes that a peer has taken so long to answer any request.
+    pub fn note_round_trip(&mut self, took: Duration) {
+        self.asking.slowest = self.asking.slowest.max(took);
+    }
+
     /// Makes a peer that was just put wait for this node's turn.
     pub(super) fn await_turn(&mut self, now: Duration, at: usize) {
         if self.asking.waiting == 0 {
-            (self.asking.quiet_since, self.asking.most) = (now, 0);
+            (self.asking.quiet_since, self.asking.most, self.asking.slowest) = (now, 0, Duration::ZERO);
         }
         self.members[at].unannounced = true;
         self.asking.waiting += usize::from(!std::mem::replace(&mut self.members[at].waits, true));
@@ -99,7 +112,8 @@ impl<P: PeerId> Swim<P> {
     /// Returns the time between two steps of turns.
     pub(super) fn step(&self) -> Duration {
         let periods = (self.asking.most as f64 / PEERS_PER_PERIOD).max(LEAST_STEP);
-        self.config.probe_interval.mul_f64(periods)
+        let interval = self.config.probe_interval;
+        interval.mul_f64(periods).max(self.asking.slowest.saturating_mul(ANSWERS_PER_STEP).min(interval * LONGEST_STEP))
     }
 
     /// Returns when this node asks the peers that wait for its turn.

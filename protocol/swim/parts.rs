@@ -114,6 +114,8 @@ pub(super) struct Asking<P> {
     pub(super) quiet_since: Duration,
     /// When a member first probed this node.
     pub(super) first_probed: Option<Duration>,
+    /// The longest time that a peer has taken to answer during this wait.
+    pub(super) slowest: Duration,
     /// The time at which peers are asked that have answered a call.
     pub(super) soon: Duration,
     /// The peers to ask, with the times at which to ask them.
@@ -131,6 +133,7 @@ impl<P> Asking<P> {
             most: 0,
             quiet_since: Duration::ZERO,
             first_probed: None,
+            slowest: Duration::ZERO,
             soon: Duration::ZERO,
             due: BTreeSet::new(),
             timer: None,

@@ -5,6 +5,7 @@ use std::{
     pin::Pin,
     rc::Rc,
     task::{self, Poll},
+    time::Duration,
 };
 
 use chinwag_protocol::{
@@ -26,6 +27,8 @@ pub(crate) struct SentRequest {
     pub token: Token,
     pub to: Nid,
     pub method: Method,
+    /// The node's time when it was sent.
+    pub at: Duration,
     /// Set if the request pushes one of this node's own rumors whose sender waits for replies.
     pub own_push: Option<OwnPush>,
     /// Set if the request asks an origin for the rumor that its later ones wait for.

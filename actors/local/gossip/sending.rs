@@ -74,7 +74,8 @@ impl Gossip {
                         None => Awaited::Reply(Box::pin(std::future::ready(Err(left_group())))),
                     };
                     let (gid, instance) = (gid.clone(), group.instance);
-                    let sent = SentRequest { gid, instance, token, to, method, own_push, missing };
+                    let sent =
+                        SentRequest { gid, instance, token, to, method, at: self.state.now(), own_push, missing };
                     self.shared.requests.borrow_mut().push(PendingRequest::begin(sent, reply));
                 }
                 // The machine ignores an answer that it no longer needs.
@@ -132,7 +133,11 @@ impl Gossip {
 
     /// Handles a request that a peer has answered, or that has failed.
     fn complete(&self, sent: SentRequest, reply: peer::Reply) {
-        let SentRequest { gid, instance, token, to, method, own_push, missing } = sent;
+        let SentRequest { gid, instance, token, to, method, at, own_push, missing } = sent;
+        // these are the first requests after a put
+        if method == Method::Enter && reply.is_ok() {
+            self.liveness.note_round_trip(self.state.now().saturating_sub(at));
+        }
         self.liveness.reply_received(to, &reply);
         if let Err(why) = &reply {
             log::debug!(

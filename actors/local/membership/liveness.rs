@@ -126,6 +126,13 @@ impl LivenessObserver {
         })
     }
 
+    /// Reports how long a peer has taken to answer.
+    pub(crate) fn note_round_trip(&self, took: Duration) {
+        if let Some(mut membership) = self.membership.as_ref().and_then(|membership| membership.try_borrow_mut().ok()) {
+            membership.swim.note_round_trip(took);
+        }
+    }
+
     /// Reports that a peer has sent a request with this statement.
     pub(crate) fn request_received(&self, peer: Nid, stated: Statement) {
         let incarnation = (!stated.is_passive()).then_some(stated.incarnation);

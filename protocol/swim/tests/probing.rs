@@ -185,6 +185,17 @@ fn a_new_node_that_was_asked_leaves_the_asking_to_the_other_for_a_while() {
 }
 
 #[test]
+fn a_node_whose_peers_are_slow_waits_longer_for_the_news_of_another() {
+    let waits = |answer| {
+        let mut node = Node::among([]);
+        (0..20).filter(|peer| *peer != ME).for_each(|peer| drop(node.tell(Input::Add(peer))));
+        node.swim.note_round_trip(Duration::from_millis(answer));
+        node.swim.step().as_millis()
+    };
+    assert_eq!([waits(20), waits(500), waits(60_000)], [250, 4_000, 16_000]);
+}
+
+#[test]
 fn a_node_states_no_view_while_it_holds_a_stream_of_newcomers() {
     let mut node = Node::among(1..300);
     let mut outputs = Vec::new();
