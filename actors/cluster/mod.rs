@@ -3,5 +3,6 @@
 pub(crate) mod events;
 pub(crate) mod facts;
 pub(crate) mod hub;
+pub(crate) mod numbers;
 pub(crate) mod offered;
 pub(crate) mod providers;

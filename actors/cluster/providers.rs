@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `offer/NAME` | the names of the methods of an actor that is offered in every group |
 //! | `offer/NAME@GID` | the same, of an actor that is offered in one group, where it comes before the other |
+//! | `keyed/NAME`, `keyed/NAME@GID` | that offer is [keyed](crate::offer::AnyOffer::keyed) |
 //! | `bundles` | the node performs bundles of rumors, which earlier releases only pass on; stated with the first offer |
 //! | `draining` | the node is about to stop, and takes only messages that no other member can take |
 
@@ -14,6 +15,7 @@ use std::{
 };
 
 use chinwag_protocol::{
+    call::{CallError, ErrorKind, Remote},
     group::Group,
     identity::{Gid, Nid, NodeAddr, Sid},
     routing::{DRAINING, Filters, is_tagged},
@@ -28,6 +30,33 @@ pub(crate) const BUNDLES: &str = "bundles";
 /// The key of the fact by which a node says that it offers an actor under this name.
 pub(crate) fn offer_key(service: &str) -> Text {
     Text::from("offer/") + service
+}
+
+/// The key of the fact by which a node says that its offer of this name is keyed.
+pub(crate) fn keyed_key(service: &str) -> Text {
+    Text::from("keyed/") + service
+}
+
+/// Refuses a message for many members if their offer is keyed. Each of them would bring it to its key, so only an id makes it run once.
+pub(crate) fn check_for_many(
+    known: &KnownFacts,
+    gid: &Gid,
+    remote: &Remote,
+    message: Option<&Value>,
+) -> Result<(), CallError> {
+    let has = |field| message.and_then(|message| message.get(field)?.as_str()).is_some();
+    if !has("key") || has("id") {
+        return Ok(());
+    }
+    let (gid, name) = (if remote.gid.is_local() { gid } else { &remote.gid }, &remote.service);
+    let keys = [keyed_key(name), keyed_key(&name_in(gid, name))];
+    if !known.members.values().any(|member| keys.iter().any(|key| member.entries.contains_key(key))) {
+        return Ok(());
+    }
+    let why = format!(
+        "every member that offers {name} would perform this call on the same key; call {name} once, or give the call an id"
+    );
+    Err(CallError::new(ErrorKind::Unsupported, why))
 }
 
 /// The name of an actor that is offered in one group.
@@ -83,6 +112,8 @@ pub struct Provider {
     pub(crate) key: Nid,
     /// The name of the actor among the member's own services.
     pub(crate) service: Text,
+    /// Whether the offer is [keyed](crate::offer::AnyOffer::keyed).
+    pub(crate) is_keyed: bool,
 }
 
 /// The members of a group that offer an actor and have these tags, in the order of their keys. Those that are about to stop come last.
@@ -94,6 +125,7 @@ pub(crate) fn providers(
     filters: &Filters,
 ) -> Vec<Provider> {
     let own_name = name_in(gid, name);
+    let keyed = [keyed_key(&own_name), keyed_key(name)];
     let provider = |(key, member): (&Nid, &Arc<MemberFacts>)| {
         let sid = members.sid_of(key)?;
         let offer = |service: &str| Some((Text::from(service), member.entries.get(offer_key(service).as_str())?));
@@ -104,6 +136,7 @@ pub(crate) fn providers(
             methods: names(methods),
             draining: member.entries.contains_key(DRAINING),
             key: *key,
+            is_keyed: member.entries.contains_key(if service == own_name { &keyed[0] } else { &keyed[1] }),
             service,
         })
     };

@@ -22,7 +22,7 @@ use chinwag_protocol::{
 
 use super::held::Held;
 use crate::{
-    cluster::providers::is_offered,
+    cluster::providers::{check_for_many, is_offered},
     limits::limiter::Limiter,
     local::gossip::compute_fanout,
     request::{arguments::message_and_remote, options, stub},
@@ -72,6 +72,7 @@ pub(crate) fn service() -> AnyService {
 
 async fn send(scope: Scope, arguments: Vec<Value>) -> Reply {
     let (message, remote) = message_and_remote("gossip.send", &arguments)?;
+    check_for_many(&scope.caller().doors().facts.known(), scope.gid(), &remote, message.first())?;
     let SendOptions { replay, with } = SendOptions::read(arguments.get(2))?;
     let arguments = match with.is_empty() {
         true => arguments.into_iter().next().unwrap_or_default(),

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::answers::Answers;
 use crate::{
+    cluster::providers::check_for_many,
     outbound::fan_out::{call_all_members, call_members},
     wiring::caller::Caller,
 };
@@ -208,6 +209,7 @@ impl Group {
     ) -> Result<Answers<T>, CallError> {
         let (members, arguments) = (self.members().await?, arguments.into_arguments()?);
         let remote = Remote::new(service, method);
+        check_for_many(&self.caller.doors().facts.known(), self.gid()?, &remote, arguments.first())?;
         let (replies, asked) = call_members(&self.caller, (self.gid()?, &members), &remote, arguments).await;
         let answers = replies.map(|(sid, reply)| (sid, reply.and_then(|answer| answer.read())));
         Ok(Answers::new(answers.boxed(), asked))

@@ -23,6 +23,13 @@ impl NodeHandle {
         self.doors().extensions.find_or_add(|| make(NodeHandle::new(self.doors().clone())))
     }
 
+    /// Returns a handle that still sends messages to actors once the node [is stopping](NodeHandle::is_stopping). It is for finishing work
+    /// that the node has taken. Whoever uses it has to refuse new work.
+    #[must_use]
+    pub fn despite_drain(&self) -> NodeHandle {
+        NodeHandle { caller: self.caller().despite_drain() }
+    }
+
     /// Returns how much time a call of this handle has that begins now.
     pub fn deadline(&self) -> Duration {
         let caller = self.caller();

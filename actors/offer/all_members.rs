@@ -83,7 +83,9 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn send(&self, message: M) -> Result<GroupReply<M::Result>, CallError> {
-        let (offering, message) = (self.0.0.offering().await?, pack(&message)?);
+        let offering = self.0.0.offering().await?;
+        offering.check_for_all(self.0.0.caller.doors(), &message)?;
+        let message = pack(&message)?;
         let is_large = offering.members.len() > self.0.0.caller.doors().most_direct && offering.unknown.is_empty();
         match is_large && message.bytes().len() <= MOST_RELAYED {
             true => self.send_down_a_tree(&offering, message).await,
@@ -146,6 +148,7 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// ```
     pub async fn ask(&self, message: M) -> Result<Answers<M::Result>, CallError> {
         let offering = self.0.0.offering().await?;
+        offering.check_for_all(self.0.0.caller.doors(), &message)?;
         Self::ask_each(&offering, &pack(&message)?)
     }
 

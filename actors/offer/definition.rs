@@ -16,7 +16,7 @@ use super::{
 use crate::{
     cluster::{
         offered::{Method, Offered},
-        providers::{BUNDLES, name_in, offer_key},
+        providers::{BUNDLES, keyed_key, name_in, offer_key},
     },
     handle::NodeHandle,
     runtime::supervise::Supervised,
@@ -395,6 +395,7 @@ pub struct AnyOffer {
     name: Text,
     gid: Gid,
     each_group: bool,
+    is_keyed: bool,
     methods: Vec<Text>,
     start: StartAny,
 }
@@ -417,7 +418,7 @@ impl<I: Instance> From<Offer<I>> for AnyOffer {
             let made = methods.iter().map(|(name, make)| make(&instance, scope, service, name)).collect();
             (Arc::new(Offered::new(service.clone(), made, Box::new(move || instance.is_connected()))), close)
         };
-        AnyOffer { name, gid, each_group, methods: names, start: Arc::new(start) }
+        AnyOffer { name, gid, each_group, is_keyed: false, methods: names, start: Arc::new(start) }
     }
 }
 
@@ -453,12 +454,30 @@ impl AnyOffer {
                 names.iter().map(|name| method::of_function(name, &function, Arc::downgrade(scope.caller().doors())));
             (Arc::new(Offered::new(service.clone(), made.collect(), Box::new(|| true))), Box::new(|| {}))
         };
-        AnyOffer { name: name.into(), gid: Gid::local(), each_group: false, methods, start: Arc::new(start) }
+        AnyOffer {
+            name: name.into(),
+            gid: Gid::local(),
+            each_group: false,
+            is_keyed: false,
+            methods,
+            start: Arc::new(start),
+        }
     }
 
     /// Does what [`Offer::only_in`] does.
     pub fn only_in(self, gid: Gid) -> AnyOffer {
         AnyOffer { gid, each_group: false, ..self }
+    }
+
+    /// States that the [function](AnyOffer::from_fn) brings each message to its key, whichever member gets it, as that of entities does. A
+    /// message is an object with the text `key`, and perhaps with a text `id` by which the key recognizes it.
+    ///
+    /// - A node with this offer performs the calls for its group itself.
+    /// - Any other node numbers a call, and repeats it on the next member if one ends or falls silent. The function has to recognize a
+    ///   repeat by its [`attempt`](Incoming::attempt).
+    /// - A rumor or a call on all members is refused unless it has an `id`, because each member would perform it.
+    pub fn keyed(self) -> AnyOffer {
+        AnyOffer { is_keyed: true, ..self }
     }
 
     /// Checks what does not depend on the node.
@@ -503,13 +522,16 @@ impl AnyOffer {
         let scope = Scope::new(NodeHandle::new(doors.clone()), self.gid.clone());
         let (service, methods) = (self.service(), self.methods.iter().map(|name| Value::String(name.clone())));
         let (methods, name) = (Value::from(methods.collect::<Vec<Value>>()), service.clone());
+        let is_keyed = self.is_keyed;
         doors.lifecycle.deliver(AddOffer(Box::new(move || (self.start)(&scope, &name)))).await??;
         doors.watch_offers();
-        // both facts leave together
-        let stated = match doors.facts.set(doors.me.key(), BUNDLES, Some(true.into())) {
-            Ok(_) => doors.set_fact(&offer_key(&service), Some(methods)).await,
-            Err(why) => Err(why),
-        };
+        // these facts leave together
+        let state = |key: &str| doors.facts.set(doors.me.key(), key, Some(true.into()));
+        let stated =
+            match state(BUNDLES).and_then(|is_new| if is_keyed { state(&keyed_key(&service)) } else { Ok(is_new) }) {
+                Ok(_) => doors.set_fact(&offer_key(&service), Some(methods)).await,
+                Err(why) => Err(why),
+            };
         if stated.is_err() {
             doors.lifecycle.deliver(RemoveOffer(service)).await?;
         }

@@ -226,6 +226,7 @@ impl<M: RemoteMessage> GroupActor<M> {
         let turn = unconstrained(self.0.turn.lock()).await;
         let offering = self.0.offering().await?;
         offering.check_method()?;
+        offering.check_for_all(self.0.caller.doors(), &message)?;
         self.0.caller.refuse_new_work()?;
         if offering.takes_bundles(self.0.caller.doors()) {
             let letter = Letter { method: self.0.method.clone(), message: pack(&message)? };

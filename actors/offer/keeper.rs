@@ -14,7 +14,7 @@ use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::sync::mpsc;
 
 use crate::{
-    cluster::providers::{is_unlisted, offer_key},
+    cluster::providers::{is_unlisted, keyed_key, offer_key},
     runtime::supervise::Observer,
     wiring::{
         doors::Doors,
@@ -47,8 +47,10 @@ pub(super) async fn withdraw(doors: &Arc<Doors>, service: Text) -> Result<(), Ca
         }
         return Ok(());
     }
-    // both facts leave together
+    // these facts leave together
     offered.iter().for_each(|_| doors.facts.change_endings(doors.me.key(), |endings| endings.add(&service, why)));
+    // an error means that the name is too long for such a fact
+    let _ = doors.facts.set(doors.me.key(), &keyed_key(&service), None);
     let stated = doors.set_fact(&offer_key(&service), None).await;
     doors.lifecycle.deliver(RemoveOffer(service)).await?;
     stated

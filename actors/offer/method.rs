@@ -21,7 +21,10 @@ use super::{
     receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent},
 };
 use crate::{
-    cluster::offered::{MailboxSeat, Method, Perform},
+    cluster::{
+        numbers::Attempt,
+        offered::{MailboxSeat, Method, Perform},
+    },
     handle::NodeHandle,
     outbound::choice::check_tags,
     request::{Request, Response, form::Form},
@@ -76,6 +79,8 @@ pub struct Incoming {
     pub is_one_way: bool,
     /// The id and the trace of the call, and the time that it had left when it came.
     pub context: CallContext,
+    /// What identifies the call, if the offer is [keyed](super::AnyOffer::keyed) and another node repeats the call.
+    pub attempt: Option<Attempt>,
     /// Whether the error of the function says by itself if the message was performed.
     is_passed_on: Arc<AtomicBool>,
 }
@@ -108,6 +113,7 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
             return Response::Now(Err(refused));
         }
         let Call { service, method, arguments, context, .. } = call;
+        let attempt = arguments.get(2).and_then(Attempt::from_value);
         let (message, is_passed_on) =
             (arguments.into_iter().next().unwrap_or(Value::Null), Arc::<AtomicBool>::default());
         let result = function(Incoming {
@@ -115,6 +121,7 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
             message,
             is_one_way,
             context,
+            attempt,
             is_passed_on: is_passed_on.clone(),
         });
         Response::Later(Box::pin(async move {

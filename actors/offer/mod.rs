@@ -64,7 +64,10 @@ pub use self::{
     singleton::{Singleton, Term},
 };
 pub(crate) use self::{keeper::keep, reading::reading};
-pub use crate::cluster::providers::Provider;
+pub use crate::cluster::{
+    numbers::{Attempt, Numbers, OpenCall},
+    providers::Provider,
+};
 use crate::{
     cluster::{offered::Offered, providers::unlisted_name},
     handle::NodeHandle,

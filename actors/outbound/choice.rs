@@ -23,13 +23,15 @@ use chinwag_protocol::{
     value::{Text, Value},
 };
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
+use serde::Serialize;
 use tokio::{
     runtime::Handle,
     time::{Instant, timeout_at},
 };
 
+use super::keyed;
 use crate::{
-    cluster::providers::{BUNDLES, Provider, has_tags, providers},
+    cluster::providers::{BUNDLES, Provider, check_for_many, has_tags, providers},
     request::options::Options,
     runtime::errors::unknown_method,
     telemetry::reports::is_missing,
@@ -87,6 +89,7 @@ pub(crate) struct Offering<A> {
     name: Text,
     method: Text,
     is_filtered: bool,
+    is_keyed: bool,
     /// Whether all members that offer the actor perform bundles, and whether this node knows no facts of some member.
     takes_bundles: bool,
     has_silent_members: bool,
@@ -150,6 +153,7 @@ impl<A> Offering<A> {
                 .collect(),
         };
         Ok(Offering {
+            is_keyed: members.iter().any(|member| member.provider.is_keyed),
             members,
             unknown,
             gid,
@@ -171,6 +175,19 @@ impl<A> Offering<A> {
     /// Checks that a member offers the actor, and one of them the method.
     pub(crate) fn check_method(&self) -> Result<(), CallError> {
         if self.members.iter().any(|member| member.has_method) { Ok(()) } else { Err(self.no_offer()) }
+    }
+
+    /// Checks that a message may go to all members.
+    pub(crate) fn check_for_all(&self, doors: &Doors, message: &impl Serialize) -> Result<(), CallError> {
+        match self.is_keyed.then(|| Value::from_serialize(message)) {
+            Some(Ok(message)) => check_for_many(
+                &doors.facts.known(),
+                &self.gid,
+                &Remote::new(self.name.clone(), self.method.clone()),
+                Some(&message),
+            ),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the error for a message that no member can take.
@@ -297,12 +314,18 @@ pub(crate) fn without_membership() -> CallError {
 pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: CallError) -> Reply {
     let Options { with, key } = Options::read(&format!("{}.{}", call.service, call.method), call.arguments.get(1))?;
     let choice = key.map_or(Ok(Choice::Any), |key| hash_key(&key).map(Choice::Owner))?;
-    let remote = Remote::new(call.service, call.method.clone()).of(call.gid);
+    let remote = Remote::new(call.service.clone(), call.method.clone()).of(call.gid.clone());
     let offering = Offering::find(&caller, remote, &with, |_| ()).await?;
     if offering.members.is_empty() && with.is_empty() {
         return Err(unknown);
     }
     offering.check_method()?;
+    let keyed =
+        offering.members.iter().map(|member| &member.provider).filter(|member| keyed::takes(member, &call.method));
+    let keyed: Vec<Provider> = keyed.cloned().collect();
+    if !keyed.is_empty() {
+        return Box::pin(keyed::call(&caller, &call, &with, keyed)).await;
+    }
     call.arguments.truncate(1);
     let send = |member: &Offerer<()>, _| {
         let Provider { node, service, .. } = &member.provider;

@@ -17,7 +17,7 @@ use futures_util::{
 
 use super::{arguments::calls_at_once, tree::Branches};
 use crate::{
-    cluster::providers::OwnNames,
+    cluster::providers::{OwnNames, check_for_many},
     wiring::{caller::Caller, messages::NameAndChance},
 };
 
@@ -136,6 +136,7 @@ async fn bring(
     arguments: Vec<Value>,
     reduce: Option<Reduce>,
 ) -> Result<BoxStream<'static, Brought>, CallError> {
+    check_for_many(&caller.doors().facts.known(), gid, remote, arguments.first())?;
     let as_brought = |(sid, reply)| Brought::Reply(sid, reply);
     if group.len() <= caller.doors().most_direct {
         return Ok(call_members(caller, (gid, group), remote, arguments).await.0.map(as_brought).boxed());

@@ -5,6 +5,7 @@ pub(crate) mod bundling;
 pub(crate) mod choice;
 pub(crate) mod fan_out;
 pub(crate) mod hubs;
+mod keyed;
 pub(crate) mod lanes;
 pub(crate) mod posting;
 pub(crate) mod threads;

@@ -35,12 +35,14 @@ pub(crate) struct Caller {
     trace: Option<TraceParent>,
     /// `None` unless the program has set one.
     deadline: Option<Duration>,
+    /// Whether calls are still made once the node has been told to stop.
+    outlasts_drain: bool,
 }
 
 impl Caller {
     /// Makes calls on behalf of no other call.
     pub(crate) fn new(doors: Arc<Doors>) -> Caller {
-        Caller { doors, origin: None, sender: Sender::default(), trace: None, deadline: None }
+        Caller { doors, origin: None, sender: Sender::default(), trace: None, deadline: None, outlasts_drain: false }
     }
 
     /// The node's doors.
@@ -188,9 +190,15 @@ impl Caller {
         }
     }
 
+    /// Returns the same caller, whose calls on other nodes and on actors are never [new work](Caller::refuse_new_work).
+    pub(crate) fn despite_drain(&self) -> Caller {
+        Caller { outlasts_drain: true, ..self.clone() }
+    }
+
     /// Refuses work that no call under way has asked for, on a node that has been told to stop.
     pub(crate) fn refuse_new_work(&self) -> Result<(), CallError> {
-        if self.doors.is_stopping() && self.origin.is_none() { Err(stopping(&"this call")) } else { Ok(()) }
+        let is_new = self.origin.is_none() && !self.outlasts_drain;
+        if is_new && self.doors.is_stopping() { Err(stopping(&"this call")) } else { Ok(()) }
     }
 
     /// The call on whose behalf calls are made, or one that begins now.

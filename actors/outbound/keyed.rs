@@ -1,0 +1,127 @@
+//! Brings a call to a [keyed](crate::offer::AnyOffer::keyed) offer, which any of its members can perform.
+//!
+//! ```text
+//! this node has the offer     it performs the call itself, so that the call needs no other node to stay alive
+//! it does not                 it numbers the call, and sends it to the owner of the key
+//!                             the member refuses, ends or falls silent -> the next member gets the same number
+//! ```
+
+use std::{convert::Infallible, time::Duration};
+
+use chinwag_protocol::{
+    call::{Call, CallError, ErrorKind, Performed, Reply},
+    identity::{Gid, Nid},
+    routing::{hash_key, of_key, open},
+    value::{Text, Value},
+};
+use tokio::time::{Instant, timeout_at};
+
+use crate::{
+    cluster::{
+        numbers::{Attempt, Numbers},
+        providers::{Provider, providers},
+    },
+    telemetry::reports::is_missing,
+    wiring::caller::Caller,
+};
+
+/// How long a member may say nothing until it is pinged, and how long it has for the answer. Both are guesses. They leave the next member
+/// the time to find out for itself that the first one is silent.
+const QUIET: Duration = Duration::from_millis(400);
+const PING_TIME: Duration = Duration::from_millis(800);
+
+/// The pause after all members have been tried. A guess.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Whether a member can perform a call on a keyed offer.
+pub(super) fn takes(member: &Provider, method: &str) -> bool {
+    member.is_keyed && member.methods.iter().any(|offered| offered == method)
+}
+
+fn call_of(member: &Provider, call: &Call, arguments: Vec<Value>) -> Call {
+    Call::new(Gid::local(), member.service.clone(), call.method.clone(), arguments)
+}
+
+/// Performs a call on this node or another one of the members with these tags.
+pub(super) async fn call(caller: &Caller, call: &Call, with: &[(Text, Value)], first: Vec<Provider>) -> Reply {
+    let (doors, message) = (caller.doors(), call.arguments.first().cloned().unwrap_or_default());
+    if let Some(own) = first.iter().find(|member| member.node.is_same_node(&doors.me)) {
+        match caller.call_on(&own.node, call_of(own, call, vec![message.clone()])).await {
+            Err(why) if why.is_refused_as(&ErrorKind::Stopping) => {}
+            reply => return reply,
+        }
+    }
+    let key = message.get("key").and_then(Value::as_str).unwrap_or_default();
+    let (hash, name) = (hash_key(key).unwrap_or_default(), format!("{}/{}/{key}", call.gid, call.service));
+    let numbers = doors.extensions.find_or_add(|| Numbers::new(doors.random.draw(), &doors.me, doors.time_of_day()));
+    let end = caller.time_limit().instant();
+    let number_from = async |least: u64| {
+        let busy = |_| CallError::new(ErrorKind::Busy, format!("too many calls wait for one key of {}", call.service));
+        timeout_at(end, numbers.open(&name, least.max(doors.time_of_day()))).await.map_err(busy)
+    };
+    let (mut number, mut members) = (number_from(0).await?, first);
+    let (mut tried, mut is_repeat) = (Vec::<Nid>::new(), false);
+    let mut why = CallError::new(ErrorKind::NoOffer, format!("no member of {} offers {}", call.gid, call.service));
+    loop {
+        let untried: Vec<&Provider> = members.iter().filter(|member| !tried.contains(&member.key)).collect();
+        let fit = open(&untried, |member| member.draining);
+        if let Some(member) = of_key(hash, fit.iter().map(|member| &member.key)).map(|index| fit[index]) {
+            let attempt = Attempt { number: number.number(), is_repeat }.to_value();
+            let sending = call_of(member, call, vec![message.clone(), Value::Null, attempt]);
+            why = tokio::select! {
+                biased;
+                reply = caller.call_on(&member.node, sending) => match reply {
+                    Ok(answer) => return Ok(answer),
+                    Err(why) => why,
+                },
+                Err(silence) = watch(caller, member), if untried.len() > 1 => silence,
+            };
+            if let Some(least) = Attempt::least_of(&why).filter(|least| !is_repeat && *least > number.number()[1]) {
+                drop(number);
+                number = number_from(least).await?;
+                continue;
+            }
+            if !passes_on(&why) {
+                break;
+            }
+            is_repeat |= why.performed() != Performed::No;
+            tried.push(member.key);
+        } else {
+            doors.clock.sleep(PAUSE).await;
+            tried.clear();
+        }
+        // an attempt without time could only turn a clear reason into an unknown outcome
+        if Instant::now() + PAUSE >= end {
+            break;
+        }
+        if let Ok(group) = caller.members(&call.gid).await {
+            members = providers(&doors.facts.known(), &group, &call.gid, &call.service, with);
+            members.retain(|member| takes(member, &call.method));
+        }
+    }
+    Err(match is_repeat && why.performed() == Performed::No {
+        true => CallError::new(ErrorKind::Interrupted, format!("the call may or may not take effect: {why}")),
+        false => why,
+    })
+}
+
+/// Whether an error is that of the member, and not that of the call.
+fn passes_on(why: &CallError) -> bool {
+    use ErrorKind::{Interrupted, Stopping, Unreachable};
+    why.performed() != Performed::Yes && (matches!(why.kind, Interrupted | Stopping | Unreachable) || is_missing(why))
+}
+
+/// Fails once a member does not answer. One whose handlers are slow answers, and keeps the call.
+async fn watch(caller: &Caller, member: &Provider) -> Result<Infallible, CallError> {
+    let own = Caller::new(caller.doors().clone()).despite_drain().with_deadline(PING_TIME);
+    let mut pause = QUIET;
+    loop {
+        caller.doors().clock.sleep(pause).await;
+        let ping = own.call_on(&member.node, Call::new(Gid::local(), "status", "get", vec!["sid".into()])).await;
+        // a member that drains refuses the ping, and still answers the call
+        if ping.is_err_and(|why| matches!(why.kind, ErrorKind::DeadlineExceeded | ErrorKind::Unreachable)) {
+            return Err(CallError::new(ErrorKind::Interrupted, format!("{} is silent", member.node)));
+        }
+        pause = PING_TIME;
+    }
+}
