@@ -6,9 +6,10 @@ use chinwag::{CallError, Group, protocol::call::MAX_DEADLINE};
 use serde::de::DeserializeOwned;
 
 use crate::{
+    answer,
     entity::{Entity, Handle, Message},
     sender::Sender,
-    wire::{DELETE, Envelope, read_answer},
+    wire::{DELETE, Envelope},
 };
 
 /// Adds entities to a [`Group`].
@@ -98,7 +99,7 @@ impl<E: Entity> EntityRef<E> {
         call: Result<Envelope, CallError>,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<E, R> {
         let (sender, deadline) = (self.sender.clone(), self.deadline);
-        async move { read_answer(&sender?.call(call?, deadline).await?) }
+        async move { answer::read(&sender?.call(call?, deadline).await?) }
     }
 }
 

@@ -7,9 +7,9 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use crate::{
-    record::Letter,
+    outbox::{Letter, check_limits},
     sender::Sender,
-    wire::{CallNumber, Envelope},
+    wire::{CallNumber, Envelope, brief, check_name_of_type},
 };
 
 /// The most entities in a chain of calls.
@@ -33,6 +33,7 @@ pub(crate) struct Wanted {
     pub alarm: Option<Option<Duration>>,
     pub deletes: bool,
     pub letters: Vec<Letter>,
+    letter_bytes: usize,
     /// Why a one-way message cannot be sent. The call then fails.
     pub failure: Option<CallError>,
     /// Whether a call has failed because this node stops. The handler then runs again on another host.
@@ -50,7 +51,7 @@ impl Wanted {
 
 impl Effects {
     /// Returns the id of a call that the handler makes. Another run of the handler gives the same call the same id.
-    fn id_of(&self, kind: &str, call: &Envelope) -> String {
+    fn id_of(&self, kind: &str, call: &Envelope, sorted: &str) -> String {
         let CallNumber { sender, number, .. } = self.call.number;
         let cause = match (&self.call.id, self.alarm) {
             (_, Some(time)) => format!("alarm {time}"),
@@ -58,7 +59,7 @@ impl Effects {
             (None, None) => format!("call {sender} {number}"),
         };
         let mut hash = Sha256::new();
-        for part in [&self.sender.kind, &self.call.key, &cause, kind, &call.key, &call.method, &call.body] {
+        for part in [self.sender.kind.as_str(), &self.call.key, &cause, kind, &call.key, &call.method, sorted] {
             hash.update((part.len() as u64).to_be_bytes());
             hash.update(part);
         }
@@ -69,8 +70,8 @@ impl Effects {
         format!("{digest}.{count}")
     }
 
-    /// Calls another entity, within the deadline of the handler.
-    pub(crate) async fn send(&self, kind: &str, mut call: Envelope) -> Result<String, CallError> {
+    /// Calls another entity, within the deadline of the handler. `sorted` is the [sorted](crate::sorted) message.
+    pub(crate) async fn send(&self, kind: &str, mut call: Envelope, sorted: &str) -> Result<String, CallError> {
         if self.call.is_cached {
             return Err(CallError::new(ErrorKind::Unsupported, "a cached read cannot call other entities"));
         }
@@ -81,25 +82,31 @@ impl Effects {
             let fault = if call.chain.contains(&target) { "form a circle" } else { "are nested too deep" };
             return Err(CallError::new(
                 ErrorKind::TooDeep,
-                format!("the calls {:?} and {target:?} {fault}", call.chain),
+                brief(format_args!("the calls {:?} and {target:?} {fault}", call.chain)),
             ));
         }
-        call.id = Some(self.id_of(kind, &call));
+        call.id = Some(self.id_of(kind, &call, sorted));
         // the handler keeps an eighth of its time to deal with a failure
         let time = self.end.saturating_duration_since(Instant::now()).mul_f64(0.875);
-        let answer = Sender::of(&self.sender.node, &self.sender.gid, kind).call(call, time).await;
+        let answer = Sender::of(&self.sender.node, &self.sender.gid, kind).finish(call, time, None).await;
         self.wanted.borrow_mut().is_cut_off |= answer.is_err() && self.sender.node.is_stopping();
         answer
     }
 
-    /// Adds a one-way message. The host gives it an id.
+    /// Adds a one-way message.
     pub(crate) fn tell(&self, kind: &str, call: Result<Envelope, CallError>) {
         let mut wanted = self.wanted.borrow_mut();
-        match call.and_then(|call| call.check().map(|()| call)) {
+        let checked = call.and_then(|call| {
+            [kind, &call.method].into_iter().try_for_each(check_name_of_type)?;
+            call.check()?;
+            check_limits(wanted.letters.len() + 1, wanted.letter_bytes + call.body.len()).map(|()| call)
+        });
+        match checked {
             Ok(Envelope { key, method, body, .. }) => {
-                wanted.letters.push(Letter { id: String::new(), kind: kind.to_owned(), key, method, body });
+                wanted.letter_bytes += body.len();
+                wanted.letters.push(Letter::new(kind, key, method, body));
             }
-            Err(why) => wanted.failure = Some(why),
+            Err(why) => _ = wanted.failure.get_or_insert(why),
         }
     }
 }

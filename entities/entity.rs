@@ -6,8 +6,10 @@ use chinwag::{CallError, Group};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
+    answer,
     effects::Effects,
-    wire::{Envelope, read_answer},
+    sorted::sorted_json,
+    wire::{Envelope, bad_argument, brief},
 };
 
 /// The state behind one key. It begins as the default, and is stored as JSON.
@@ -95,13 +97,16 @@ pub struct Other<E> {
 }
 
 impl<E: Entity> Other<E> {
-    /// Sends a one-way message. It is committed with the state of the handler, and then delivered at least once, after the earlier ones to
-    /// the same entity. A key or a message that exceeds its limit fails the call of the handler.
+    /// Sends a one-way message. It is committed with the state of the handler, and then takes effect once, after the earlier ones to the
+    /// same entity. A key or a message that exceeds its limit, or that could not be read again, fails the call of the handler.
     pub fn tell<M: Message>(&self, message: M)
     where
         E: Handle<M>,
     {
-        self.effects.tell(E::KIND, Envelope::new(&self.key, M::NAME, &message));
+        // JSON has no NaN, for example, and such a message would wait forever
+        let unreadable = |why| bad_argument(format!("the message {} could not be read again: {}", M::NAME, brief(why)));
+        let check = |call: Envelope| serde_json::from_str::<M>(&call.body).map(|_| call).map_err(unreadable);
+        self.effects.tell(E::KIND, Envelope::new(&self.key, M::NAME, &message).and_then(check));
     }
 
     /// Calls the entity now, and waits for its answer. The call is **not undone** if the handler fails later. If the handler runs again
@@ -113,7 +118,9 @@ impl<E: Entity> Other<E> {
     where
         E: Handle<M>,
     {
-        read_answer(&self.effects.send(E::KIND, Envelope::new(&self.key, M::NAME, &message)?).await?)
+        let call = Envelope::new(&self.key, M::NAME, &message)?;
+        let sorted = sorted_json(&message).unwrap_or_else(|_| call.body.clone());
+        answer::read(&self.effects.send(E::KIND, call, &sorted).await?)
     }
 }
 

@@ -1,9 +1,17 @@
 //! [`Entities`]: makes a node a host of one kind.
 
-use std::{collections::BTreeMap, fmt, marker::PhantomData, sync::Arc, time::Duration};
+use std::{
+    cell::{Cell, OnceCell},
+    collections::BTreeMap,
+    fmt,
+    marker::PhantomData,
+    sync::Arc,
+    time::Duration,
+};
 
-use chinwag::{AnyOffer, CallError, ErrorKind, Group, Offer, Part, PartReport, Phase, Progress};
-use futures_util::TryFutureExt;
+use chinwag::{
+    AnyOffer, Builder, CallError, ErrorKind, Gid, Group, NodeHandle, Offer, Part, PartReport, Phase, Progress,
+};
 use tokio::{sync::watch, time::sleep};
 
 use crate::{
@@ -13,15 +21,15 @@ use crate::{
     method::{self, Method},
     plain,
     sender::Sender,
-    store::Store,
-    wire::{DELETE, Envelope, Ping, STORE, WAKE, bad_argument, host_name},
+    store::{Identity, Store},
+    wire::{DELETE, Envelope, PLACE, Ping, STORE, WAKE, bad_argument, check_name_of_type, host_name},
 };
 
 /// The pause before a host that cannot begin looks again.
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// The entities of one kind, as a node hosts them: their store, their messages and their bounds.
-#[must_use = "nothing is hosted until `host` is called"]
+#[must_use = "nothing is hosted until a builder or `host` gets the entities"]
 pub struct Entities<E> {
     store: Store,
     methods: Vec<(&'static str, Method)>,
@@ -80,25 +88,91 @@ impl<E: Entity> Entities<E> {
     /// Makes the node of this handle a host in its group. The node is ready once it has reached the store, and has found that the other
     /// hosts have the same one. This function waits for that, unless the node has yet to join.
     ///
+    /// Until this call, the node is ready without the entities. Prefer [`BuilderExt::host`], with which it never is.
+    ///
     /// # Errors
     /// `BadArgument` for a name that is invalid or taken twice, `Reserved` if the node hosts the kind already or has a service of its
     /// name, and `Unsupported` if the hosts that it knows have another store.
     pub async fn host(self, group: &Group) -> Result<(), CallError> {
+        self.prepare(group.gid()?.clone())?(&group.node()).add().await
+    }
+
+    /// Checks the names. Returns what makes the host on a node.
+    fn prepare(self, gid: Gid) -> Result<MakeHost, CallError> {
         let mut methods = BTreeMap::from([(WAKE, method::wake::<E> as Method), (DELETE, method::delete::<E>)]);
-        check_name(E::KIND)?;
+        check_name_of_type(E::KIND)?;
         for (name, method) in &self.methods {
-            check_name(name)?;
+            check_name_of_type(name)?;
             if methods.insert(name, *method).is_some() {
                 return Err(bad_argument(format!("{} takes two messages with the name {name}", E::KIND)));
             }
         }
-        let (node, names) = (group.node(), self.methods.iter().map(|(name, _)| *name).collect());
-        let sender = Sender::of(&node, group.gid()?, E::KIND);
-        let memory = self.memory.or(node.memory().map(|bytes| bytes / 16)).unwrap_or(1 << 30);
-        let (store, idle, wakes_per_second) = (self.store, self.idle, self.wakes_per_second);
-        let status = Status::new(E::KIND, memory);
-        let setup = Arc::new(Setup { sender: sender.clone(), store, methods, idle, wakes_per_second, status });
-        HostPart::add(setup, plain::offer(sender, names), self.own_thread).await
+        let (kind, names) = (E::KIND, self.methods.iter().map(|(name, _)| *name).collect());
+        let Entities { store, idle, memory, wakes_per_second, own_thread, .. } = self;
+        Ok(Box::new(move |node| {
+            let sender = Sender::of(node, &gid, kind);
+            let status = Status::new(kind, memory.or(node.memory().map(|bytes| bytes / 16)).unwrap_or(1 << 30));
+            let (plain, in_use, stated) =
+                (plain::offer(sender.clone(), names), Some(store.begin_use()).into(), None.into());
+            let setup = Arc::new(Setup { sender, store, methods, idle, wakes_per_second, status, in_use, stated });
+            HostPart { setup, plain, own_thread, obstacle: watch::Sender::default(), offered: watch::Sender::default() }
+        }))
+    }
+}
+
+type MakeHost = Box<dyn FnOnce(&NodeHandle) -> HostPart + Send>;
+
+/// Adds entities to a [`Builder`].
+pub trait BuilderExt: Sized {
+    /// Puts the node into a group, and makes it a host there. The node is not ready until it has reached the store, and has found that the
+    /// other hosts have the same one.
+    ///
+    /// # Errors
+    /// `BadArgument` for a name that is invalid or taken twice.
+    fn host<E: Entity>(self, gid: &str, entities: Entities<E>) -> Result<Self, CallError>;
+}
+
+impl BuilderExt for Builder {
+    fn host<E: Entity>(self, gid: &str, entities: Entities<E>) -> Result<Builder, CallError> {
+        let (name, read) = (part_name(gid, E::KIND), Gid::new(gid)?);
+        let builder = if read.is_all() { self } else { self.group(gid) };
+        let make = entities.prepare(read)?;
+        Ok(builder.part(&name, |node| Built { node, make: Cell::new(Some(make)), host: OnceCell::new() }))
+    }
+}
+
+fn part_name(gid: &str, kind: &str) -> String {
+    format!("entities.{gid}.{kind}")
+}
+
+/// The part of a builder. It makes its host once the node runs.
+struct Built {
+    node: NodeHandle,
+    make: Cell<Option<MakeHost>>,
+    host: OnceCell<HostPart>,
+}
+
+impl Built {
+    fn host(&self) -> Option<&HostPart> {
+        self.make.take().map(|make| self.host.get_or_init(|| make(&self.node))).or(self.host.get())
+    }
+}
+
+impl Part for Built {
+    async fn catch_up(&self, progress: &Progress) {
+        if let Some(host) = self.host() {
+            host.catch_up(progress).await;
+        }
+    }
+
+    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
+        // also a host that has never begun closes its store
+        let Some(host) = self.host() else { return Ok(()) };
+        host.hand_over(progress).await
+    }
+
+    fn report(&self, report: &mut PartReport) {
+        self.host.get().into_iter().for_each(|host| host.report(report));
     }
 }
 
@@ -108,19 +182,12 @@ impl<E: Entity> fmt::Debug for Entities<E> {
     }
 }
 
-fn check_name(name: &str) -> Result<(), CallError> {
-    let is_valid = (1..=64).contains(&name.len())
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-    is_valid
-        .then_some(())
-        .ok_or_else(|| bad_argument(format!("the name {name:?} must have 1 to 64 ASCII letters, digits, _ and -")))
-}
-
 /// The host's part in the life of its node.
 #[derive(Clone)]
 struct HostPart {
     setup: Arc<Setup>,
-    offers: [AnyOffer; 2],
+    plain: AnyOffer,
+    own_thread: bool,
     /// Why the host has not begun yet. `None` before the first attempt.
     obstacle: watch::Sender<Option<String>>,
     /// The outcome of the offers.
@@ -128,25 +195,16 @@ struct HostPart {
 }
 
 impl HostPart {
-    async fn add(setup: Arc<Setup>, plain: AnyOffer, own_thread: bool) -> Result<(), CallError> {
-        let (of_actor, Sender { node, gid, kind, .. }) = (setup.clone(), &*setup.sender);
-        let actor = Offer::supervised(host_name(kind), move |_| HostActor::new(of_actor.clone()));
-        let actor = if own_thread { actor.on_own_thread() } else { actor }.only_in(gid.clone());
-        let actor = actor.takes::<Envelope>().takes::<Ping>().handles::<Ping>(format!("{STORE}{}", setup.store.id()));
-        let part = HostPart {
-            setup: setup.clone(),
-            offers: [actor.into(), plain],
-            obstacle: watch::Sender::default(),
-            offered: watch::Sender::default(),
-        };
-
+    async fn add(self) -> Result<(), CallError> {
+        let sender = self.setup.sender.clone();
+        let Sender { node, gid, kind, .. } = &*sender;
         // A node in an application's server joins only once that server runs.
         let has_joined = node.health().await.joined;
-        if let Some(why) = part.find_mismatch().await.filter(|_| has_joined) {
+        if let Some(why) = self.find_mismatch(self.setup.store.identity()).await.filter(|_| has_joined) {
             return Err(CallError::new(ErrorKind::Unsupported, why));
         }
-        let mut offered = part.offered.subscribe();
-        node.add_part(format!("entities.{gid}.{kind}"), part).await?;
+        let mut offered = self.offered.subscribe();
+        node.add_part(part_name(gid.as_str(), kind), self).await?;
         if !has_joined {
             return Ok(());
         }
@@ -158,30 +216,68 @@ impl HostPart {
         }
     }
 
-    async fn find_mismatch(&self) -> Option<String> {
+    async fn find_mismatch(&self, store: Identity) -> Option<String> {
         let sender = &self.setup.sender;
         let providers = sender.group().offers(&host_name(&sender.kind)).await.unwrap_or_default();
-        mismatch(&providers, &sender.node.addr().to_string(), self.setup.store.id(), &sender.kind)
+        mismatch(&providers, &sender.node.addr().to_string(), &facts_of(store), &sender.kind)
     }
 
-    async fn check(&self) -> Result<(), String> {
-        self.find_mismatch().await.map_or(Ok(()), Err)?;
-        self.setup.list_due(None, 1).await.map(drop).map_err(|why| why.to_string())
+    /// Returns the store once it has answered, if the other hosts have the same one.
+    async fn check(&self) -> Result<Identity, String> {
+        self.setup.list_due(None, 1).await.map_err(|why| why.to_string())?;
+        let store = self.setup.store.identity();
+        self.find_mismatch(store).await.map_or(Ok(store), Err)
     }
 
-    async fn begin(self) {
-        let Setup { sender, status, .. } = &*self.setup;
-        while let Err(why) = self.check().await {
-            self.obstacle.send_replace(Some(format!("its store: {why}")));
-            status.note("start", why);
-            sleep(PAUSE).await;
+    /// Offers the actor as soon as the host can serve.
+    async fn offer(&self, plain: Option<AnyOffer>) -> Result<(), CallError> {
+        let (setup, Sender { node, gid, kind, .. }) = (self.setup.clone(), &*self.setup.sender);
+        let store = loop {
+            match self.check().await {
+                Ok(store) => break store,
+                Err(why) => {
+                    self.obstacle.send_replace(Some(format!("its store: {why}")));
+                    setup.status.note("start", why);
+                    sleep(PAUSE).await;
+                }
+            }
+        };
+        setup.status.clear("start");
+        setup.state(Some(store));
+        let actor = Offer::supervised(host_name(kind), move |_| HostActor::new(setup.clone())).only_in(gid.clone());
+        let actor = if self.own_thread { actor.on_own_thread() } else { actor }.takes::<Envelope>().takes::<Ping>();
+        if let Some(plain) = plain {
+            node.offer(plain).await?;
         }
-        status.clear("start");
-        let [actor, plain] = self.offers;
-        let outcome = sender.node.offer(plain).and_then(|()| sender.node.offer(actor)).await;
-        outcome.iter().for_each(|()| log::info!("this node hosts {} in {}", sender.kind, sender.gid));
-        self.offered.send_replace(Some(outcome));
+        node.offer(facts_of(store).into_iter().fold(actor, Offer::handles::<Ping>)).await?;
+        let version = self.setup.store.backend().tables_version();
+        log::info!("this node hosts {kind} in {gid}, on tables of version {version}");
+        Ok(())
     }
+
+    /// Hosts the kind. If another database takes the place of its own, the host begins anew, so that it never states a store that it has lost.
+    async fn run(self) {
+        let Sender { node, gid, kind, .. } = &*self.setup.sender;
+        let mut outcome = self.offer(Some(self.plain.clone())).await;
+        self.offered.send_replace(Some(outcome.clone()));
+        while outcome.is_ok() && self.setup.store.identity().place.is_some() {
+            sleep(PAUSE).await;
+            if self.setup.is_replaced() {
+                log::warn!("the database of {kind} has been replaced, so its host begins anew");
+                // an error means that the node ends, which the next offer finds
+                let _ = node.withdraw(&format!("{}@{gid}", host_name(kind))).await;
+                self.setup.state(None);
+                outcome = self.offer(None).await;
+                self.offered.send_replace(Some(outcome.clone()));
+            }
+        }
+    }
+}
+
+/// Returns the names of the methods by which a host states its store.
+fn facts_of(Identity { id, place }: Identity) -> Vec<String> {
+    let place = place.map(|[server, database]| format!("{PLACE}{server}-{database}"));
+    [format!("{STORE}{id:016x}")].into_iter().chain(place).collect()
 }
 
 impl Part for HostPart {
@@ -189,7 +285,7 @@ impl Part for HostPart {
         if self.obstacle.borrow().is_none() {
             self.obstacle.send_replace(Some("its store".to_owned()));
             // A task of its own goes on if an operator declares the node ready. An error means that the node has ended.
-            let _ = self.setup.sender.node.spawn_task(self.clone().begin());
+            let _ = self.setup.sender.node.spawn_task(self.clone().run());
         }
         let (mut offered, mut obstacle) = (self.offered.subscribe(), self.obstacle.subscribe());
         loop {
@@ -207,6 +303,8 @@ impl Part for HostPart {
         if progress.is_last() && self.setup.sender.node.phase() != Phase::Left {
             progress.waits_for("the calls on its entities");
             self.setup.status.until_no_calls().await;
+            progress.waits_for("its store to close");
+            self.setup.close().await.map_err(|why| CallError::other(format!("its store was not closed: {why}")))?;
         }
         Ok(())
     }

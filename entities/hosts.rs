@@ -20,7 +20,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::wire::{Envelope, Ping, STORE, host_name};
+use crate::wire::{Envelope, PLACE, Ping, STORE, host_name};
 
 /// For how long a host may say nothing until it is pinged, and how long it has for its answer. Both are guesses.
 pub(crate) const QUIET: Duration = Duration::from_millis(500);
@@ -51,8 +51,8 @@ impl Hosts {
     /// Returns the hosts now, with what the sender has learned of those that it knew.
     pub(crate) fn after(&self, group: &Group, kind: &str, providers: Vec<Provider>) -> Hosts {
         let (calls, pings) = (group.actor_for(host_name(kind)), group.actor_for(host_name(kind)));
-        let stated = providers.first().and_then(store_of).map(str::to_owned);
-        let mismatch = stated.and_then(|store| mismatch(&providers, &providers[0].node.to_string(), &store, kind));
+        let first = providers.iter().find(|provider| stated(&provider.methods, PLACE).is_some()).or(providers.first());
+        let mismatch = first.and_then(|first| mismatch(&providers, &first.node.to_string(), &first.methods, kind));
         let with_peer = |provider: Provider| {
             let key = provider.node.key();
             let known = self.peers.iter().find(|(_, peer)| peer.key == key).map(|(_, peer)| peer.clone());
@@ -90,16 +90,20 @@ impl Hosts {
     }
 }
 
-fn store_of(provider: &Provider) -> Option<&str> {
-    provider.methods.iter().find_map(|method| method.strip_prefix(STORE))
+fn stated<'a>(methods: &'a [String], fact: &str) -> Option<&'a str> {
+    methods.iter().find_map(|method| method.strip_prefix(fact))
 }
 
-/// Says so if one of the providers has another store than `host`.
-pub(crate) fn mismatch(providers: &[Provider], host: &str, store: &str, kind: &str) -> Option<String> {
-    let other = providers.iter().find(|provider| store_of(provider) != Some(store))?;
+/// Says so if one of the providers has another store than `host`, which offers these methods. Places count only if both state one.
+pub(crate) fn mismatch(providers: &[Provider], host: &str, methods: &[String], kind: &str) -> Option<String> {
+    let differs = |other: &&Provider| {
+        let places = stated(&other.methods, PLACE).zip(stated(methods, PLACE));
+        stated(&other.methods, STORE) != stated(methods, STORE) || places.is_some_and(|(theirs, own)| theirs != own)
+    };
+    let other = providers.iter().find(differs)?;
     Some(format!(
         "{host} and {} host {kind} with different stores, and do not serve together; give all hosts the same PostgreSQL database, or on one \
-         machine the same SQLite file",
+         machine the same SQLite file, and not a copy",
         other.node
     ))
 }

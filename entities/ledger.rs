@@ -4,13 +4,17 @@
 //! call, and the row keeps only the answers above it. When the row forgets a sender, it raises its *horizon* to that sender's last number.
 //! A call at or below the horizon may have been forgotten, and never runs. Clocks thus decide when a sender is forgotten, but not whether a
 //! call runs twice.
+//!
+//! A write must not cost more because of earlier calls. Tables of version 2 therefore keep each id, and each sender that has fallen quiet, in
+//! an [entry](crate::store::Entry) beside the row, which is written once.
 
 use std::collections::VecDeque;
 
+use chinwag::actors::offer::Numbers;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    numbers::WINDOW,
+    store::{Entry, EntryChange},
     wire::{CallNumber, Envelope, MAX_BYTES},
 };
 
@@ -25,33 +29,66 @@ const MOST_IDS: usize = 8_192;
 const SENDER_TIME: i64 = 15 * 60_000;
 const MOST_SENDERS: usize = 256;
 
+/// The most bytes that the row has for the senders which have no part in a write. It is about two of them.
+const QUIET_BYTES: usize = 260;
+
 /// The calls that a row remembers. Times are those of the store.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Default)]
 pub(crate) struct Ledger {
     horizon: u64,
     /// The sender that has called last comes last.
     senders: Vec<OfSender>,
-    #[serde(skip_serializing_if = "VecDeque::is_empty")]
     ids: VecDeque<OfId>,
+    /// The first place of the row's entries, and the next free one. Entries before the first are those of a former row.
+    places: Option<[i64; 2]>,
+    /// The places of entries that are no longer needed. Each write removes a few.
+    stale: VecDeque<i64>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-struct OfSender {
+/// Where the store has a sender or an id.
+#[derive(Debug, Default)]
+struct Kept {
+    /// `None` if it is in the row.
+    place: Option<i64>,
+    /// Whether it has changed since the last write.
+    is_changed: bool,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct OfSender {
     sender: u64,
     floor: u64,
     at: i64,
     /// In the order of their numbers. An answer is `None` once it has made room for others.
     answers: VecDeque<(u64, Option<String>)>,
+    #[serde(skip)]
+    kept: Kept,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-struct OfId {
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct OfId {
     id: String,
     method: String,
     at: i64,
     deadline: i64,
     answer: Option<String>,
+    #[serde(skip)]
+    kept: Kept,
+}
+
+/// The text of an entry.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Stored<S, I> {
+    Sender(S),
+    Id(I),
+}
+
+impl OfSender {
+    /// Returns about the length of its JSON.
+    fn bytes(&self) -> usize {
+        100 + self.answers.iter().map(|(_, answer)| 22 + answer.as_ref().map_or(0, String::len)).sum::<usize>()
+    }
 }
 
 /// What a row knows of a call.
@@ -69,6 +106,44 @@ pub(crate) enum Known<'a> {
 }
 
 impl Ledger {
+    /// Creates the ledger of a row, from what [`in_row`](Ledger::in_row) has returned.
+    pub(crate) fn new(horizon: u64, senders: Vec<OfSender>, ids: Vec<OfId>, first: Option<i64>) -> Ledger {
+        Ledger { horizon, senders, ids: ids.into(), places: first.map(|first| [first, first]), stale: VecDeque::new() }
+    }
+
+    /// Whether the row has entries. A ledger that was read from it has to be given them before it is used.
+    pub(crate) fn has_entries(&self) -> bool {
+        self.places.is_some()
+    }
+
+    pub(crate) fn add_entries(&mut self, mut entries: Vec<Entry>, now: i64) -> serde_json::Result<()> {
+        let Some([first, next]) = &mut self.places else { return Ok(()) };
+        entries.sort_unstable_by_key(|entry| entry.place);
+        for Entry { place, text } in entries.into_iter().rev() {
+            *next = place.saturating_add(1).max(*next);
+            let kept = Kept { place: Some(place), is_changed: false };
+            match (place >= *first).then(|| serde_json::from_str::<Stored<OfSender, OfId>>(&text)).transpose()? {
+                Some(Stored::Id(known)) => self.ids.push_front(OfId { kept, ..known }),
+                Some(Stored::Sender(known)) if self.senders.iter().all(|later| later.sender != known.sender) => {
+                    self.senders.insert(0, OfSender { kept, ..known });
+                }
+                _ => self.stale.push_front(place),
+            }
+        }
+        self.trim_ids(now);
+        Ok(())
+    }
+
+    /// Returns the memory of a ledger with entries.
+    pub(crate) fn bytes(&self) -> usize {
+        let of_id = |known: &OfId| 200 + known.id.len() + known.answer.as_ref().map_or(0, String::len);
+        self.senders.iter().map(OfSender::bytes).chain(self.ids.iter().map(of_id)).sum::<usize>() + 8 * self.stale.len()
+    }
+
+    pub(crate) fn has_id(&self, id: &str) -> bool {
+        self.ids.iter().any(|known| known.id == id)
+    }
+
     pub(crate) fn find(&self, call: &Envelope, now: i64) -> Known<'_> {
         let CallNumber { sender, number, .. } = call.number;
         let of_sender = self.senders.iter().rfind(|known| known.sender == sender);
@@ -76,7 +151,7 @@ impl Ledger {
         if let Some((known, index)) = of_sender.zip(index) {
             return Known::Answered(known.answers[index].1.as_deref());
         }
-        let with_id = call.id.as_ref().and_then(|id| self.ids.iter().find(|known| known.id == *id));
+        let with_id = call.id.as_ref().and_then(|id| self.ids.iter().rfind(|known| known.id == *id));
         let forgotten = self.horizon.max(of_sender.map_or(0, |known| known.floor.saturating_sub(1)));
         let is_full = || self.ids.iter().filter(|known| known.deadline > now).count() >= MOST_IDS;
         match with_id {
@@ -92,13 +167,14 @@ impl Ledger {
     pub(crate) fn add(&mut self, call: &Envelope, answer: &str, now: i64) {
         let CallNumber { sender, number, floor } = call.number;
         let known = self.senders.iter().rposition(|known| known.sender == sender).map(|at| self.senders.remove(at));
-        let mut known = known.unwrap_or(OfSender { sender, floor, at: now, answers: VecDeque::new() });
+        let mut known = known.unwrap_or(OfSender { sender, floor, ..OfSender::default() });
+        self.stale.extend(std::mem::replace(&mut known.kept, Kept { place: None, is_changed: true }).place);
         known
             .answers
             .insert(known.answers.partition_point(|(other, _)| *other < number), (number, Some(answer.into())));
         (known.floor, known.at) = (known.floor.max(floor.min(number)), now);
         while let Some((first, _)) = known.answers.front()
-            && (*first < known.floor || known.answers.len() > WINDOW as usize)
+            && (*first < known.floor || known.answers.len() > Numbers::WINDOW as usize)
         {
             known.floor = known.floor.max(first + 1);
             known.answers.pop_front();
@@ -106,7 +182,14 @@ impl Ledger {
         self.senders.push(known);
         if let Some(id) = &call.id {
             let (id, method, deadline) = (id.clone(), call.method.clone(), now.saturating_add_unsigned(call.left));
-            self.ids.push_back(OfId { id, method, at: now, deadline, answer: Some(answer.into()) });
+            self.ids.push_back(OfId {
+                id,
+                method,
+                at: now,
+                deadline,
+                answer: Some(answer.into()),
+                kept: Kept::default(),
+            });
         }
     }
 
@@ -115,25 +198,76 @@ impl Ledger {
         let old = self.senders.iter().take_while(|known| known.at + SENDER_TIME < now).count();
         for known in self.senders.drain(..old.max(self.senders.len().saturating_sub(MOST_SENDERS))) {
             self.horizon = self.horizon.max(known.answers.back().map_or(known.floor, |(last, _)| *last));
+            self.stale.extend(known.kept.place);
         }
+        self.trim_ids(now);
+        let (mut of_senders, mut of_ids) = (0, 0);
+        for known in self.senders.iter_mut().rev() {
+            for (_, answer) in known.answers.iter_mut().rev() {
+                known.kept.is_changed |= make_room(answer, &mut of_senders);
+            }
+        }
+        for known in self.ids.iter_mut().rev() {
+            known.kept.is_changed |= make_room(&mut known.answer, &mut of_ids);
+        }
+    }
+
+    fn trim_ids(&mut self, now: i64) {
         let mut later = self.ids.len();
         self.ids.retain(|known| {
             later -= 1;
-            known.deadline > now || later < LASTING_IDS && known.at + ID_TIME >= now
+            let stays = known.deadline > now || later < LASTING_IDS && known.at + ID_TIME >= now;
+            self.stale.extend(known.kept.place.filter(|_| !stays));
+            stays
         });
-        let of_senders = self.senders.iter_mut().rev().flat_map(|known| known.answers.iter_mut().rev());
-        keep_first_answers(of_senders.map(|(_, answer)| answer));
-        keep_first_answers(self.ids.iter_mut().rev().map(|known| &mut known.answer));
+    }
+
+    /// Moves the ids and the quiet senders out of the row. Returns what has to be committed together with it.
+    pub(crate) fn move_to_entries(&mut self, now: i64) -> Vec<EntryChange> {
+        let is_quiet = |known: &OfSender| known.kept.place.is_none() && !known.kept.is_changed;
+        let mut quiet: usize = self.senders.iter().filter(|known| is_quiet(known)).map(OfSender::bytes).sum();
+        // no key gets a thousand entries in a millisecond, so this is beyond the places of a former row
+        let [first, mut next] = self.places.unwrap_or([now.saturating_mul(1_000); 2]);
+        let mut place = |kept: &mut Kept, leaves_row: bool| {
+            let is_changed = std::mem::take(&mut kept.is_changed);
+            if kept.place.is_some() || !leaves_row {
+                return kept.place.filter(|_| is_changed);
+            }
+            (kept.place, next) = (Some(next), next.saturating_add(1));
+            kept.place
+        };
+        // These types have no maps, so they can be written. A sender is read from an array as from an object.
+        let change = |place, stored: Stored<_, &OfId>| EntryChange { place, text: serde_json::to_string(&stored).ok() };
+        let mut changes = Vec::new();
+        for known in &mut self.senders {
+            let leaves_row = quiet > QUIET_BYTES && is_quiet(known);
+            quiet -= if leaves_row { known.bytes() } else { 0 };
+            if let Some(place) = place(&mut known.kept, leaves_row) {
+                changes.push(change(place, Stored::Sender((known.sender, known.floor, known.at, &known.answers))));
+            }
+        }
+        for known in &mut self.ids {
+            changes.extend(place(&mut known.kept, true).map(|place| change(place, Stored::Id(known))));
+        }
+        let removed = self.stale.drain(..self.stale.len().min(changes.len() + 1));
+        changes.extend(removed.map(|place| EntryChange { place, text: None }));
+        let is_placed = self.senders.iter().any(|known| known.kept.place.is_some());
+        self.places = (is_placed || !self.ids.is_empty() || !self.stale.is_empty()).then_some([first, next]);
+        changes
+    }
+
+    /// Returns the horizon, the senders and the ids that are in the row, and the first place of its entries.
+    pub(crate) fn in_row(&self) -> (u64, Vec<&OfSender>, Vec<&OfId>, Option<i64>) {
+        let senders = self.senders.iter().filter(|known| known.kept.place.is_none()).collect();
+        let ids = self.ids.iter().filter(|known| known.kept.place.is_none()).collect();
+        (self.horizon, senders, ids, self.places.map(|[first, _]| first))
     }
 }
 
-/// Keeps as many answers as are the size of the largest one.
-fn keep_first_answers<'a>(answers: impl Iterator<Item = &'a mut Option<String>>) {
-    let mut bytes = 0;
-    for answer in answers {
-        bytes += answer.as_ref().map_or(0, String::len);
-        answer.take_if(|_| bytes > MAX_BYTES);
-    }
+/// Drops an answer if it and the later ones, which have `bytes`, are larger than the largest one. Returns whether it has.
+fn make_room(answer: &mut Option<String>, bytes: &mut usize) -> bool {
+    *bytes += answer.as_ref().map_or(0, |answer| answer.trim_start().len());
+    answer.take_if(|_| *bytes > MAX_BYTES).is_some()
 }
 
 #[cfg(test)]

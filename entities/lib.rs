@@ -1,7 +1,7 @@
 //! Entities: one actor for each key, which loses no write and is never stale.
 //!
 //! ```
-//! use chinwag_entities::{Context, Entities, Entity, GroupExt, Handle, Message, Store};
+//! use chinwag_entities::{BuilderExt, Context, Entities, Entity, GroupExt, Handle, Message, Store};
 //! use serde::{Deserialize, Serialize};
 //!
 //! #[derive(Default, Serialize, Deserialize)]
@@ -26,9 +26,9 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let node = chinwag::Node::builder().port(0).group("shop").start().await?;
-//! let (shop, store) = (node.group("shop"), Store::open("memory:").await?);
-//! Entities::<Cart>::new(store).takes::<Add>().host(&shop).await?;
+//! let carts = Entities::<Cart>::new(Store::open("memory:").await?).takes::<Add>();
+//! let node = chinwag::Node::builder().port(0).host("shop", carts)?.start().await?;
+//! let shop = node.group("shop");
 //! assert_eq!(shop.entity::<Cart>("ada").send(Add { item: "nut".into() }).await?, 1);
 //! # node.stop().await;
 //! # Ok(()) }
@@ -50,9 +50,10 @@
 //! | files | job |
 //! |---|---|
 //! | `entity.rs`, `address.rs`, `hosting.rs` | what applications use |
-//! | `wire.rs`, `hosts.rs`, `numbers.rs`, `sender.rs` | the side of the caller |
+//! | `wire.rs`, `answer.rs`, `hosts.rs`, `sender.rs` | the side of the caller |
 //! | `ledger.rs`, `record.rs` | what a row holds, and which calls it recognizes |
-//! | `effects.rs`, `method.rs`, `host/` | the side of the host |
+//! | `outbox.rs`, `watermarks.rs` | one-way messages, and why each runs once |
+//! | `effects.rs`, `sorted.rs`, `method.rs`, `host/` | the side of the host |
 //! | `plain.rs` | calls in plain JSON |
 //! | [`store`] | the stores, and what one has to do |
 //!
@@ -61,6 +62,7 @@
 #![forbid(unsafe_code)]
 
 mod address;
+mod answer;
 mod effects;
 mod entity;
 mod host;
@@ -68,17 +70,19 @@ mod hosting;
 mod hosts;
 mod ledger;
 mod method;
-mod numbers;
+mod outbox;
 mod plain;
 mod record;
 mod sender;
+mod sorted;
 pub mod store;
+mod watermarks;
 mod wire;
 
 pub use self::{
     address::{EntityRef, GroupExt},
     entity::{Context, Entity, Handle, Message, Other},
-    hosting::Entities,
+    hosting::{BuilderExt, Entities},
     store::{Store, StoreError},
     wire::{MAX_BYTES, MAX_KEY_BYTES},
 };

@@ -4,12 +4,13 @@ use std::{marker::PhantomData, rc::Rc};
 
 use chinwag::{CallError, ErrorKind};
 use futures_util::future::LocalBoxFuture;
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
+    answer::{self, is_refusal},
     effects::Effects,
     entity::{Context, Entity, Handle, Message},
-    wire::{bad_argument, check_size, is_refusal},
+    wire::{bad_argument, brief, check_size},
 };
 
 /// What a handler has done, both as JSON.
@@ -27,7 +28,7 @@ pub(crate) type Method = fn(Option<String>, Rc<Effects>) -> Handling;
 pub(crate) fn handle<E: Handle<M>, M: Message>(state: Option<String>, effects: Rc<Effects>) -> Handling {
     match serde_json::from_str::<M>(&effects.call.body) {
         Ok(message) => run(state, effects, async |entity: &mut E, context| entity.handle(message, context).await),
-        Err(why) => Box::pin(async move { Err(bad_argument(format!("the message {}: {why}", M::NAME))) }),
+        Err(why) => Box::pin(async move { Err(bad_argument(format!("the message {}: {}", M::NAME, brief(why)))) }),
     }
 }
 
@@ -39,7 +40,7 @@ pub(crate) fn delete<E: Entity>(state: Option<String>, effects: Rc<Effects>) -> 
     run(state, effects, async |_: &mut E, context| context.delete())
 }
 
-fn run<E: Entity, R: Serialize>(
+fn run<E: Entity, R: Serialize + DeserializeOwned>(
     state: Option<String>,
     effects: Rc<Effects>,
     handler: impl AsyncFnOnce(&mut E, &mut Context<E>) -> R + 'static,
@@ -51,13 +52,15 @@ fn run<E: Entity, R: Serialize>(
         let before = write("the state", &entity)?;
         let answer = write("the answer", &handler(&mut entity, &mut Context(effects, PhantomData)).await)?;
         check_size("the answer", &answer)?;
+        let answer = answer::of_json::<R>(answer);
         let after = if is_refusal(&answer) { None } else { Some(write("the state", &entity)?) };
         let state = after.filter(|after| *after != before);
         if let Some(state) = &state {
             check_size("the new state", state)?;
             // JSON has no NaN, for example, and the key would be lost with such a state
-            let fault =
-                |why| CallError::new(ErrorKind::Unsupported, format!("the new state could not be read again: {why}"));
+            let fault = |why| {
+                CallError::new(ErrorKind::Unsupported, format!("the new state could not be read again: {}", brief(why)))
+            };
             serde_json::from_str::<E>(state).map_err(fault)?;
         }
         Ok(Handled { answer, state })
@@ -66,14 +69,14 @@ fn run<E: Entity, R: Serialize>(
 
 fn write(what: &str, value: &impl Serialize) -> Result<String, CallError> {
     serde_json::to_string(value)
-        .map_err(|why| CallError::new(ErrorKind::Unsupported, format!("{what} is no JSON: {why}")))
+        .map_err(|why| CallError::new(ErrorKind::Unsupported, format!("{what} is no JSON: {}", brief(why))))
 }
 
 /// The cause of the error for a row that cannot be read.
 const UNREADABLE: &str = "unreadable";
 
 pub(crate) fn unreadable(kind: &str, key: &str, why: &serde_json::Error) -> CallError {
-    let message = format!("the stored {kind} {key:?} cannot be read, and is left as it is: {why}");
+    let message = format!("the stored {kind} {key:?} cannot be read, and is left as it is: {}", brief(why));
     CallError::new(ErrorKind::Unsupported, message).caused_by(UNREADABLE.into())
 }
 

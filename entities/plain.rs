@@ -1,4 +1,4 @@
-//! Calls in plain JSON, from HTTP, JavaScript and the shell. The host that gets one is its sender.
+//! Calls in plain JSON, from HTTP, JavaScript and the shell. A host that gets one is its sender. Any other node numbers it, and passes it to a host.
 //!
 //! ```text
 //! POST /shop/cart/add [{"key": "ada", "message": {"item": "nut"}, "id": "order-17"}]
@@ -10,12 +10,13 @@ use chinwag::{AnyOffer, CallError, ErrorKind, Incoming, Value};
 use serde::Deserialize;
 
 use crate::{
+    answer,
     sender::Sender,
-    wire::{DELETE, Envelope, bad_argument, read_answer},
+    wire::{DELETE, Envelope, bad_argument, brief},
 };
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "an object")]
 struct PlainCall {
     key: String,
     #[serde(default)]
@@ -35,27 +36,33 @@ pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>) -> AnyO
         async move { forward(sender, &incoming, deletes).await.map_err(|why| incoming.pass_on(why)) }
     })
     .only_in(gid)
+    .keyed()
 }
 
 async fn forward(sender: Arc<Sender>, incoming: &Incoming, deletes: bool) -> Result<Value, CallError> {
     let misread = |why| {
-        bad_argument(format!(r#"expected {{"key": TEXT, "message": JSON}}, and perhaps "id" or "cached": {why}"#))
+        bad_argument(format!(
+            r#"expected {{"key": TEXT, "message": JSON}}, and perhaps "id" or "cached": {}"#,
+            brief(why)
+        ))
     };
     let PlainCall { key, message, id, cached } = incoming.message.clone().deserialize().map_err(misread)?;
     let method = if deletes && incoming.method == "delete" { DELETE } else { &incoming.method };
     let call = Envelope { id, is_cached: cached, ..Envelope::new(&key, method, &message)? };
     // the rest of the time lets the reason of a failure reach the caller
-    let answer = sender.call(call, incoming.context.time_left.mul_f64(0.875)).await.map_err(|why| match why.kind {
-        // every host has been tried, so the caller's node is not to try another one
-        ErrorKind::Unreachable => CallError::new(ErrorKind::Busy, why.message),
-        _ => why,
-    })?;
-    if !answer.starts_with(r#"{"Ok":"#) && !crate::wire::is_refusal(&answer) {
-        return Ok(Value::from_json(read_answer(&answer)?));
+    let answer = sender.finish(call, incoming.context.time_left.mul_f64(0.875), incoming.attempt).await.map_err(
+        |why| match why.kind {
+            // every host has been tried, so the caller's node is not to try another one
+            ErrorKind::Unreachable => CallError::new(ErrorKind::Busy, why.message),
+            _ => why,
+        },
+    )?;
+    if !answer::is_result(&answer) {
+        return Ok(Value::from_json(answer::read(&answer)?));
     }
-    let result: Result<serde_json::Value, serde_json::Value> = read_answer(&answer)?;
+    let result: Result<serde_json::Value, serde_json::Value> = answer::read(&answer)?;
     result.map(Value::from_json).map_err(|refusal| {
-        CallError::new(ErrorKind::ActorError, format!("the entity has refused: {refusal}"))
+        CallError::new(ErrorKind::ActorError, format!("the entity has refused: {}", brief(&refusal)))
             .caused_by(Value::from_json(refusal))
     })
 }

@@ -3,72 +3,97 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ledger::{ID_TIME, Ledger},
-    store::Row,
+    ledger::{Ledger, OfId, OfSender},
+    outbox::Outbox,
+    store::{EntryChange, Row},
+    watermarks::Watermarks,
 };
 
-/// The most one-way messages that wait in a row, and their most bytes.
-const MOST_LETTERS: usize = 1_024;
-const MOST_LETTER_BYTES: usize = 4 << 20;
+/// After how many milliseconds a row that has only watermarks is due, so that it forgets them and can be purged. A guess.
+const WATERMARK_TIME: i64 = 60_000;
 
-/// After how many milliseconds a row with one-way messages is due, so that any host sends what this one may not have. A guess.
-const LETTER_TIME: i64 = 2_000;
+/// The column `calls`. It never begins with `horizon`: by that, tables of version 2 refuse the writes of the release before them.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", expecting = "an object of remembered calls")]
+struct Calls<S, I, W> {
+    senders: Vec<S>,
+    #[serde(skip_serializing_if = "is_zero")]
+    horizon: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ids: Vec<I>,
+    /// The first place of the row's entries, if it has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    entries: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    watermarks: Option<W>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wake_again: Option<i64>,
+}
 
-/// A one-way message to another entity.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Letter {
-    pub id: String,
-    pub kind: String,
-    pub key: String,
-    pub method: String,
-    pub body: String,
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// An entity, with changes that may not be committed yet.
 #[derive(Debug, Default)]
 pub(crate) struct Record {
-    /// The token of the row that this was read from or last written to.
+    /// The token and the due time of the row that this was read from or last written to.
     pub token: Option<i64>,
+    pub due: Option<i64>,
     /// `None` until a handler changes the default, and after a deletion.
     pub state: Option<String>,
     pub ledger: Ledger,
-    pub outbox: Vec<Letter>,
+    pub outbox: Outbox,
+    pub watermarks: Watermarks,
     pub alarm: Option<i64>,
+    /// When the alarm fires again after a failure. Its own time stays, because the ids of its handler's calls follow from that.
+    pub wake_again: Option<i64>,
 }
 
 impl Record {
+    /// Reads a row. The ledger may still [lack its entries](Ledger::has_entries).
     pub(crate) fn read(row: Option<&Row>) -> serde_json::Result<Record> {
         let Some(row) = row else { return Ok(Record::default()) };
+        let calls: Calls<OfSender, OfId, Watermarks> = serde_json::from_str(&row.calls)?;
         Ok(Record {
             token: Some(row.token),
+            due: row.due,
             state: row.state.clone(),
-            ledger: serde_json::from_str(&row.calls)?,
-            outbox: row.outbox.as_deref().map(serde_json::from_str).transpose()?.unwrap_or_default(),
+            ledger: Ledger::new(calls.horizon, calls.senders, calls.ids, calls.entries),
+            outbox: Outbox::read(row.outbox.as_deref())?,
+            watermarks: calls.watermarks.unwrap_or_default(),
             alarm: row.alarm,
+            wake_again: calls.wake_again,
         })
     }
 
-    pub(crate) fn write(&mut self, token: i64, now: i64) -> Row {
-        self.ledger.trim(now);
-        // these types have only keys that are text, so they can be written
-        let outbox = (!self.outbox.is_empty()).then(|| serde_json::to_string(&self.outbox).unwrap_or_default());
-        let due = self.alarm.into_iter().chain(outbox.as_ref().map(|_| now + LETTER_TIME)).min();
-        Row {
-            token,
-            state: self.state.clone(),
-            // a copy has no spare room, which an idle entity would keep
-            calls: serde_json::to_string(&self.ledger).unwrap_or_default().as_str().to_owned(),
-            outbox,
-            alarm: self.alarm,
-            due,
-            expires: (self.state.is_none() && due.is_none()).then_some(now + ID_TIME),
-        }
+    /// Whether only tables of version 2 can have this row. A host may read one before it has heard of their upgrade.
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.ledger.has_entries() || !self.watermarks.is_unused()
     }
 
-    pub(crate) fn has_room_for(&self, letters: &[Letter]) -> bool {
-        let all = || self.outbox.iter().chain(letters);
-        letters.is_empty()
-            || all().count() <= MOST_LETTERS
-                && all().map(|letter| letter.body.len()).sum::<usize>() <= MOST_LETTER_BYTES
+    pub(crate) fn alarm_due(&self) -> Option<i64> {
+        self.alarm.map(|time| time.max(self.wake_again.unwrap_or(time)))
+    }
+
+    pub(crate) fn write(&mut self, token: i64, now: i64, is_upgraded: bool) -> (Row, Vec<EntryChange>) {
+        self.ledger.trim(now);
+        let entries = if is_upgraded { self.ledger.move_to_entries(now) } else { Vec::new() };
+        let (horizon, senders, ids, first) = self.ledger.in_row();
+        let watermarks = Some(&self.watermarks).filter(|marks| !marks.is_unused());
+        let calls = Calls { senders, horizon, ids, entries: first, watermarks, wake_again: self.wake_again };
+        let forgets = (self.state.is_none() && !self.watermarks.is_empty()).then_some(now + WATERMARK_TIME);
+        self.due = [self.alarm_due(), self.outbox.due(), forgets].into_iter().flatten().min();
+        let row = Row {
+            token,
+            state: self.state.clone(),
+            // Its maps have only texts and numbers as keys, so it can be written. A copy has no spare room, which an idle entity would keep.
+            calls: serde_json::to_string(&calls).unwrap_or_default().as_str().to_owned(),
+            outbox: self.outbox.write(),
+            alarm: self.alarm,
+            due: self.due,
+            expires: (self.state.is_none() && self.due.is_none()).then(|| self.watermarks.expires(now)),
+        };
+        (row, entries)
     }
 }

@@ -7,7 +7,10 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use chinwag::{CallError, ErrorKind, Gid, Group, NodeHandle, Performed, protocol::routing::mix};
+use chinwag::{
+    CallError, ErrorKind, Gid, Group, NodeHandle, Performed, Phase,
+    actors::offer::{Attempt, Numbers, OpenCall},
+};
 use tokio::{
     runtime::Handle,
     sync::{oneshot, watch},
@@ -16,7 +19,6 @@ use tokio::{
 
 use crate::{
     hosts::{Hosts, Peer, QUIET},
-    numbers::{Numbers, OpenCall},
     wire::{Envelope, Reply, host_name},
 };
 
@@ -35,10 +37,13 @@ pub(crate) struct Sender {
 /// The senders of a node, by group and kind.
 struct Senders(NodeHandle, Mutex<BTreeMap<Gid, BTreeMap<String, Arc<Sender>>>>);
 
+fn numbers(node: &NodeHandle) -> Numbers {
+    Numbers::new(node.random(), node.addr(), micros(node))
+}
+
 /// Returns a number that no other node and no other life of this node draws, also if their seeds are the same.
 pub(crate) fn unique(node: &NodeHandle) -> u64 {
-    let address = node.addr().to_string().bytes().fold(0, |hash, byte| mix(hash ^ u64::from(byte)));
-    node.random() ^ mix(micros(node) ^ address)
+    numbers(node).sender()
 }
 
 fn micros(node: &NodeHandle) -> u64 {
@@ -53,7 +58,7 @@ impl Sender {
         if let Some(sender) = groups.get(gid).and_then(|kinds| kinds.get(kind)) {
             return sender.clone();
         }
-        let (hosts, numbers) = (watch::Sender::default(), Numbers::new(unique(node)));
+        let (hosts, numbers) = (watch::Sender::default(), numbers(node));
         let sender = Arc::new(Sender { node: node.clone(), gid: gid.clone(), kind: kind.to_owned(), hosts, numbers });
         // an error means that the node has ended, which each call then finds
         let _ = node.spawn_task(sender.clone().follow_hosts());
@@ -69,24 +74,44 @@ impl Sender {
         self.hosts.borrow().clone()
     }
 
+    /// Whether this node sends the calls on a key to itself.
+    pub(crate) fn is_host_of(&self, key: &str) -> bool {
+        self.hosts().choose(key).is_some_and(|host| host.calls.node().is_same_node(self.node.addr()))
+    }
+
     async fn follow_hosts(self: Arc<Sender>) {
-        let group = self.group();
+        let group = self.node.despite_drain().group(self.gid.as_str());
         let Ok(mut changes) = group.offer_changes(&host_name(&self.kind)) else { return };
         while let Some(providers) = changes.next().await {
             self.hosts.send_replace(Arc::new(self.hosts().after(&group, &self.kind, providers)));
         }
     }
 
-    /// Makes a call, and returns its answer as JSON.
+    /// Makes a call unless the node is stopping, and returns its answer as JSON.
     pub(crate) async fn call(self: Arc<Sender>, call: Envelope, time: Duration) -> Result<String, CallError> {
-        call.check()?;
+        if self.node.is_stopping() {
+            return Err(CallError::stopping("this node is stopping"));
+        }
         if Handle::try_current().is_ok() {
-            return self.repeat(call, Instant::now() + time).await;
+            return self.finish(call, time, None).await;
         }
         // a thread without a runtime has no timers
         let (node, (answer, answered)) = (self.node.clone(), oneshot::channel());
-        node.spawn_task(async move { drop(answer.send(self.repeat(call, Instant::now() + time).await)) })?;
+        node.spawn_task(async move { drop(answer.send(self.finish(call, time, None).await)) })?;
         answered.await.unwrap_or_else(|_| Err(CallError::new(ErrorKind::Interrupted, "this node has ended")))
+    }
+
+    /// Makes a call for work that the node has taken, also while it drains. `given` is the number that another node has given it.
+    pub(crate) async fn finish(
+        &self,
+        call: Envelope,
+        time: Duration,
+        given: Option<Attempt>,
+    ) -> Result<String, CallError> {
+        match self.exchange(call, time, given).await? {
+            Reply::Answer(answer) => Ok(answer),
+            _ => Err(CallError::new(ErrorKind::BadAnswer, "the host has answered as to a one-way message")),
+        }
     }
 
     async fn open<'a>(&'a self, key: &'a str, least: u64, end: Instant) -> Result<OpenCall<'a>, CallError> {
@@ -98,9 +123,17 @@ impl Sender {
         }
     }
 
-    async fn repeat(&self, call: Envelope, end: Instant) -> Result<String, CallError> {
-        let mut open = self.open(&call.key, 0, end).await?;
-        let (mut may_have_run, mut pause, mut stated) = (false, PAUSES[0], None);
+    /// Does what [`finish`](Sender::finish) does, and returns a [`Reply::Answer`] or a [`Reply::Posted`].
+    pub(crate) async fn exchange(
+        &self,
+        call: Envelope,
+        time: Duration,
+        given: Option<Attempt>,
+    ) -> Result<Reply, CallError> {
+        call.check()?;
+        let end = Instant::now() + time;
+        let mut open = if given.is_none() { Some(self.open(&call.key, 0, end).await?) } else { None };
+        let (mut may_have_run, mut pause, mut stated) = (given.is_some_and(|given| given.is_repeat), PAUSES[0], None);
         let why = loop {
             let mut changes = self.hosts.subscribe();
             let hosts = changes.borrow_and_update().clone();
@@ -110,9 +143,11 @@ impl Sender {
             let why = match hosts.choose(&call.key) {
                 None => CallError::new(ErrorKind::NoOffer, format!("no member of {} hosts {}", self.gid, self.kind)),
                 Some(host) => {
-                    let attempt = Envelope { number: open.number(), is_repeat: may_have_run, ..call.clone() };
+                    let number = open.as_ref().map(OpenCall::number).or(given.map(|given| given.number));
+                    let attempt =
+                        Envelope { number: number.unwrap_or_default().into(), is_repeat: may_have_run, ..call.clone() };
                     let why = match self.attempt(host, attempt, end, &mut changes).await {
-                        Ok(Reply::Answer(answer)) => return Ok(answer),
+                        Ok(reply @ (Reply::Answer(_) | Reply::Posted(_))) => return Ok(reply),
                         Ok(Reply::Failed(why)) if why.kind == ErrorKind::Busy => {
                             stated = Some(why.message.clone());
                             why
@@ -121,9 +156,13 @@ impl Sender {
                         Ok(Reply::Forgotten(_)) if may_have_run => {
                             break CallError::other("the entity has forgotten it");
                         }
+                        // only the node that has numbered a call knows whether it has made another attempt
+                        Ok(Reply::Forgotten(horizon)) if given.is_some() => {
+                            break Attempt::too_low(horizon.saturating_add(1));
+                        }
                         Ok(Reply::Forgotten(horizon)) => {
                             drop(open);
-                            open = self.open(&call.key, horizon.saturating_add(1), end).await?;
+                            open = Some(self.open(&call.key, horizon.saturating_add(1), end).await?);
                             continue;
                         }
                         Ok(Reply::Away { why, may_have_run: has_begun }) => {
@@ -145,8 +184,12 @@ impl Sender {
                     why
                 }
             };
-            if self.node.is_stopping() || self.node.phase() == chinwag::Phase::Ended {
-                break CallError::stopping("this node is stopping");
+            if self.node.phase() == Phase::Ended {
+                break CallError::stopping("this node has ended");
+            }
+            // a one-way message has longer pauses in its row
+            if call.post.is_some() && pause == PAUSES[1] {
+                break why;
             }
             if why.kind == ErrorKind::Busy || self.hosts().choose(&call.key).is_none_or(|next| next.is_avoided()) {
                 let _ = timeout_at(end.min(Instant::now() + pause), changes.changed()).await;

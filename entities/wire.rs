@@ -1,5 +1,7 @@
 //! What a sender and a host say to each other, and the limits that both check.
 
+use std::{fmt::Display, time::Duration};
+
 use chinwag::{CallError, ErrorKind, Named};
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +14,13 @@ pub const MAX_BYTES: usize = 1 << 20;
 /// The methods that every kind has. No message of an application has such a name.
 pub(crate) const DELETE: &str = "@delete";
 pub(crate) const WAKE: &str = "@wake";
+pub(crate) const WAITING: &str = "@waiting";
+
+/// The time that the handler of a one-way message has.
+pub(crate) const LETTER_TIME: Duration = Duration::from_secs(20);
+
+/// The epoch and the count of a [one-way message](crate::outbox).
+pub(crate) type Number = [u64; 2];
 
 /// Returns the name of the actor that hosts a kind. The plain name takes calls in JSON.
 pub(crate) fn host_name(kind: &str) -> String {
@@ -20,6 +29,9 @@ pub(crate) fn host_name(kind: &str) -> String {
 
 /// A host offers a method of this name and the id of its store. The id thereby arrives together with the offer.
 pub(crate) const STORE: &str = "store-";
+
+/// The same for the [place](crate::store::Backend::place) of its store, if that has one.
+pub(crate) const PLACE: &str = "place-";
 
 /// A call on an entity.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -43,6 +55,22 @@ pub(crate) struct Envelope {
     pub chain: Vec<String>,
     /// How long the caller still waits, in milliseconds.
     pub left: u64,
+    /// What makes this a one-way message. A host of an earlier release ignores it, and takes the message by its id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub post: Option<Box<Post>>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Post {
+    /// The sender, as `group/kind/key`.
+    pub from: String,
+    pub number: Option<Number>,
+    /// The messages that follow it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub more: Vec<Envelope>,
+    /// The message that has to have run before, which the receiving host sets.
+    #[serde(skip)]
+    pub after: Option<Number>,
 }
 
 /// Identifies a call in all of its attempts, as `[sender, number, floor]`.
@@ -78,6 +106,18 @@ pub(crate) enum Reply {
     Away { why: String, may_have_run: bool },
     /// The row has forgotten calls up to this number, so it has not run this one.
     Forgotten(u64),
+    /// Only a call with a [`Post`] gets this.
+    Posted(Posted),
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Posted {
+    /// So many of the messages have been committed.
+    Arrived(usize),
+    /// The entity is busy.
+    Later,
+    /// The first message is not above this horizon.
+    TooOld(u64),
 }
 
 impl actix::Message for Envelope {
@@ -103,8 +143,8 @@ impl Named for Ping {
 impl Envelope {
     /// Creates a call, which the sender has yet to number.
     pub(crate) fn new(key: &str, method: &str, message: &impl Serialize) -> Result<Envelope, CallError> {
-        let body =
-            serde_json::to_string(message).map_err(|why| bad_argument(format!("the message {method}: {why}")))?;
+        let body = serde_json::to_string(message)
+            .map_err(|why| bad_argument(format!("the message {method}: {}", brief(why))))?;
         Ok(Envelope { key: key.to_owned(), method: method.to_owned(), body, ..Envelope::default() })
     }
 
@@ -124,6 +164,15 @@ fn check_name(what: &str, name: &str) -> Result<(), CallError> {
     }
 }
 
+/// Checks the name of a kind or a message.
+pub(crate) fn check_name_of_type(name: &str) -> Result<(), CallError> {
+    let is_valid = (1..=64).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    is_valid
+        .then_some(())
+        .ok_or_else(|| bad_argument(format!("the name {name:?} must have 1 to 64 ASCII letters, digits, _ and -")))
+}
+
 pub(crate) fn check_size(what: &str, json: &str) -> Result<(), CallError> {
     match json.len() {
         ..=MAX_BYTES => Ok(()),
@@ -135,13 +184,13 @@ pub(crate) fn bad_argument(why: impl Into<String>) -> CallError {
     CallError::new(ErrorKind::BadArgument, why)
 }
 
-/// Whether an answer is the `Err` of a `Result`.
-pub(crate) fn is_refusal(answer: &str) -> bool {
-    answer.starts_with(r#"{"Err":"#)
-}
-
-pub(crate) fn read_answer<R: serde::de::DeserializeOwned>(answer: &str) -> Result<R, CallError> {
-    let unreadable =
-        |why| CallError::new(ErrorKind::BadAnswer, format!("the answer of the entity: {why}")).of_handler();
-    serde_json::from_str(answer).map_err(unreadable)
+/// Returns the beginning and the end of a text that can quote a whole message or state.
+pub(crate) fn brief(text: impl Display) -> String {
+    const KEPT: [usize; 2] = [600, 200];
+    let text = text.to_string();
+    let count = text.chars().count();
+    if count <= KEPT[0] + KEPT[1] {
+        return text;
+    }
+    text.chars().take(KEPT[0]).chain(" … ".chars()).chain(text.chars().skip(count - KEPT[1])).collect()
 }

@@ -4,41 +4,59 @@ use std::{future::ready, rc::Rc, sync::Arc, time::Duration};
 
 use actix::{Actor, Context, Handler, ResponseFuture};
 use chinwag::{CallError, ErrorKind, protocol::call::MAX_DEADLINE};
-use futures_util::future::join3;
+use futures_util::{FutureExt, join};
 use tokio::{
     sync::{oneshot, watch},
     time::Instant,
 };
 
 use super::{
+    batches::LOAD_BYTES,
+    confirmation,
     job::{Call, Job},
+    posts::Posts,
     setup::Setup,
     state::Host,
     status::{COMMITS, STORE, count},
     sweep, turn,
 };
-use crate::wire::{Envelope, Ping, Reply};
+use crate::{
+    store::{Write, one_for_each},
+    wire::{Envelope, Ping, Reply, WAITING},
+};
 
 pub(crate) struct HostActor {
     host: Rc<Host>,
+    posts: Rc<Posts>,
     _alive: watch::Sender<()>,
 }
 
 impl HostActor {
     pub(crate) fn new(setup: Arc<Setup>) -> HostActor {
         let alive = watch::Sender::new(());
-        HostActor { host: Rc::new(Host::new(setup, alive.subscribe())), _alive: alive }
+        HostActor { host: Rc::new(Host::new(setup, alive.subscribe())), posts: Rc::default(), _alive: alive }
     }
 
-    fn take(&self, envelope: Envelope) -> Result<ResponseFuture<Reply>, CallError> {
-        let (host, Setup { sender, status, .. }) = (&self.host, &*self.host.setup);
-        envelope.check()?;
-        if let Some(why) = &sender.hosts().mismatch {
+    fn take(&self, mut envelope: Envelope) -> Result<ResponseFuture<Reply>, CallError> {
+        if let Some(why) = &self.host.setup.sender.hosts().mismatch {
             return Err(CallError::new(ErrorKind::Unsupported, why));
         }
+        match envelope.post.take() {
+            Some(post) => self.posts.take(&self.host, envelope, post, &|envelope| self.take_one(envelope)),
+            None => self.take_one(envelope),
+        }
+    }
+
+    fn take_one(&self, envelope: Envelope) -> Result<ResponseFuture<Reply>, CallError> {
+        let (host, Setup { sender, status, .. }) = (&self.host, &*self.host.setup);
+        envelope.check()?;
         let busy =
             || CallError::new(ErrorKind::Busy, format!("too many calls wait for the entities of {}", sender.kind));
         let room = status.admit(envelope.body.len()).ok_or_else(busy)?;
+        if envelope.method == WAITING {
+            let answering = confirmation::answer(host.clone(), envelope);
+            return Ok(Box::pin(answering.inspect(|_| drop(room)).map(|reply| reply.unwrap_or_else(Reply::Failed))));
+        }
         let end = Instant::now() + Duration::from_millis(envelope.left).min(MAX_DEADLINE);
         let envelope = Rc::new(envelope);
         if let Some(stored) = envelope.is_cached.then(|| host.keys.borrow().copy(&envelope.key)).flatten() {
@@ -67,13 +85,23 @@ impl Actor for HostActor {
 
 async fn run_batches(host: Rc<Host>) {
     let (setup, store, kind) = (&host.setup, host.setup.store.backend(), &host.setup.sender.kind);
-    let commits = host.commits.run(async |changes| {
+    let commit = async |writes: &[Write]| {
         count(&setup.status.counts.commits);
-        setup.ask(COMMITS, store.commit(kind, changes)).await
-    });
-    let loads = host.loads.run(async |keys| setup.ask(STORE, store.load(kind, keys)).await);
-    let checks = host.checks.run(async |keys| setup.ask(STORE, store.tokens(kind, keys)).await);
-    join3(commits, loads, checks).await;
+        one_for_each(setup.ask(COMMITS, store.commit_with_entries(kind, writes)).await?, writes.len())
+    };
+    let load = async |keys: &[Arc<str>]| {
+        // rows that are loaded faster than they are written would fill the memory
+        host.commits.until_short().await;
+        setup.ask(STORE, store.load_within(kind, keys, LOAD_BYTES)).await
+    };
+    join!(
+        host.commits.run(&commit),
+        host.hindered_commits.run(&commit),
+        host.loads.run(load),
+        host.entries.run(async |keys| setup.ask(STORE, store.load_entries(kind, keys, LOAD_BYTES)).await),
+        host.checks.run(async |keys| one_for_each(setup.ask(STORE, store.tokens(kind, keys)).await?, keys.len())),
+        host.outboxes.run(async |keys| confirmation::load(setup, keys).await),
+    );
 }
 
 impl Handler<Envelope> for HostActor {

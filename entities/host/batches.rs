@@ -1,6 +1,7 @@
 //! [`Batches`]: one batch is under way in the store, and the next one collects meanwhile.
 //!
 //! No timer is involved, so a lone call waits for nothing. Each key has at most one request in all, so the calls of the host bound the queues.
+//! The store may answer only the first requests of a batch, and the others then begin the next one.
 
 use std::{cell::RefCell, collections::VecDeque};
 
@@ -11,6 +12,9 @@ use crate::store::StoreError;
 /// The most requests in a batch, and the bytes from which on it takes no more.
 const MOST: usize = 512;
 const MOST_BYTES: usize = 4 << 20;
+
+/// The bytes from which on a store adds no more rows to the answer of a load.
+pub(super) const LOAD_BYTES: usize = MOST_BYTES;
 
 /// Why a request has no result.
 pub(super) struct Failure {
@@ -24,11 +28,12 @@ type Waiting<T> = oneshot::Sender<Result<T, Failure>>;
 pub(super) struct Batches<R, T> {
     queue: RefCell<VecDeque<(R, usize, Waiting<T>)>>,
     added: Notify,
+    taken: Notify,
 }
 
 impl<R, T> Batches<R, T> {
     pub(super) fn new() -> Batches<R, T> {
-        Batches { queue: RefCell::default(), added: Notify::new() }
+        Batches { queue: RefCell::default(), added: Notify::new(), taken: Notify::new() }
     }
 
     /// Adds a request to a batch that has not begun, and waits for its result.
@@ -43,14 +48,19 @@ impl<R, T> Batches<R, T> {
     /// Performs the batches, and does not return.
     pub(super) async fn run(&self, perform: impl AsyncFn(&[R]) -> Result<Vec<T>, StoreError>) {
         loop {
-            let (requests, waiting) = self.take();
+            let (mut requests, mut waiting) = self.take();
+            self.taken.notify_waiters();
             if requests.is_empty() {
                 self.added.notified().await;
                 continue;
             }
             match perform(&requests).await {
-                Ok(results) if results.len() != requests.len() => {}
-                Ok(results) => waiting.into_iter().zip(results).for_each(|(to, result)| drop(to.send(Ok(result)))),
+                Ok(results) if results.is_empty() || results.len() > requests.len() => {}
+                Ok(results) => {
+                    let rest = requests.split_off(results.len()).into_iter().zip(waiting.split_off(results.len()));
+                    rest.rev().for_each(|(request, to)| self.queue.borrow_mut().push_front((request, 0, to)));
+                    waiting.into_iter().zip(results).for_each(|(to, result)| drop(to.send(Ok(result))));
+                }
                 Err(why) => {
                     // what has collected meanwhile would wait as long for the same failure
                     let unsent = self.queue.take().into_iter().map(|(.., to)| (to, false));
@@ -59,6 +69,13 @@ impl<R, T> Batches<R, T> {
                     }
                 }
             }
+        }
+    }
+
+    /// Waits until the requests that have not begun fill at most a few batches with their bytes.
+    pub(super) async fn until_short(&self) {
+        while self.queue.borrow().iter().map(|(_, bytes, _)| bytes).sum::<usize>() > 4 * MOST_BYTES {
+            self.taken.notified().await;
         }
     }
 

@@ -2,18 +2,21 @@
 
 use std::rc::Rc;
 
+use chinwag::{CallError, ErrorKind, Performed};
 use tokio::{sync::oneshot, time::Instant};
 
-use super::status::Room;
-use crate::wire::{Envelope, Reply};
+use super::{lanes::Lane, status::Room};
+use crate::{
+    outbox::Outcome,
+    wire::{Envelope, Number, Reply},
+};
 
 pub(super) enum Job {
     Call(Call),
-    /// The one-way messages with these ids have arrived, and the others of their round have not.
-    Delivered {
-        ids: Vec<String>,
-        is_complete: bool,
-    },
+    /// What has become of one-way messages. Their lane is open until the job ends.
+    Sent(Outcome, #[expect(dead_code, reason = "it is only held")] Rc<Lane>),
+    /// The watermarks that their senders have confirmed.
+    Confirmed(Vec<(String, Number)>),
 }
 
 pub(super) struct Call {
@@ -29,6 +32,12 @@ impl Call {
     pub(super) fn answer(self, reply: Reply) {
         // an error means that the caller no longer waits
         let _ = self.caller.send(reply);
+    }
+
+    /// Returns the reply for a failure. The calls that the handler has made are not undone.
+    pub(super) fn failure(&self, why: CallError) -> Reply {
+        let is_untrue = self.may_have_run && why.performed() == Performed::No;
+        Reply::Failed(if is_untrue { CallError::new(ErrorKind::Interrupted, why.message) } else { why })
     }
 
     /// Tells the sender to try elsewhere or later.

@@ -1,4 +1,4 @@
-//! [`Keys`]: the entities that a host has in memory. An idle one is only its row, as text.
+//! [`Keys`]: the entities that a host has in memory. An idle one is only its row, as text, and its ledger if that has entries.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -10,13 +10,13 @@ use std::{
 use tokio::time::Instant;
 
 use super::{job::Job, status::Status};
-use crate::store::Row;
+use crate::{ledger::Ledger, store::Row};
 
 /// What a store has said of a key: its row, or that it has none.
 pub(super) type Stored = Option<Arc<Row>>;
 
 /// The bytes of an idle entity beside its texts: its entries in the two maps, a row, and five allocations.
-const OVERHEAD: usize = 440;
+const OVERHEAD: usize = 448;
 
 pub(super) struct Keys {
     slots: HashMap<Arc<str>, Slot, Seeded>,
@@ -46,6 +46,8 @@ struct Slot {
     /// Whether the store may have a later row, after a conflict or a failure. Only cached reads use this one then.
     is_doubted: bool,
     activity: Activity,
+    /// The ledger of an idle entity, if the row alone does not have it.
+    ledger: Option<Box<Ledger>>,
 }
 
 enum Activity {
@@ -55,8 +57,9 @@ enum Activity {
     Busy(VecDeque<Job>),
 }
 
-fn bytes_of(key: &str, stored: Option<&Stored>) -> usize {
-    OVERHEAD + key.len() + stored.and_then(Option::as_deref).map_or(0, Row::bytes)
+fn bytes_of(key: &str, slot: &Slot) -> usize {
+    let row = slot.stored.as_ref().and_then(Option::as_deref).map_or(0, Row::bytes);
+    OVERHEAD + key.len() + row + slot.ledger.as_deref().map_or(0, Ledger::bytes)
 }
 
 impl Keys {
@@ -82,6 +85,10 @@ impl Keys {
             .for_each(|slot| (slot.stored, slot.is_doubted) = (Some(stored.clone()), false));
     }
 
+    pub(super) fn take_ledger(&mut self, key: &str) -> Option<Box<Ledger>> {
+        self.slots.get_mut(key)?.ledger.take()
+    }
+
     pub(super) fn doubt(&mut self, key: &str) {
         self.slots.get_mut(key).into_iter().for_each(|slot| slot.is_doubted = true);
     }
@@ -90,8 +97,10 @@ impl Keys {
     pub(super) fn push(&mut self, key: &str, job: Job) -> Option<Arc<str>> {
         let Some(slot) = self.slots.get_mut(key) else {
             let key = Arc::<str>::from(key);
-            self.slots
-                .insert(key.clone(), Slot { stored: None, is_doubted: false, activity: Activity::Busy([job].into()) });
+            self.slots.insert(
+                key.clone(),
+                Slot { stored: None, is_doubted: false, activity: Activity::Busy([job].into()), ledger: None },
+            );
             return Some(key);
         };
         match &mut slot.activity {
@@ -101,7 +110,7 @@ impl Keys {
             }
             Activity::Idle(turn) => {
                 let idle = self.idle.remove(turn);
-                self.bytes -= bytes_of(key, slot.stored.as_ref());
+                self.bytes -= bytes_of(key, slot);
                 slot.activity = Activity::Busy([job].into());
                 idle.map(|(_, key)| key)
             }
@@ -117,13 +126,13 @@ impl Keys {
     }
 
     /// Notes that the task of a key has ended.
-    pub(super) fn rest(&mut self, key: Arc<str>) {
+    pub(super) fn rest(&mut self, key: Arc<str>, ledger: Option<Ledger>) {
         let Some(slot) = self.slots.get_mut(&key).filter(|slot| slot.stored.is_some()) else {
             return drop(self.slots.remove(&key));
         };
         self.last_turn += 1;
-        slot.activity = Activity::Idle(self.last_turn);
-        self.bytes += bytes_of(&key, slot.stored.as_ref());
+        (slot.activity, slot.ledger) = (Activity::Idle(self.last_turn), ledger.map(Box::new));
+        self.bytes += bytes_of(&key, slot);
         self.idle.insert(self.last_turn, (Instant::now(), key));
         self.evict(Duration::MAX, 0);
     }
@@ -134,7 +143,7 @@ impl Keys {
             && (self.bytes > self.status.memory || most > 0 && oldest.get().0.elapsed() >= idle)
         {
             let (_, key) = oldest.remove();
-            self.bytes -= self.slots.remove(&key).map_or(0, |slot| bytes_of(&key, slot.stored.as_ref()));
+            self.bytes -= self.slots.remove(&key).map_or(0, |slot| bytes_of(&key, &slot));
             most = most.saturating_sub(1);
         }
         if self.slots.capacity() > 1_024.max(8 * self.slots.len()) {

@@ -1,19 +1,23 @@
 //! The host of one kind on one node. All of it runs on one thread.
 //!
 //! ```text
-//! actor.rs    takes calls, and puts each into the queue of its key
-//! keys.rs     the queues, and the rows of idle entities
-//! turn.rs     a task for each key that has calls: runs them, and lets their answers leave after the commit
-//! batches.rs  joins the loads, checks and commits of all keys
-//! outbox.rs   delivers one-way messages
-//! sweep.rs    finds the rows that are due, and drops idle ones
+//! actor.rs         takes calls, and puts each into the queue of its key
+//! keys.rs          the queues, and the rows of idle entities
+//! turn.rs          a task for each key that has calls: runs them, and lets their answers leave after the commit
+//! batches.rs       joins the loads, checks and commits of all keys
+//! lanes.rs         the one-way messages that are being sent, which courier.rs sends and posts.rs takes
+//! confirmation.rs  finds out which watermarks a receiver may forget
+//! sweep.rs         finds the rows that are due, and drops idle ones
 //! ```
 
 mod actor;
 mod batches;
+mod confirmation;
+mod courier;
 mod job;
 mod keys;
-mod outbox;
+mod lanes;
+mod posts;
 mod setup;
 mod state;
 mod status;

@@ -1,14 +1,19 @@
 //! [`Setup`]: what a host is made from, and how it uses its store.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::status::{STORE, Status, count};
 use crate::{
     method::Method,
     sender::Sender,
-    store::{DueRow, DueRows, Pending, Store, StoreError},
+    store::{DueRow, DueRows, Identity, Pending, Store, StoreError, Use},
+    wire::brief,
 };
 
 /// How long the store may take. It leaves a call with the default deadline the time to try another host.
@@ -22,14 +27,44 @@ pub(crate) struct Setup {
     pub idle: Duration,
     pub wakes_per_second: usize,
     pub status: Arc<Status>,
+    /// `None` once the host has ended.
+    pub in_use: Mutex<Option<Use>>,
+    /// What the host has said of its store, while it offers the kind.
+    pub stated: Mutex<Option<Identity>>,
+}
+
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Setup {
+    pub(crate) fn state(&self, identity: Option<Identity>) {
+        *lock(&self.stated) = identity;
+    }
+
+    /// Whether the store is no longer the one that the host has stated.
+    pub(crate) fn is_replaced(&self) -> bool {
+        lock(&self.stated).is_some_and(|stated| stated != self.store.identity())
+    }
+
+    /// Ends the host's use of the store.
+    pub(crate) async fn close(&self) -> Result<(), StoreError> {
+        let Some(in_use) = lock(&self.in_use).take() else { return Ok(()) };
+        in_use.end().await
+    }
+
     /// Waits for an operation of the store, and notes whether the store works.
     pub(super) async fn ask<T>(&self, subject: &'static str, operation: Pending<'_, T>) -> Result<T, StoreError> {
         let late = |_| Err(StoreError::new(format!("it has not answered within {STORE_TIME:?}")));
-        let outcome = timeout(STORE_TIME, operation).await.unwrap_or_else(late);
-        let outcome = outcome.map_err(|why| StoreError::new(format!("the store of {} fails: {why}", self.sender.kind)));
+        if lock(&self.in_use).is_none() {
+            return Err(StoreError::new("the host has ended"));
+        }
+        let outcome = match timeout(STORE_TIME, operation).await.unwrap_or_else(late) {
+            Ok(_) if self.is_replaced() => Err(StoreError::new("it has been replaced by another one")),
+            outcome => outcome,
+        };
+        let outcome =
+            outcome.map_err(|why| StoreError::new(format!("the store of {} fails: {}", self.sender.kind, brief(why))));
         match &outcome {
             Ok(_) => self.status.clear(subject),
             Err(why) => {
@@ -41,8 +76,9 @@ impl Setup {
     }
 
     pub(crate) async fn list_due(&self, after: Option<&DueRow>, most: usize) -> Result<DueRows, StoreError> {
+        let asked = Instant::now();
         let due = self.ask(STORE, self.store.backend().due(&self.sender.kind, after, most)).await?;
-        self.store.set_clock(due.now);
+        self.store.clock().note(due.now, asked);
         Ok(due)
     }
 }

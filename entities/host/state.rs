@@ -18,23 +18,36 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{batches::Batches, keys::Keys, setup::Setup, status::count};
+use super::{batches::Batches, keys::Keys, lanes::Lanes, setup::Setup, status::count};
 use crate::{
+    answer::is_refusal,
     effects::{Effects, Wanted},
     method::Handled,
+    outbox::Outbox,
     sender::unique,
-    store::{Change, Row},
-    wire::{Envelope, bad_argument},
+    store::{Entry, Row, Write, Written},
+    wire::{Envelope, Number, bad_argument, brief},
 };
+
+/// The most keys that are known to be hindered. One that is forgotten costs one more slow batch.
+const MOST_HINDERED: usize = 16_384;
 
 pub(super) struct Host {
     pub setup: Arc<Setup>,
     pub keys: RefCell<Keys>,
     pub loads: Batches<Arc<str>, Option<Row>>,
     pub checks: Batches<Arc<str>, Option<i64>>,
-    pub commits: Batches<Change, bool>,
-    /// The keys whose one-way messages are on their way.
-    pub delivering: RefCell<BTreeSet<Arc<str>>>,
+    pub entries: Batches<Arc<str>, Vec<Entry>>,
+    /// An outbox is `None` if it cannot be read.
+    pub outboxes: Batches<Arc<str>, Option<Rc<Outbox>>>,
+    pub commits: Batches<Write, Written>,
+    /// The keys whose rows the store has found locked or has refused. That takes it time, so their commits have batches of their own.
+    pub hindered: RefCell<BTreeSet<Arc<str>>>,
+    pub hindered_commits: Batches<Write, Written>,
+    pub lanes: Rc<Lanes>,
+    /// The keys whose senders are being asked to confirm their watermarks.
+    pub confirming: RefCell<BTreeSet<Arc<str>>>,
+    last_number: Cell<Number>,
     last_token: Cell<u64>,
     /// Closes when the actor ends.
     alive: watch::Receiver<()>,
@@ -53,7 +66,13 @@ impl Host {
             loads: Batches::new(),
             checks: Batches::new(),
             commits: Batches::new(),
-            delivering: RefCell::default(),
+            entries: Batches::new(),
+            outboxes: Batches::new(),
+            hindered: RefCell::default(),
+            hindered_commits: Batches::new(),
+            lanes: Lanes::new(),
+            confirming: RefCell::default(),
+            last_number: Cell::new([unique(&setup.sender.node), 0]),
             last_token: Cell::new(unique(&setup.sender.node)),
             setup,
             alive,
@@ -78,6 +97,21 @@ impl Host {
         mix(self.last_token.get()) as i64
     }
 
+    /// Returns the number of a one-way message.
+    pub(super) fn number(&self, now: i64) -> Number {
+        let [epoch, last] = self.last_number.get();
+        self.last_number.set([epoch, (now.max(0) as u64).saturating_mul(1_000).max(last + 1)]);
+        self.last_number.get()
+    }
+
+    pub(super) fn hinder(&self, key: &Arc<str>) {
+        let mut hindered = self.hindered.borrow_mut();
+        if hindered.len() >= MOST_HINDERED {
+            hindered.clear();
+        }
+        hindered.insert(key.clone());
+    }
+
     /// Runs the handler of a call on a state, until the `end` at the latest.
     pub(super) fn run(
         &self,
@@ -90,7 +124,10 @@ impl Host {
         async move {
             let (sender, method) = (setup.sender.clone(), setup.methods.get(call.method.as_str()));
             let effects = Rc::new(Effects { sender, call, alarm, end, wanted: RefCell::default() });
-            let name = || format!("{} of the {} {:?}", effects.call.method, setup.sender.kind, effects.call.key);
+            let name = || {
+                let method = brief(effects.call.method.trim_start_matches('@'));
+                format!("{method} of the {} {:?}", setup.sender.kind, effects.call.key)
+            };
             let handling = async {
                 let unknown =
                     || CallError::new(ErrorKind::UnknownMethod, format!("this host does not take {}", name()));
@@ -129,5 +166,5 @@ impl Host {
 /// Whether a handler that has not refused has changed anything.
 pub(super) fn changes(handled: &Handled, wanted: &Wanted) -> bool {
     let wants = wanted.alarm.is_some() || wanted.deletes || !wanted.letters.is_empty();
-    !crate::wire::is_refusal(&handled.answer) && (handled.state.is_some() || wants)
+    !is_refusal(&handled.answer) && (handled.state.is_some() || wants)
 }

@@ -81,6 +81,10 @@ impl Status {
         Some(Room(self.clone(), bytes))
     }
 
+    pub(super) fn is_half_empty(&self) -> bool {
+        2 * self.calls.load(Relaxed) < MOST_CALLS && 2 * self.call_bytes.load(Relaxed) < MOST_CALL_BYTES
+    }
+
     pub(crate) async fn until_no_calls(&self) {
         loop {
             let none = self.no_calls.notified();

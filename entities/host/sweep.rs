@@ -31,7 +31,7 @@ const MOST_PURGED: usize = 1_024;
 
 pub(super) async fn run(host: Rc<Host>) {
     let (setup, waking) = (&host.setup, Rc::<RefCell<BTreeSet<String>>>::default());
-    let (sender, me) = (&setup.sender, setup.sender.node.addr().key());
+    let sender = &setup.sender;
     let page = (setup.wakes_per_second / 4).clamp(16, 16_384);
     let mut allowed = 0.0_f64;
     let (mut last, mut next_purge) = (None::<DueRow>, Instant::now() + PURGE_PERIOD);
@@ -44,7 +44,7 @@ pub(super) async fn run(host: Rc<Host>) {
         // only the fraction of a wake is carried over
         allowed = allowed.fract() + share;
         for DueRow { key, due: time } in due.rows {
-            let is_own = hosts.choose(&key).is_some_and(|owner| owner.key == me) || due.now - time >= OVERDUE;
+            let is_own = sender.is_host_of(&key) || due.now.saturating_sub(time) >= OVERDUE;
             if is_own && allowed < 1.0 {
                 is_through = false;
                 break;

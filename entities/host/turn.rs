@@ -13,25 +13,27 @@
 //! 3. The answer to a repeat, or to a call with an id, is committed even if it changes nothing. Otherwise a paused host could still commit
 //!    the first attempt of a call that was then refused.
 
-use std::{collections::VecDeque, pin::pin, rc::Rc, sync::Arc, task::Poll};
+use std::{collections::VecDeque, pin::pin, rc::Rc, sync::Arc, task::Poll, time::Duration};
 
-use chinwag::{CallError, ErrorKind, Performed};
+use chinwag::{CallError, ErrorKind};
 use futures_util::{future::join, poll};
 use tokio::{task::yield_now, time::Instant};
 
 use super::{
     batches::Failure,
+    confirmation, courier,
     job::{Call, Job},
-    outbox,
     state::{Host, Run, changes},
     status::count,
 };
 use crate::{
+    answer::is_refusal,
     ledger::Known,
-    method::unreadable,
+    method::{is_unreadable, unreadable},
     record::Record,
-    store::Change,
-    wire::{Reply, WAKE, bad_argument},
+    store::{Change, Write, Written},
+    watermarks::Arrival,
+    wire::{Envelope, LETTER_TIME, Number, Posted, Reply, WAKE, bad_argument, brief},
 };
 
 /// After how many bytes of states a turn lets other tasks run. A guess: JSON takes about a millisecond for them.
@@ -39,6 +41,11 @@ const BYTES_AT_ONCE: usize = 128 << 10;
 
 /// After how many milliseconds an alarm fires again whose handler has failed.
 const ALARM_RETRY: i64 = 10_000;
+
+/// For how long the one-way messages that have come together keep other calls waiting. The rest is sent again. A guess.
+const POST_TIME: Duration = Duration::from_millis(100);
+
+const ARRIVED: Reply = Reply::Posted(Posted::Arrived(1));
 
 /// Adds a job to the queue of a key, and starts its task if it has none.
 pub(super) fn enqueue(host: &Rc<Host>, key: &str, job: Job) {
@@ -61,10 +68,16 @@ struct Activation {
     is_changed: bool,
     /// Whether the store has confirmed the record in an operation that began in this turn.
     is_confirmed: bool,
-    /// Whether the outbox is to be sent after the next commit or check.
+    /// Whether the lanes get the outbox after the next commit or check.
     should_deliver: bool,
+    /// Whether the senders are then asked to confirm the watermarks.
+    should_confirm: bool,
     /// The token that the store has just refused.
     refused: Option<Option<i64>>,
+    /// Whether each job gets a commit of its own, to find the one whose row the store does not take.
+    is_one_by_one: bool,
+    /// When the first of the one-way messages began that have come together.
+    post_began: Instant,
 }
 
 impl Activation {
@@ -80,8 +93,20 @@ impl Activation {
             is_changed: false,
             is_confirmed: false,
             should_deliver: false,
+            should_confirm: false,
             refused: None,
+            is_one_by_one: false,
+            post_began: Instant::now(),
         }
+    }
+
+    fn now(&self) -> i64 {
+        self.host.setup.store.clock().now()
+    }
+
+    /// Whether the row may have what only tables of version 2 keep.
+    fn is_upgraded(&self) -> bool {
+        self.record.is_upgraded() || self.host.setup.store.is_upgraded()
     }
 
     async fn serve(mut self) {
@@ -90,9 +115,10 @@ impl Activation {
             self.jobs.extend(arrived);
             self.jobs.retain(|job| !matches!(job, Job::Call(call) if call.caller.is_closed()));
             if self.jobs.is_empty() {
-                return self.host.keys.borrow_mut().rest(self.key.clone());
+                let ledger = Some(self.record.ledger).filter(|ledger| self.is_loaded && ledger.has_entries());
+                return self.host.keys.borrow_mut().rest(self.key.clone(), ledger);
             }
-            self.is_confirmed = false;
+            (self.is_confirmed, self.is_one_by_one) = (false, self.is_one_by_one && self.jobs.len() > 1);
             if self.is_loaded || self.load().await {
                 self.turn().await;
             }
@@ -101,30 +127,53 @@ impl Activation {
 
     /// Reads the record from memory, or else from the store. Returns whether there is one.
     async fn load(&mut self) -> bool {
-        let cached = self.host.keys.borrow().stored(&self.key);
+        let host = self.host.clone();
+        let (cached, ledger) = {
+            let mut keys = host.keys.borrow_mut();
+            (keys.stored(&self.key), keys.take_ledger(&self.key))
+        };
+        let (is_cached, ledger) = (cached.is_some(), ledger.filter(|_| cached.is_some()));
         let stored = match cached {
             Some(stored) => stored,
             None => {
-                count(&self.host.setup.status.counts.loads);
+                count(&host.setup.status.counts.loads);
                 self.is_confirmed = true;
-                match self.host.loads.ask(self.key.clone(), 0).await {
+                match host.loads.ask(self.key.clone(), 0).await {
                     Ok(row) => row.map(Arc::new),
                     Err(Failure { why, .. }) => return self.end_jobs(|call| call.give_back(&why)),
                 }
             }
         };
-        match Record::read(stored.as_deref()) {
+        let mut record = Record::read(stored.as_deref());
+        if let Ok(read) = &mut record
+            && let Some(ledger) = ledger
+        {
+            read.ledger = *ledger;
+        } else if record.as_ref().is_ok_and(|read| read.ledger.has_entries()) {
+            // the entries are those of the row only if it still has its token afterwards
+            self.is_confirmed = false;
+            let entries = match host.entries.ask(self.key.clone(), 0).await {
+                Ok(entries) => entries,
+                Err(Failure { why, .. }) => return self.end_jobs(|call| call.give_back(&why)),
+            };
+            record = record.and_then(|mut read| read.ledger.add_entries(entries, self.now()).map(|()| read));
+        }
+        match record {
             Ok(record) => (self.record, self.is_loaded) = (record, true),
             Err(why) => {
-                let why = unreadable(&self.host.setup.sender.kind, &self.key, &why);
-                self.host.setup.status.note("entities", why.to_string());
+                let why = unreadable(&host.setup.sender.kind, &self.key, &why);
+                host.setup.status.note("entities", why.to_string());
                 return self.end_jobs(|call| call.answer(Reply::Failed(why.clone())));
             }
         }
-        self.host.keys.borrow_mut().set_stored(&self.key, stored);
+        host.keys.borrow_mut().set_stored(&self.key, stored);
+        if !is_cached && self.jobs.iter().any(|job| matches!(job, Job::Call(_))) {
+            self.deliver();
+        }
         if self.refused.take() != Some(self.record.token) {
             return true;
         }
+        host.hinder(&self.key);
         // Nobody has written, so the row is locked. The senders pause, and try again.
         let why = format!("the row of the {} {:?} is locked in the store", self.host.setup.sender.kind, self.key);
         self.end_jobs(|call| match call.may_have_run {
@@ -139,7 +188,8 @@ impl Activation {
             match job {
                 Job::Call(call) => end(call),
                 // the row still has the messages and is due, so they are sent again
-                Job::Delivered { .. } => drop(self.host.delivering.borrow_mut().remove(&self.key)),
+                Job::Sent(..) => {}
+                Job::Confirmed(_) => drop(self.host.confirming.borrow_mut().remove(&self.key)),
             }
         }
         false
@@ -150,10 +200,18 @@ impl Activation {
         let mut bytes = 0;
         while let Some(mut job) = self.jobs.pop_front() {
             let reply = match &mut job {
-                Job::Delivered { ids, is_complete } => {
-                    self.record.outbox.retain(|letter| !ids.contains(&letter.id));
-                    // a write also postpones the next attempt
-                    (self.is_changed, self.should_deliver) = (true, self.should_deliver || *is_complete);
+                Job::Sent(outcome, _) => {
+                    let now = self.now();
+                    self.is_changed |= self.record.outbox.apply(outcome, now);
+                    // a host that has lost the key would otherwise compete with the new one for as long as the entity tells
+                    self.should_deliver |= self.host.setup.sender.is_host_of(&self.key);
+                    None
+                }
+                Job::Confirmed(marks) => {
+                    marks
+                        .iter()
+                        .for_each(|(from, number)| self.is_changed |= self.record.watermarks.forget(from, *number));
+                    self.should_confirm |= !marks.is_empty();
                     None
                 }
                 Job::Call(call) => self.handle(call).await,
@@ -163,6 +221,9 @@ impl Activation {
                 return self.jobs.push_back(job);
             }
             self.gate.push((job, reply));
+            if self.is_one_by_one {
+                break;
+            }
             bytes += self.record.state.as_ref().map_or(0, String::len);
             if bytes > BYTES_AT_ONCE {
                 bytes = 0;
@@ -174,22 +235,31 @@ impl Activation {
 
     /// Runs a call on the record, unless the record knows it.
     async fn handle(&mut self, call: &mut Call) -> Option<Reply> {
-        let (envelope, now) = (call.envelope.clone(), self.host.setup.store.now());
+        let (envelope, now) = (call.envelope.clone(), self.now());
         let is_wake = envelope.method == WAKE;
-        let alarm = self.record.alarm.filter(|time| is_wake && *time <= now);
+        let alarm = self.record.alarm.filter(|_| is_wake && self.record.alarm_due().is_some_and(|time| time <= now));
+        let numbered = numbered(&envelope).filter(|_| self.is_upgraded());
         if is_wake {
             self.should_deliver = true;
+            self.is_changed |= self.record.outbox.wake(now);
             if alarm.is_none() {
+                // a write also sets the times of a row that somebody has edited
+                self.is_changed |= self.record.due.is_some_and(|time| time <= now);
                 return Some(Reply::Answer("null".to_owned()));
             }
-        } else if let Some(reply) = self.recognize(call, now) {
+        } else if let Some(reply) = self.check_post(call) {
+            return Some(reply);
+        } else if let Some(reply) = match numbered {
+            Some(numbered) => self.recognize_message(&envelope, numbered, now),
+            None => self.recognize(call, now),
+        } {
             return Some(reply);
         }
         if call.end <= Instant::now() {
             let why = format!("the {} {:?} was busy until the deadline", self.host.setup.sender.kind, self.key);
             return Some(Reply::Away { why, may_have_run: call.may_have_run });
         }
-        let mut running = pin!(self.host.run(envelope, self.record.state.clone(), alarm, call.end));
+        let mut running = pin!(self.host.run(envelope.clone(), self.record.state.clone(), alarm, call.end));
         let run = match poll!(&mut running) {
             Poll::Ready(run) => run,
             Poll::Pending if self.gate.is_empty() => running.await,
@@ -197,7 +267,41 @@ impl Activation {
             Poll::Pending => join(running, self.settle()).await.0,
         };
         call.may_have_run |= run.wanted.has_called();
-        self.is_loaded.then(|| self.apply(call, run, is_wake))
+        self.is_loaded.then(|| self.apply(call, run, is_wake, numbered))
+    }
+
+    /// Gives a one-way message its time. Returns the reply if it is not to begin now.
+    fn check_post(&mut self, call: &mut Call) -> Option<Reply> {
+        let post = call.envelope.post.as_deref()?;
+        if self.host.setup.sender.node.is_stopping() {
+            return Some(Reply::Away { why: "the host is stopping".to_owned(), may_have_run: call.may_have_run });
+        }
+        call.end = Instant::now() + LETTER_TIME;
+        let Some(after) = post.after else {
+            self.post_began = Instant::now();
+            return None;
+        };
+        let may_follow = self.record.watermarks.covers(&post.from, after) && self.post_began.elapsed() < POST_TIME;
+        (!may_follow).then_some(Reply::Posted(Posted::Later))
+    }
+
+    fn recognize_message(&mut self, call: &Envelope, (from, number): (&str, Number), now: i64) -> Option<Reply> {
+        match self.record.watermarks.find(from, number, now) {
+            // it has run by its id before the tables were upgraded
+            Arrival::New if call.id.as_ref().is_some_and(|id| self.record.ledger.has_id(id)) => {
+                self.record.watermarks.add(from, number);
+                self.is_changed = true;
+            }
+            Arrival::New => return None,
+            Arrival::Done => {}
+            Arrival::TooOld(horizon) => {
+                self.is_changed = true;
+                return Some(Reply::Posted(Posted::TooOld(horizon)));
+            }
+            Arrival::Full => return Some(Reply::Posted(Posted::Later)),
+        }
+        count(&self.host.setup.status.counts.repeats);
+        Some(ARRIVED)
     }
 
     fn recognize(&self, call: &Call, now: i64) -> Option<Reply> {
@@ -225,36 +329,43 @@ impl Activation {
     }
 
     /// Applies what a handler has done to the record.
-    fn apply(&mut self, call: &Call, Run { handled, wanted }: Run, is_wake: bool) -> Reply {
-        let (now, record) = (self.host.setup.store.now(), &mut self.record);
+    fn apply(
+        &mut self,
+        call: &Call,
+        Run { handled, wanted }: Run,
+        is_wake: bool,
+        numbered: Option<(&str, Number)>,
+    ) -> Reply {
+        let (now, is_upgraded) = (self.now(), self.is_upgraded());
+        let (host, record) = (&self.host, &mut self.record);
         if wanted.is_cut_off {
             return Reply::Away { why: "the host is stopping".to_owned(), may_have_run: true };
         }
-        let handled =
-            handled.and_then(|handled| match !changes(&handled, &wanted) || record.has_room_for(&wanted.letters) {
-                true => Ok(handled),
-                false => Err(CallError::new(ErrorKind::Busy, "too many one-way messages of the entity wait")),
-            });
+        let handled = handled.and_then(|handled| match changes(&handled, &wanted) {
+            true => record.outbox.check_room(&wanted.letters).map(|()| handled),
+            false => Ok(handled),
+        });
         let handled = match handled {
             Ok(handled) => handled,
             Err(why) => {
                 // a row that cannot be read is not written
-                if is_wake && !crate::method::is_unreadable(&why) {
-                    (record.alarm, self.is_changed) = (Some(now + ALARM_RETRY), true);
+                if is_wake && !is_unreadable(&why) {
+                    (record.wake_again, self.is_changed) = (Some(now + ALARM_RETRY), true);
                 }
-                // the calls that the handler has made are not undone
-                let is_refused = call.may_have_run && why.performed() == Performed::No;
-                return Reply::Failed(if is_refused {
-                    CallError::new(ErrorKind::Interrupted, why.message)
-                } else {
-                    why
-                });
+                return call.failure(why);
             }
         };
         let has_changed = changes(&handled, &wanted);
         if is_wake {
-            count(&self.host.setup.status.counts.alarms);
-            (record.alarm, self.is_changed) = (None, true);
+            count(&host.setup.status.counts.alarms);
+            (record.alarm, record.wake_again, self.is_changed) = (None, None, true);
+        } else if let Some((from, number)) = numbered {
+            record.watermarks.add(from, number);
+            self.is_changed = true;
+            if is_refusal(&handled.answer) {
+                let (method, kind, answer) = (&call.envelope.method, &host.setup.sender.kind, brief(&handled.answer));
+                log::warn!("the message {method} from {from:?} to the {kind} {:?} was refused: {answer}", self.key);
+            }
         } else if has_changed || !call.envelope.is_cached && (call.envelope.is_repeat || call.envelope.id.is_some()) {
             record.ledger.add(&call.envelope, &handled.answer, now);
             self.is_changed = true;
@@ -262,24 +373,30 @@ impl Activation {
         if has_changed {
             record.state = handled.state.or(record.state.take());
             if let Some(after) = wanted.alarm {
-                record.alarm = after.map(|after| now.saturating_add(after.as_millis().try_into().unwrap_or(i64::MAX)));
+                let millis = |after: Duration| after.as_micros().div_ceil(1_000).try_into().unwrap_or(i64::MAX);
+                let alarm = after.map(|after| host.setup.store.clock().latest().saturating_add(millis(after)));
+                (record.alarm, record.wake_again) = (alarm, None);
             }
             if wanted.deletes {
-                (record.state, record.alarm) = (None, None);
+                (record.state, record.alarm, record.wake_again) = (None, None, None);
             }
             self.should_deliver |= !wanted.letters.is_empty();
             for mut letter in wanted.letters {
-                letter.id = format!("{:x}", self.host.token());
-                record.outbox.push(letter);
+                match is_upgraded {
+                    true => letter.number = Some(host.number(now)),
+                    false => letter.id = Some(format!("{:x}", host.token())),
+                }
+                record.outbox.add(letter, now);
             }
         }
-        Reply::Answer(handled.answer)
+        if numbered.is_some() { ARRIVED } else { Reply::Answer(handled.answer) }
     }
 
     /// Opens the gate if the store confirms the record. Otherwise drops the record.
     async fn settle(&mut self) {
         let outcome = self.confirm().await;
-        if let Ok(true) = outcome {
+        if let Ok(Written::Yes) = outcome {
+            self.should_confirm |= self.is_changed;
             (self.is_changed, self.is_confirmed) = (false, true);
             return self.open_gate();
         }
@@ -288,6 +405,17 @@ impl Activation {
         (self.is_loaded, self.is_changed) = (false, false);
         let later = std::mem::replace(&mut self.jobs, waiting.into_iter().map(|(job, _)| job).collect());
         match outcome {
+            Ok(Written::Refused(_)) if self.jobs.len() > 1 => self.is_one_by_one = true,
+            Ok(Written::Refused(why)) => {
+                let (kind, key) = (&self.host.setup.sender.kind, &self.key);
+                let why = format!("the store refuses the row of the {kind} {key:?}: {}", brief(why));
+                self.host.setup.status.note("entities", why.clone());
+                self.host.hinder(key);
+                self.end_jobs(|call| {
+                    let failure = call.failure(CallError::new(ErrorKind::Unsupported, &why));
+                    call.answer(failure);
+                });
+            }
             Ok(_) => {
                 count(&self.host.setup.status.counts.conflicts);
                 self.refused = Some(self.record.token);
@@ -301,43 +429,69 @@ impl Activation {
         self.jobs.extend(later);
     }
 
-    /// Commits or checks the record. Returns whether no other host has written.
-    async fn confirm(&mut self) -> Result<bool, Failure> {
+    /// Commits or checks the record. A check that finds the token counts as written.
+    async fn confirm(&mut self) -> Result<Written, Failure> {
+        let (now, is_upgraded) = (self.now(), self.is_upgraded());
         let (host, key) = (&self.host, self.key.clone());
         if !self.is_changed {
             if self.is_confirmed {
-                return Ok(true);
+                return Ok(Written::Yes);
             }
             count(&host.setup.status.counts.checks);
-            return Ok(host.checks.ask(key, 0).await? == self.record.token);
+            return Ok((host.checks.ask(key, 0).await? == self.record.token).into());
         }
         count(&host.setup.status.counts.writes);
-        let row = Arc::new(self.record.write(host.token(), host.setup.store.now()));
-        let is_taken =
-            host.commits.ask(Change { key, expected: self.record.token, row: row.clone() }, row.bytes()).await?;
-        if is_taken {
+        let (row, entries) = self.record.write(host.token(), now, is_upgraded);
+        let bytes = row.bytes() + entries.iter().flat_map(|entry| &entry.text).map(String::len).sum::<usize>();
+        let commits = if host.hindered.borrow().contains(&key) { &host.hindered_commits } else { &host.commits };
+        let row = Arc::new(row);
+        let write = Write { change: Change { key, expected: self.record.token, row: row.clone() }, entries };
+        let written = commits.ask(write, bytes).await?;
+        if let Written::Yes = written {
             self.record.token = Some(row.token);
             host.keys.borrow_mut().set_stored(&self.key, Some(row));
+            host.hindered.borrow_mut().remove(&self.key);
         }
-        Ok(is_taken)
+        Ok(written)
     }
 
     fn open_gate(&mut self) {
         for (job, reply) in self.gate.drain(..) {
             match (job, reply) {
                 (Job::Call(call), Some(reply)) => call.answer(reply),
-                _ => drop(self.host.delivering.borrow_mut().remove(&self.key)),
+                (Job::Confirmed(_), _) => drop(self.host.confirming.borrow_mut().remove(&self.key)),
+                _ => {}
             }
         }
-        if std::mem::take(&mut self.should_deliver)
-            && !self.record.outbox.is_empty()
-            && outbox::begin(&self.host, &self.key)
-        {
-            let (host, key, letters) = (self.host.clone(), self.key.clone(), self.record.outbox.clone());
-            self.host.spawn(async move {
-                let delivered = outbox::deliver(&host, &key, letters).await;
-                enqueue(&host, &key, delivered);
-            });
+        if std::mem::take(&mut self.should_deliver) {
+            self.deliver();
+        }
+        if std::mem::take(&mut self.should_confirm) && !self.record.watermarks.is_empty() {
+            self.confirm_watermarks();
         }
     }
+
+    /// Sends the one-way messages of the record, which has to be a committed one.
+    fn deliver(&self) {
+        for lane in self.host.lanes.fill(&self.key, &self.record.outbox) {
+            let (host, key) = (self.host.clone(), self.key.clone());
+            self.host.spawn(async move { courier::carry(&host, lane, |job| enqueue(&host, &key, job)).await });
+        }
+    }
+
+    fn confirm_watermarks(&self) {
+        if !self.host.confirming.borrow_mut().insert(self.key.clone()) {
+            return;
+        }
+        let (host, key, marks) = (self.host.clone(), self.key.clone(), self.record.watermarks.list());
+        self.host.spawn(async move {
+            let confirmed = confirmation::confirmed(&host.setup, &key, marks).await;
+            enqueue(&host, &key, Job::Confirmed(confirmed));
+        });
+    }
+}
+
+/// Returns the sender and the number of a one-way message that has one.
+fn numbered(call: &Envelope) -> Option<(&str, Number)> {
+    call.post.as_deref().and_then(|post| Some((&*post.from, post.number?)))
 }

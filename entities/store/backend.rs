@@ -14,15 +14,57 @@ impl StoreError {
     }
 }
 
-/// The version of the tables that this release writes.
+/// Checks that this release knows a version of the tables.
 #[cfg(any(feature = "sqlite", feature = "postgres"))]
-pub(super) fn check_version(version: i32) -> Result<(), StoreError> {
+pub(super) fn check_version(version: i32) -> Result<u32, StoreError> {
     let later = || {
         StoreError::new(format!(
-            "its tables have the version {version}, and this release knows only 1; upgrade this program"
+            "its tables have the version {version}, and this release knows only 1 and 2; upgrade this program"
         ))
     };
-    (version == 1).then_some(()).ok_or_else(later)
+    matches!(version, 1 | 2).then_some(version as u32).ok_or_else(later)
+}
+
+pub(crate) fn one_for_each<T>(results: Vec<T>, rows: usize) -> Result<Vec<T>, StoreError> {
+    (results.len() == rows)
+        .then_some(results)
+        .ok_or_else(|| StoreError::new("it has not returned one result for each row"))
+}
+
+/// Does what [`Backend::commit`] does, for a backend that implements [`Backend::commit_with_entries`].
+pub(super) fn commit_alone<'a>(
+    store: &'a impl Backend,
+    kind: &'a str,
+    changes: &'a [Change],
+) -> Pending<'a, Vec<bool>> {
+    Box::pin(async move {
+        let writes: Vec<Write> =
+            changes.iter().map(|change| Write { change: change.clone(), entries: Vec::new() }).collect();
+        let read = |written| match written {
+            Written::Refused(why) => Err(why),
+            other => Ok(matches!(other, Written::Yes)),
+        };
+        store.commit_with_entries(kind, &writes).await?.into_iter().map(read).collect()
+    })
+}
+
+/// Reads one key after the other, until the results have more than so many bytes.
+pub(super) fn read_within<T, E>(
+    keys: &[Arc<str>],
+    bytes: usize,
+    size: impl Fn(&T) -> usize,
+    mut read: impl FnMut(&Arc<str>) -> Result<T, E>,
+) -> Result<Vec<T>, E> {
+    let mut total = 0;
+    keys.iter().map_while(|key| (total <= bytes).then(|| read(key).inspect(|result| total += size(result)))).collect()
+}
+
+pub(super) fn bytes_of_row(row: &Option<Row>) -> usize {
+    row.as_ref().map_or(0, Row::bytes)
+}
+
+pub(super) fn bytes_of_entries(entries: &impl AsRef<[Entry]>) -> usize {
+    entries.as_ref().iter().map(|entry| entry.text.len()).sum()
 }
 
 /// An operation of a store. A host drops one that takes too long.
@@ -65,6 +107,51 @@ pub struct Change {
     pub row: Arc<Row>,
 }
 
+/// A text that belongs to a row, and is not written again with it. Tables of version 2 keep remembered calls in these.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Entry {
+    /// What tells it from the other entries of its row.
+    pub place: i64,
+    /// Its text, which is JSON.
+    pub text: String,
+}
+
+/// Puts an [`Entry`] in place of any that has its place, or removes that.
+#[derive(Clone, Debug)]
+pub struct EntryChange {
+    /// The place of the entry.
+    pub place: i64,
+    /// The new text, or `None` to remove the entry.
+    pub text: Option<String>,
+}
+
+/// A conditional write of a row and of its entries. Either all of it is written, or nothing.
+#[derive(Clone, Debug)]
+pub struct Write {
+    /// The row.
+    pub change: Change,
+    /// The entries that change. No place is there twice.
+    pub entries: Vec<EntryChange>,
+}
+
+/// What has become of a [`Write`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Written {
+    /// It is durable.
+    Yes,
+    /// The row has another token, or somebody has locked it.
+    No,
+    /// The store does not take this row, for example because of a constraint.
+    Refused(StoreError),
+}
+
+impl From<bool> for Written {
+    fn from(is_written: bool) -> Written {
+        if is_written { Written::Yes } else { Written::No }
+    }
+}
+
 /// A row that is due. Such rows are ordered by their time, and then by the bytes of their keys.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DueRow {
@@ -87,6 +174,10 @@ pub struct DueRows {
 ///
 /// The operations on one row must be linearizable, so a replica that lags cannot serve reads. A batch need not be atomic, and has no key
 /// twice. Results are in the order of the arguments.
+///
+/// A backend with only the required methods has tables of version 1. For version 2, which the page "Entities" of the manual compares with
+/// it, also implement [`tables_version`](Backend::tables_version), [`load_entries`](Backend::load_entries) and
+/// [`commit_with_entries`](Backend::commit_with_entries).
 pub trait Backend: Send + Sync + 'static {
     /// Returns a number that all processes agree on that use the same data, and no others.
     fn id(&self) -> u64;
@@ -106,6 +197,55 @@ pub trait Backend: Send + Sync + 'static {
     /// Lists the first rows whose time has come, and that follow `after`.
     fn due<'a>(&'a self, kind: &'a str, after: Option<&'a DueRow>, most: usize) -> Pending<'a, DueRows>;
 
-    /// Removes rows that have [expired](Row::expires), and returns how many.
+    /// Removes rows that have [expired](Row::expires), with their entries, and returns how many.
     fn purge<'a>(&'a self, kind: &'a str, most: usize) -> Pending<'a, usize>;
+
+    /// Returns what tells the data from a copy that has the same [`id`](Backend::id). Only hosts that both have a place compare it. If a
+    /// backend has one, hosts also notice when that or the id changes, and then begin anew.
+    fn place(&self) -> Option<[u64; 2]> {
+        None
+    }
+
+    /// Returns the version of the tables, as far as the backend has seen. It may be 2 only once no host of a release that knows only
+    /// version 1 can commit any more.
+    fn tables_version(&self) -> u32 {
+        1
+    }
+
+    /// Does what [`Store::upgrade`](super::Store::upgrade) says.
+    fn upgrade_tables(&self) -> Pending<'_, ()> {
+        let is_done = self.tables_version() > 1;
+        Box::pin(async move { is_done.then_some(()).ok_or_else(only_version_1) })
+    }
+
+    /// Reads the rows of the first keys, and of at least one. It stops once they have more than so many bytes.
+    fn load_within<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Option<Row>>> {
+        let _ = bytes;
+        Box::pin(async move { one_for_each(self.load(kind, keys).await?, keys.len()) })
+    }
+
+    /// Reads the entries of the first keys in the same way. Those of one key are in any order.
+    fn load_entries<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Vec<Entry>>> {
+        let _ = (kind, keys, bytes);
+        Box::pin(async { Err(only_version_1()) })
+    }
+
+    /// Does what [`commit`](Backend::commit) does, with the entries of each row. A row that the store refuses leaves the others alone.
+    fn commit_with_entries<'a>(&'a self, kind: &'a str, writes: &'a [Write]) -> Pending<'a, Vec<Written>> {
+        Box::pin(async move {
+            let alone =
+                |write: &Write| write.entries.is_empty().then(|| write.change.clone()).ok_or_else(only_version_1);
+            let changes: Vec<Change> = writes.iter().map(alone).collect::<Result<_, _>>()?;
+            Ok(self.commit(kind, &changes).await?.into_iter().map(Written::from).collect())
+        })
+    }
+
+    /// Leaves the store as a clean stop should. The last host calls this when it ends. A later operation has to open the store again.
+    fn close_connections(&self) -> Pending<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+fn only_version_1() -> StoreError {
+    StoreError::new("this backend has only tables of version 1")
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 
-use super::backend::{Backend, Change, Row, StoreError};
+use super::backend::{Backend, Change, Entry, EntryChange, Row, StoreError, Write, Written};
 
 const KIND: &str = "chinwag-check";
 
@@ -27,7 +27,11 @@ pub async fn check_backend(store: &dyn Backend) -> Result<(), StoreError> {
     rows_return_as_they_were_written(store).await?;
     only_the_expected_token_writes(store).await?;
     one_of_many_writers_wins(store).await?;
-    rows_are_due_and_expire(store).await
+    rows_are_due_and_expire(store).await?;
+    if store.tables_version() > 1 {
+        entries_are_written_and_purged_with_their_row(store).await?;
+    }
+    Ok(())
 }
 
 fn change(key: &str, expected: Option<i64>, row: Row) -> Change {
@@ -54,14 +58,21 @@ async fn rows_return_as_they_were_written(store: &dyn Backend) -> Result<(), Sto
         &long,
     ];
     let state = r#"{"b": "\u0000é", "a": 1.0, "large": 18446744073709551615}"#;
-    let full =
-        |token| Row { state: Some(state.into()), outbox: Some("[]".into()), alarm: Some(i64::MAX), ..row(token) };
+    let full = |token| Row {
+        state: Some(state.into()),
+        outbox: Some("[]".into()),
+        alarm: Some(i64::MAX),
+        due: Some(i64::MAX),
+        ..row(token)
+    };
     let changes: Vec<Change> = keys.iter().zip(i64::MIN..).map(|(key, token)| change(key, None, full(token))).collect();
     assert_eq!(store.commit(KIND, &changes).await?, [true; 11], "keys differ by any byte");
 
     let keys: Vec<Arc<str>> = keys.into_iter().chain(["absent"]).map(Arc::from).collect();
     let rows: Vec<Option<Row>> = changes.iter().map(|change| Some(Row::clone(&change.row))).chain([None]).collect();
     assert_eq!(store.load(KIND, &keys).await?, rows, "a load returns each row as it was written");
+    let first = store.load_within(KIND, &keys, 1).await?;
+    assert!(!first.is_empty() && rows.starts_with(&first), "a load within a bound returns the first rows");
     let tokens: Vec<Option<i64>> = rows.iter().map(|row| Some(row.as_ref()?.token)).collect();
     assert_eq!(store.tokens(KIND, &keys).await?, tokens, "the tokens are those of the rows");
     assert_eq!(store.load("chinwag-other", &keys[..1]).await?, [None], "kinds do not share keys");
@@ -131,5 +142,37 @@ async fn rows_are_due_and_expire(store: &dyn Backend) -> Result<(), StoreError> 
         [None, None, Some(22)],
         "only expired rows go"
     );
+    Ok(())
+}
+
+async fn entries_are_written_and_purged_with_their_row(store: &dyn Backend) -> Result<(), StoreError> {
+    let write = |change, entries: &[(i64, Option<&str>)]| Write {
+        change,
+        entries: entries
+            .iter()
+            .map(|(place, text)| EntryChange { place: *place, text: text.map(Into::into) })
+            .collect(),
+    };
+    let commit = async |writes: &[Write]| {
+        let written = store.commit_with_entries(KIND, writes).await?;
+        Ok::<_, StoreError>(Vec::from_iter(written.iter().map(|written| matches!(written, Written::Yes))))
+    };
+    let load = async |key: &str| {
+        let mut entries = store.load_entries(KIND, &[key.into()], 0).await?.concat();
+        entries.sort_unstable();
+        Ok::<_, StoreError>(Vec::from_iter(entries.into_iter().map(|Entry { place, text }| format!("{place} {text}"))))
+    };
+    let first = [(1, Some("1")), (2, Some("2")), (i64::MAX, Some("\"é\""))];
+    commit(&[write(change("p", None, row(31)), &first), write(change("q", None, row(32)), &first[..1])]).await?;
+    let (second, expired) =
+        ([(1, None), (2, Some("4")), (3, Some("3")), (9, None)], Row { expires: Some(0), ..row(33) });
+    let written =
+        commit(&[write(change("p", Some(31), expired), &second), write(change("q", Some(0), row(34)), &second)])
+            .await?;
+    assert_eq!(written, [true, false], "each row has its own result");
+    assert_eq!(load("p").await?, ["2 4", "3 3", "9223372036854775807 \"é\""], "entries are put, replaced and removed");
+    assert_eq!(load("q").await?, ["1 1"], "a conflict changes no entry");
+    store.purge(KIND, 9).await?;
+    assert_eq!(load("p").await?, [""; 0], "entries are purged with their row");
     Ok(())
 }

@@ -2,14 +2,16 @@
 
 use std::{
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
     time::SystemTime,
 };
 
-use tokio::time::Instant;
-
 use super::{
     backend::{Backend, StoreError},
+    clock::Clock,
     memory::MemoryStore,
 };
 
@@ -19,9 +21,38 @@ pub struct Store(Arc<Opened>);
 
 struct Opened {
     backend: Box<dyn Backend>,
-    id: String,
-    /// The last time that the store has stated, and when. The time of day of a host can be wrong, so hosts do not use it.
-    clock: Mutex<(i64, Instant)>,
+    id: u64,
+    clock: Clock,
+    /// How many hosts use it.
+    uses: AtomicUsize,
+}
+
+/// What hosts compare of their stores.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub id: u64,
+    pub place: Option<[u64; 2]>,
+}
+
+/// One host's use of a store.
+pub(crate) struct Use(Option<Store>);
+
+impl Use {
+    /// Returns the store if this was its last use.
+    fn release(&mut self) -> Option<Store> {
+        self.0.take().filter(|store| store.0.uses.fetch_sub(1, SeqCst) == 1)
+    }
+
+    pub(crate) async fn end(mut self) -> Result<(), StoreError> {
+        let Some(store) = self.release() else { return Ok(()) };
+        store.backend().close_connections().await
+    }
+}
+
+impl Drop for Use {
+    fn drop(&mut self) {
+        self.release();
+    }
 }
 
 impl Store {
@@ -30,7 +61,7 @@ impl Store {
     /// | URL | store | feature |
     /// |---|---|---|
     /// | `sqlite:shop.db` | a file, for the processes of one machine | `sqlite`, on by default |
-    /// | `postgres://user:password@host/database` | PostgreSQL, for clusters; `sslmode=verify-full` and `sslrootcert=FILE` work as in libpq | `postgres` |
+    /// | `postgres://user:password@host/database` | PostgreSQL, for clusters; it takes the options and the variables of libpq | `postgres` |
     /// | `memory:` | a new [`MemoryStore`], for tests | |
     ///
     /// # Errors
@@ -62,8 +93,20 @@ impl Store {
 
     /// Makes a store of any backend.
     pub fn new(backend: impl Backend) -> Store {
-        let (id, clock) = (format!("{:016x}", backend.id()), Mutex::new((0, Instant::now())));
-        Store(Arc::new(Opened { backend: Box::new(backend), id, clock }))
+        let (id, clock, uses) = (backend.id(), Clock::default(), AtomicUsize::new(0));
+        Store(Arc::new(Opened { backend: Box::new(backend), id, clock, uses }))
+    }
+
+    /// Upgrades tables of version 1 to version 2, and does nothing to later ones. Hosts of this release go on meanwhile. **Hosts of a release
+    /// that knows only version 1 can neither commit nor start afterwards,** and there is no way back.
+    ///
+    /// # Errors
+    /// If the store cannot be reached or is locked, the role does not own the tables, or the backend has no version 2.
+    pub async fn upgrade(&self) -> Result<(), StoreError> {
+        self.backend()
+            .upgrade_tables()
+            .await
+            .map_err(|why| StoreError::new(format!("the store was not upgraded: {why}")))
     }
 
     /// Returns the backend, for tools and tests.
@@ -71,23 +114,27 @@ impl Store {
         &*self.0.backend
     }
 
-    pub(crate) fn id(&self) -> &str {
-        &self.0.id
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.backend().tables_version() > 1
     }
 
-    pub(crate) fn set_clock(&self, now: i64) {
-        *self.0.clock.lock().unwrap_or_else(PoisonError::into_inner) = (now, Instant::now());
+    pub(crate) fn identity(&self) -> Identity {
+        let place = self.backend().place();
+        Identity { id: if place.is_some() { self.backend().id() } else { self.0.id }, place }
     }
 
-    /// Returns the time of the store in milliseconds since 1970.
-    pub(crate) fn now(&self) -> i64 {
-        let (stated, at) = *self.0.clock.lock().unwrap_or_else(PoisonError::into_inner);
-        stated + at.elapsed().as_millis() as i64
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.0.clock
+    }
+
+    pub(crate) fn begin_use(&self) -> Use {
+        self.0.uses.fetch_add(1, SeqCst);
+        Use(Some(self.clone()))
     }
 }
 
 impl fmt::Debug for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Store({})", self.0.id)
+        write!(f, "Store({:016x})", self.0.id)
     }
 }

@@ -9,7 +9,10 @@ use std::{
 use chinwag::protocol::routing::{STEP, mix};
 use tokio::time::{Instant, sleep};
 
-use super::backend::{Backend, Change, DueRow, DueRows, Pending, Row, StoreError};
+use super::backend::{
+    Backend, Change, DueRow, DueRows, Entry, Pending, Row, StoreError, Write, Written, bytes_of_entries, bytes_of_row,
+    commit_alone, read_within,
+};
 
 /// The time of the store when it is created: the beginning of 2030.
 const BEGINNING: i64 = 1_893_456_000_000;
@@ -31,10 +34,13 @@ struct Memory {
     latency: Duration,
     is_away: bool,
     doubt: f64,
-    kinds: BTreeMap<String, BTreeMap<Arc<str>, Arc<Row>>>,
+    kinds: BTreeMap<String, BTreeMap<Arc<str>, Stored>>,
     /// The commits that have failed and still take effect.
-    late: Vec<(Instant, String, Vec<Change>)>,
+    late: Vec<(Instant, String, Vec<Write>)>,
 }
+
+/// A row and its entries.
+type Stored = (Arc<Row>, BTreeMap<i64, String>);
 
 impl MemoryStore {
     /// Creates an empty store that answers at once. Stores with different seeds count as different stores.
@@ -113,24 +119,31 @@ impl Memory {
         BEGINNING + (self.created.elapsed() + self.ahead).as_millis() as i64
     }
 
-    fn rows(&mut self, kind: &str) -> &mut BTreeMap<Arc<str>, Arc<Row>> {
+    fn rows(&mut self, kind: &str) -> &mut BTreeMap<Arc<str>, Stored> {
         self.kinds.entry(kind.to_owned()).or_default()
     }
 
     fn with_late_commits(&mut self) -> &mut Memory {
         let landed: Vec<_> = self.late.extract_if(.., |(time, ..)| *time <= Instant::now()).collect();
-        landed.iter().for_each(|(_, kind, changes)| drop(self.write(kind, changes)));
+        landed.iter().for_each(|(_, kind, writes)| drop(self.write(kind, writes)));
         self
     }
 
-    fn write(&mut self, kind: &str, changes: &[Change]) -> Vec<bool> {
+    fn write(&mut self, kind: &str, writes: &[Write]) -> Vec<Written> {
         let rows = self.rows(kind);
-        let write = |Change { key, expected, row }: &Change| {
-            let is_expected = rows.get(key).map(|row| row.token) == *expected;
-            rows.extend(is_expected.then(|| (key.clone(), row.clone())));
-            is_expected
+        let write = |Write { change: Change { key, expected, row }, entries }: &Write| {
+            if rows.get(key).map(|(row, _)| row.token) != *expected {
+                return Written::No;
+            }
+            let stored = rows.entry(key.clone()).or_default();
+            stored.0 = row.clone();
+            for entry in entries {
+                stored.1.remove(&entry.place);
+                stored.1.extend(entry.text.clone().map(|text| (entry.place, text)));
+            }
+            Written::Yes
         };
-        changes.iter().map(write).collect()
+        writes.iter().map(write).collect()
     }
 }
 
@@ -139,22 +152,44 @@ impl Backend for MemoryStore {
         self.lock().id
     }
 
+    fn tables_version(&self) -> u32 {
+        2
+    }
+
     fn load<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>]) -> Pending<'a, Vec<Option<Row>>> {
+        self.load_within(kind, keys, usize::MAX)
+    }
+
+    fn load_within<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Option<Row>>> {
         self.perform(move |memory| {
             let rows = memory.rows(kind);
-            Ok(keys.iter().map(|key| rows.get(key).map(|row| Row::clone(row))).collect())
+            read_within(keys, bytes, bytes_of_row, |key| Ok(rows.get(key).map(|(row, _)| Row::clone(row))))
+        })
+    }
+
+    fn load_entries<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Vec<Entry>>> {
+        self.perform(move |memory| {
+            let (rows, entry) =
+                (memory.rows(kind), |(place, text): (&i64, &String)| Entry { place: *place, text: text.clone() });
+            read_within(keys, bytes, bytes_of_entries, |key| {
+                Ok(rows.get(key).into_iter().flat_map(|(_, entries)| entries).map(entry).collect())
+            })
         })
     }
 
     fn commit<'a>(&'a self, kind: &'a str, changes: &'a [Change]) -> Pending<'a, Vec<bool>> {
+        commit_alone(self, kind, changes)
+    }
+
+    fn commit_with_entries<'a>(&'a self, kind: &'a str, writes: &'a [Write]) -> Pending<'a, Vec<Written>> {
         self.perform(move |memory| {
             if memory.draw() >= memory.doubt {
-                return Ok(memory.write(kind, changes));
+                return Ok(memory.write(kind, writes));
             }
             if memory.draw() < 0.5 {
                 // most are there at once
                 let time = Instant::now() + LATEST.mul_f64(memory.draw().powi(4));
-                memory.late.push((time, kind.to_owned(), changes.to_vec()));
+                memory.late.push((time, kind.to_owned(), writes.to_vec()));
             }
             Err(StoreError::new("the connection broke during a commit"))
         })
@@ -163,7 +198,7 @@ impl Backend for MemoryStore {
     fn due<'a>(&'a self, kind: &'a str, after: Option<&'a DueRow>, most: usize) -> Pending<'a, DueRows> {
         self.perform(move |memory| {
             let now = memory.now();
-            let due = |(key, row): (&Arc<str>, &Arc<Row>)| {
+            let due = |(key, (row, _)): (&Arc<str>, &Stored)| {
                 Some(DueRow { due: row.due.filter(|due| *due <= now)?, key: key.to_string() })
             };
             let mut rows: Vec<DueRow> =
@@ -177,7 +212,7 @@ impl Backend for MemoryStore {
     fn purge<'a>(&'a self, kind: &'a str, most: usize) -> Pending<'a, usize> {
         self.perform(move |memory| {
             let (now, mut count) = (memory.now(), 0);
-            memory.rows(kind).retain(|_, row| {
+            memory.rows(kind).retain(|_, (row, _)| {
                 let is_purged = count < most && row.expires.is_some_and(|time| time <= now);
                 count += usize::from(is_purged);
                 !is_purged

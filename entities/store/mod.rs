@@ -1,18 +1,21 @@
 //! Where entities are kept: SQLite, PostgreSQL, memory, or a [`Backend`] of your own.
 
 mod backend;
+mod clock;
 mod contract;
 mod handle;
 mod memory;
 #[cfg(feature = "postgres")]
 mod postgres;
-#[cfg(feature = "postgres")]
-mod postgres_tls;
 #[cfg(feature = "sqlite")]
 mod sqlite;
 
+pub(crate) use self::{
+    backend::one_for_each,
+    handle::{Identity, Use},
+};
 pub use self::{
-    backend::{Backend, Change, DueRow, DueRows, Pending, Row, StoreError},
+    backend::{Backend, Change, DueRow, DueRows, Entry, EntryChange, Pending, Row, StoreError, Write, Written},
     contract::check_backend,
     handle::Store,
     memory::MemoryStore,

@@ -2,17 +2,25 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
     time::{Duration, SystemTime},
 };
 
 use chinwag::protocol::routing::mix;
-use rusqlite::{Connection, OpenFlags, OptionalExtension, TransactionBehavior, params};
+use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension, TransactionBehavior, params};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
-use super::backend::{Backend, Change, DueRow, DueRows, Pending, Row, StoreError, check_version};
+use super::backend::{
+    Backend, Change, DueRow, DueRows, Entry, Pending, Row, StoreError, Write, Written, bytes_of_entries, bytes_of_row,
+    check_version, commit_alone, read_within,
+};
 
-/// The trigger gives a row that somebody edits a new token, so that hosts drop their copies.
+const UPGRADE: &str = include_str!("upgrade/sqlite.sql");
+
+/// The tables of version 1, which are upgraded as they are created.
 const TABLES: &str = "
     CREATE TABLE chinwag_store (version INTEGER NOT NULL, id INTEGER NOT NULL);
     INSERT INTO chinwag_store VALUES (1, random());
@@ -21,21 +29,34 @@ const TABLES: &str = "
         calls TEXT NOT NULL DEFAULT '{}', outbox TEXT, alarm INTEGER, due INTEGER, expires INTEGER, PRIMARY KEY (kind, key)
     );
     CREATE INDEX chinwag_entities_due ON chinwag_entities (kind, due, key) WHERE due IS NOT NULL;
-    CREATE INDEX chinwag_entities_expires ON chinwag_entities (kind, expires) WHERE expires IS NOT NULL;
-    CREATE TRIGGER chinwag_entities_edited AFTER UPDATE ON chinwag_entities WHEN new.token = old.token
-    BEGIN UPDATE chinwag_entities SET token = random() WHERE rowid = new.rowid; END;";
+    CREATE INDEX chinwag_entities_expires ON chinwag_entities (kind, expires) WHERE expires IS NOT NULL;";
 
 const LOAD: &str =
     "SELECT token, state, calls, outbox, alarm, due, expires FROM chinwag_entities WHERE kind = ? AND key = ?";
 const TOKEN: &str = "SELECT token FROM chinwag_entities WHERE kind = ? AND key = ?";
 const INSERT: &str = "
     INSERT INTO chinwag_entities (kind, key, token, state, calls, outbox, alarm, due, expires)
-    SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9 WHERE ?10 IS NULL ON CONFLICT DO NOTHING";
+    SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9 WHERE ?10 IS NULL ON CONFLICT (kind, key) DO NOTHING";
 const UPDATE: &str = "
     UPDATE chinwag_entities SET (token, state, calls, outbox, alarm, due, expires) = (?3, ?4, ?5, ?6, ?7, ?8, ?9)
     WHERE kind = ?1 AND key = ?2 AND token = ?10";
 const DUE: &str = "SELECT due, key FROM chinwag_entities WHERE kind = ? AND due <= ? AND (due, key) > (?, ?) ORDER BY due, key LIMIT ?";
-const PURGE: &str = "DELETE FROM chinwag_entities WHERE rowid IN (SELECT rowid FROM chinwag_entities WHERE kind = ? AND expires <= ? LIMIT ?)";
+const VERSION: &str = "SELECT version FROM chinwag_store";
+const ENTRIES: &str = "SELECT place, call FROM chinwag_calls WHERE kind = ? AND key = ?";
+const PUT_ENTRY: &str = "INSERT OR REPLACE INTO chinwag_calls VALUES (?, ?, ?, ?)";
+const REMOVE_ENTRY: &str = "DELETE FROM chinwag_calls WHERE kind = ? AND key = ? AND place = ?";
+
+/// In tables of version 1, an edit leaves `expires` as it was.
+const PURGE: &str = "
+    DELETE FROM chinwag_entities WHERE rowid IN (
+        SELECT rowid FROM chinwag_entities WHERE kind = ? AND expires <= ? AND state IS NULL AND outbox IS NULL AND alarm IS NULL LIMIT ?
+    )";
+
+/// The size to which the write-ahead log shrinks after a long read has made it grow. SQLite usually begins it anew at 4 MB.
+const LOG_BYTES: u64 = 8 << 20;
+
+/// How long the last host waits for other processes, to empty the log.
+const CLOSE_TIME: Duration = Duration::from_millis(500);
 
 /// How often a connection looks whether another process still writes, once in each millisecond. SQLite's own handler pauses for up to
 /// 100 ms, and a busy process would starve the others.
@@ -43,11 +64,33 @@ const LOOKS: i32 = 2_500;
 
 pub(super) struct Sqlite {
     id: u64,
-    file: PathBuf,
-    inode: Option<u64>,
+    version: AtomicU32,
+    file: Arc<File>,
     /// With a write-ahead log, reads do not wait for a commit.
-    reader: Arc<Mutex<Connection>>,
-    writer: Arc<Mutex<Connection>>,
+    reader: Shared,
+    writer: Shared,
+}
+
+/// A connection, which is `None` while it is closed.
+type Shared = Arc<Mutex<Option<Connection>>>;
+
+struct File {
+    path: PathBuf,
+    inode: Option<u64>,
+}
+
+impl File {
+    /// SQLite goes on writing to a file that has no name any more.
+    fn check(&self) -> Result<(), StoreError> {
+        let replaced = || StoreError::new(format!("{} has been removed or replaced", self.path.display()));
+        (inode_of(&self.path) == self.inode).then_some(()).ok_or_else(replaced)
+    }
+
+    fn has_long_log(&self) -> bool {
+        let mut log = self.path.canonicalize().unwrap_or_default().into_os_string();
+        log.push("-wal");
+        std::fs::metadata(log).is_ok_and(|log| log.len() > LOG_BYTES)
+    }
 }
 
 impl Sqlite {
@@ -70,14 +113,14 @@ impl Sqlite {
     fn open_file(file: &Path) -> Result<Sqlite, StoreError> {
         let mut writer = connect(file).map_err(StoreError::new)?;
         let (version, id) = create_tables(&mut writer).map_err(StoreError::new)?;
-        check_version(version)?;
+        let version = check_version(version)?.into();
         let (reader, id) = (connect(file).map_err(StoreError::new)?, id as u64 ^ place_of(file));
         Ok(Sqlite {
             id,
-            file: file.to_owned(),
-            inode: inode_of(file),
-            reader: Arc::new(reader.into()),
-            writer: Arc::new(writer.into()),
+            version,
+            file: Arc::new(File { path: file.to_owned(), inode: inode_of(file) }),
+            reader: Arc::new(Some(reader).into()),
+            writer: Arc::new(Some(writer).into()),
         })
     }
 }
@@ -90,11 +133,19 @@ fn connect(file: &Path) -> rusqlite::Result<Connection> {
     while let Err(why) =
         connection.execute_batch("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = -16384")
     {
-        if why.sqlite_error_code() != Some(rusqlite::ErrorCode::DatabaseBusy) || !pause(looks.next().unwrap_or(LOOKS)) {
+        if why.sqlite_error_code() != Some(ErrorCode::DatabaseBusy) || !pause(looks.next().unwrap_or(LOOKS)) {
             return Err(why);
         }
     }
+    connection.pragma_update(None, "journal_size_limit", LOG_BYTES as i64)?;
     Ok(connection)
+}
+
+/// Moves the log into the file and empties it, unless other connections are in the way for longer than `time`.
+fn empty_log(connection: &Connection, time: Duration) -> rusqlite::Result<()> {
+    connection.busy_timeout(time)?;
+    let outcome = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
+    connection.busy_handler(Some(pause)).and(outcome)
 }
 
 fn pause(looks: i32) -> bool {
@@ -107,6 +158,7 @@ fn create_tables(connection: &mut Connection) -> rusqlite::Result<(i32, i64)> {
     // `table_exists` would ask the schema that this connection has read earlier
     if !transaction.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'chinwag_store'")?.exists([])? {
         transaction.execute_batch(TABLES)?;
+        transaction.execute_batch(UPGRADE)?;
     }
     let stated = transaction.query_row("SELECT version, id FROM chinwag_store", [], |row| row.try_into())?;
     transaction.commit().map(|()| stated)
@@ -125,32 +177,85 @@ fn place_of(file: &Path) -> u64 {
     machine.into_iter().fold(mix(inode_of(file).unwrap_or(0)), |hash, byte| mix(hash ^ u64::from(byte)))
 }
 
-/// Runs an operation on a thread that may wait for the disk. One that is dropped before it has the connection does not run.
-fn on_thread<T: Send + 'static>(
-    connection: &Arc<Mutex<Connection>>,
-    operation: impl FnOnce(&mut Connection) -> rusqlite::Result<T> + Send + 'static,
-) -> Pending<'static, T> {
-    let connection = connection.clone();
-    Box::pin(async move {
-        let mut connection = connection.lock_owned().await;
-        spawn_blocking(move || operation(&mut connection)).await.map_err(StoreError::new)?.map_err(StoreError::new)
-    })
-}
-
 impl Sqlite {
+    /// Runs an operation on a thread that may wait for the disk. One that is dropped before it has the connection does not run.
+    fn on_thread<T: Send + 'static>(
+        &self,
+        connection: &Shared,
+        operation: impl FnOnce(&mut Connection) -> rusqlite::Result<T> + Send + 'static,
+    ) -> Pending<'static, T> {
+        let (connection, file) = (connection.clone(), self.file.clone());
+        Box::pin(async move {
+            let mut connection = connection.lock_owned().await;
+            let perform = move || {
+                let open = match &mut *connection {
+                    Some(open) => open,
+                    closed => closed.insert(file.check().and_then(|()| connect(&file.path).map_err(StoreError::new))?),
+                };
+                operation(open).map_err(StoreError::new)
+            };
+            spawn_blocking(perform).await.map_err(StoreError::new)?
+        })
+    }
+
+    /// Runs a query for each of the first keys, until the results have more than so many bytes.
     fn read_each<T: Send + 'static>(
         &self,
         query: &'static str,
-        (kind, keys): (&str, &[Arc<str>]),
-        read: fn(&rusqlite::Row<'_>) -> T,
-    ) -> Pending<'static, Vec<Option<T>>> {
+        (kind, keys, bytes): (&str, &[Arc<str>], usize),
+        size: fn(&T) -> usize,
+        read: fn(&mut rusqlite::Statement<'_>, [&str; 2]) -> rusqlite::Result<T>,
+    ) -> Pending<'static, Vec<T>> {
         let (kind, keys) = (kind.to_owned(), keys.to_vec());
-        on_thread(&self.reader, move |connection| {
+        self.on_thread(&self.reader, move |connection| {
             let transaction = connection.transaction()?;
             let mut statement = transaction.prepare_cached(query)?;
-            keys.iter().map(|key| statement.query_row(params![kind, &**key], |row| Ok(read(row))).optional()).collect()
+            read_within(&keys, bytes, size, |key| read(&mut statement, [&kind, key]))
         })
     }
+}
+
+/// Commits the writes that have not been refused. Returns `false` if another one is refused, and has then written nothing.
+fn try_commit(
+    connection: &mut Connection,
+    kind: &str,
+    writes: &[Write],
+    results: &mut [Written],
+) -> rusqlite::Result<bool> {
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    let mut statements = [transaction.prepare_cached(INSERT)?, transaction.prepare_cached(UPDATE)?];
+    for (Write { change: Change { key, expected, row }, entries }, result) in writes.iter().zip(results) {
+        if let Written::Refused(_) = result {
+            continue;
+        }
+        let Row { token, state, calls, outbox, alarm, due, expires } = &**row;
+        let values = params![kind, &**key, token, state, calls, outbox, alarm, due, expires, expected];
+        let is_written = match statements[usize::from(expected.is_some())].execute(values) {
+            Ok(count) => count == 1,
+            // the last code is that of a function which fails in a trigger or an index
+            Err(why)
+                if matches!(
+                    why.sqlite_error_code(),
+                    Some(ErrorCode::ConstraintViolation | ErrorCode::TooBig | ErrorCode::Unknown)
+                ) =>
+            {
+                *result = Written::Refused(StoreError::new(why));
+                return Ok(false);
+            }
+            Err(why) => return Err(why),
+        };
+        *result = is_written.into();
+        for entry in entries.iter().filter(|_| is_written) {
+            match &entry.text {
+                Some(text) => {
+                    transaction.prepare_cached(PUT_ENTRY)?.execute(params![kind, &**key, entry.place, text])?
+                }
+                None => transaction.prepare_cached(REMOVE_ENTRY)?.execute(params![kind, &**key, entry.place])?,
+            };
+        }
+    }
+    drop(statements);
+    transaction.commit().map(|()| true)
 }
 
 /// A column of another type makes this row unreadable for its host, and leaves the rest of the batch alone.
@@ -176,48 +281,110 @@ impl Backend for Sqlite {
         self.id
     }
 
+    fn tables_version(&self) -> u32 {
+        self.version.load(Relaxed)
+    }
+
+    fn upgrade_tables(&self) -> Pending<'_, ()> {
+        let upgrading = self.on_thread(&self.writer, |connection| {
+            let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            let version = || transaction.query_row(VERSION, [], |row| row.get(0));
+            if version()? == 1 {
+                transaction.execute_batch(UPGRADE)?;
+            }
+            version().and_then(|version| transaction.commit().map(|()| version))
+        });
+        Box::pin(async move { check_version(upgrading.await?).map(|version| self.version.store(version, Relaxed)) })
+    }
+
     fn load<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>]) -> Pending<'a, Vec<Option<Row>>> {
-        self.read_each(LOAD, (kind, keys), read_row)
+        self.load_within(kind, keys, usize::MAX)
+    }
+
+    fn load_within<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Option<Row>>> {
+        self.read_each(LOAD, (kind, keys, bytes), bytes_of_row, |query, key| {
+            query.query_row(key, |row| Ok(read_row(row))).optional()
+        })
+    }
+
+    fn load_entries<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>], bytes: usize) -> Pending<'a, Vec<Vec<Entry>>> {
+        // a column of another type makes this entry unreadable for its host
+        let read = |query: &mut rusqlite::Statement<'_>, key: [&str; 2]| {
+            query
+                .query_map(key, |row| {
+                    Ok(Entry { place: row.get(0).unwrap_or_default(), text: row.get(1).unwrap_or_default() })
+                })?
+                .collect()
+        };
+        self.read_each(ENTRIES, (kind, keys, bytes), bytes_of_entries, read)
     }
 
     fn tokens<'a>(&'a self, kind: &'a str, keys: &'a [Arc<str>]) -> Pending<'a, Vec<Option<i64>>> {
-        self.read_each(TOKEN, (kind, keys), |row| row.get(0).unwrap_or_default())
+        self.read_each(
+            TOKEN,
+            (kind, keys, 0),
+            |_| 0,
+            |query, key| query.query_row(key, |row| Ok(row.get(0).unwrap_or_default())).optional(),
+        )
     }
 
     fn commit<'a>(&'a self, kind: &'a str, changes: &'a [Change]) -> Pending<'a, Vec<bool>> {
-        // SQLite goes on writing to a file that has no name any more
-        if inode_of(&self.file) != self.inode {
-            return Box::pin(async {
-                Err(StoreError::new(format!("{} has been removed or replaced", self.file.display())))
-            });
+        commit_alone(self, kind, changes)
+    }
+
+    fn commit_with_entries<'a>(&'a self, kind: &'a str, writes: &'a [Write]) -> Pending<'a, Vec<Written>> {
+        if let Err(why) = self.file.check() {
+            return Box::pin(async { Err(why) });
         }
-        let (kind, changes) = (kind.to_owned(), changes.to_vec());
-        on_thread(&self.writer, move |connection| {
-            let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            let mut statements = [transaction.prepare_cached(INSERT)?, transaction.prepare_cached(UPDATE)?];
-            let write = |Change { key, expected, row }: &Change| {
-                let Row { token, state, calls, outbox, alarm, due, expires } = &**row;
-                let values = params![kind, &**key, token, state, calls, outbox, alarm, due, expires, expected];
-                Ok(statements[usize::from(expected.is_some())].execute(values)? == 1)
-            };
-            let written = changes.iter().map(write).collect::<rusqlite::Result<_>>()?;
-            drop(statements);
-            transaction.commit().map(|()| written)
+        let (kind, writes) = (kind.to_owned(), writes.to_vec());
+        self.on_thread(&self.writer, move |connection| {
+            let mut results = vec![Written::No; writes.len()];
+            while !try_commit(connection, &kind, &writes, &mut results)? {}
+            Ok(results)
         })
     }
 
     fn due<'a>(&'a self, kind: &'a str, after: Option<&'a DueRow>, most: usize) -> Pending<'a, DueRows> {
         let (kind, after) = (kind.to_owned(), after.cloned().unwrap_or(DueRow { due: i64::MIN, key: String::new() }));
-        on_thread(&self.reader, move |connection| {
+        let listing = self.on_thread(&self.reader, move |connection| {
+            let version = connection.prepare_cached(VERSION)?.query_row([], |row| row.get(0))?;
             let (now, mut statement) = (now(), connection.prepare_cached(DUE)?);
-            let values = params![kind, now, after.due, after.key, most as i64];
-            let rows = statement.query_map(values, |row| Ok(DueRow { due: row.get(0)?, key: row.get(1)? }))?;
-            Ok(DueRows { now, rows: rows.collect::<rusqlite::Result<_>>()? })
+            // a row with a column of another type must not hide the others
+            let read = |row: &rusqlite::Row<'_>| Ok(row.try_into().ok().map(|(due, key)| DueRow { due, key }));
+            let rows = statement.query_map(params![kind, now, after.due, after.key, most as i64], read)?;
+            Ok((version, DueRows { now, rows: rows.filter_map(Result::transpose).collect::<rusqlite::Result<_>>()? }))
+        });
+        Box::pin(async move {
+            let (version, rows) = listing.await?;
+            self.version.store(check_version(version)?, Relaxed);
+            Ok(rows)
         })
     }
 
     fn purge<'a>(&'a self, kind: &'a str, most: usize) -> Pending<'a, usize> {
-        let kind = kind.to_owned();
-        on_thread(&self.writer, move |connection| connection.execute(PURGE, params![kind, now(), most as i64]))
+        let (kind, file) = (kind.to_owned(), self.file.clone());
+        self.on_thread(&self.writer, move |connection| {
+            let count = connection.execute(PURGE, params![kind, now(), most as i64])?;
+            // SQLite itself shrinks the log only when it is written
+            if file.has_long_log() {
+                empty_log(connection, Duration::ZERO)?;
+            }
+            Ok(count)
+        })
+    }
+
+    /// The last connection to a file removes its log. Two processes that end together can each take the other for the last, and an operator
+    /// can have the file open, so the log is emptied first.
+    fn close_connections(&self) -> Pending<'_, ()> {
+        Box::pin(async move {
+            let (mut reader, mut writer) =
+                (self.reader.clone().lock_owned().await, self.writer.clone().lock_owned().await);
+            let file = self.file.clone();
+            let close = move || {
+                let last = writer.take().or(reader.take()).filter(|_| file.check().is_ok());
+                last.map_or(Ok(()), |last| empty_log(&last, CLOSE_TIME))
+            };
+            spawn_blocking(close).await.map_err(StoreError::new)?.map_err(StoreError::new)
+        })
     }
 }

@@ -16,7 +16,7 @@ use std::{
 };
 
 use chinwag::Node;
-use chinwag_entities::{Entities, GroupExt, Store};
+use chinwag_entities::{BuilderExt, Entities, GroupExt, Store};
 use futures_util::future::try_join_all;
 
 use accounts::{Account, Deposit, Transfer};
@@ -25,10 +25,10 @@ const NAMES: [&str; 6] = ["ada", "ben", "cleo", "dan", "eve", "finn"];
 
 /// Starts a node that hosts accounts.
 async fn start(url: &str, seed: Option<&str>) -> Result<Node, Box<dyn Error>> {
-    let builder = Node::builder().port(0).group("bank").scripts(false);
+    let accounts = Entities::<Account>::new(Store::open(url).await?).takes::<Deposit>().takes::<Transfer>();
+    let builder = Node::builder().port(0).scripts(false).host("bank", accounts)?;
     let node = seed.into_iter().fold(builder, |builder, seed| builder.join(seed)).start().await?;
-    let store = Store::open(url).await?;
-    Entities::<Account>::new(store).takes::<Deposit>().takes::<Transfer>().host(&node.group("bank")).await?;
+    node.ready().await?;
     Ok(node)
 }
 

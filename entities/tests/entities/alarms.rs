@@ -1,6 +1,6 @@
 //! Alarms and one-way messages, which outlast their hosts.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use futures_util::future::join_all;
 use tokio::time::sleep;
@@ -49,11 +49,35 @@ fn one_way_messages_arrive_once_and_in_order_although_their_host_dies() {
     in_bank(as_it_is, async |bank| {
         let steps: Vec<_> = (1..=20).map(|amount| Tell("bob".into(), vec![Deposit(amount)])).collect();
         bank.perform("ada", steps).await.unwrap();
-        sleep(Duration::from_millis(30)).await;
         bank.net.vanish(bank.host_of("ada"));
         bank.until(async || bank.show("bob").await.balance >= 210).await;
         sleep(Duration::from_secs(10)).await;
         assert_eq!(bank.show("bob").await.deposits, Vec::from_iter(1..=20));
         assert!(bank.count("repeats").await > 0);
+    });
+}
+
+#[test]
+fn an_alarm_is_not_early_when_the_time_of_the_store_comes_late() {
+    in_bank(as_it_is, async |bank| {
+        bank.dials.lateness.store(2_400, Relaxed);
+        sleep(Duration::from_secs(3)).await;
+        bank.perform("ada", [WakeAfter(3_000)]).await.unwrap();
+        bank.dials.lateness.store(0, Relaxed);
+        sleep(Duration::from_millis(2_980)).await;
+        assert_eq!(bank.count("alarms").await, 0);
+        sleep(Duration::from_millis(500)).await;
+        assert_eq!(bank.count("alarms").await, 1);
+    });
+}
+
+#[test]
+fn an_alarm_that_fails_and_fires_again_does_not_repeat_its_call_whatever_the_order_of_a_hash_map() {
+    in_bank(as_it_is, async |bank| {
+        let rates = Rates((0..20).map(|rate| (rate.to_string(), 1.0)).collect());
+        let plan = vec![Ask("bob".into(), vec![rates, Deposit(1)]), PanicUntil(4)];
+        bank.perform("ada", [Plan(plan), WakeAfter(100)]).await.unwrap();
+        bank.until(async || bank.show("ada").await.alarms == 1).await;
+        assert_eq!((bank.count("panics").await, bank.show("bob").await.balance), (2, 1));
     });
 }

@@ -1,6 +1,6 @@
 //! An entity that does all that entities can, and simulated nodes that host it.
 
-use std::{cell::Cell, time::Duration};
+use std::{cell::Cell, collections::HashMap, sync::Arc, time::Duration};
 
 use chinwag::{NodeHandle, actors::metrics::Metrics};
 use chinwag_entities::{Context, Entities, Entity, EntityRef, GroupExt, Handle, Message, Store, store::MemoryStore};
@@ -8,26 +8,36 @@ use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+use crate::observed::{Dials, Observed};
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Account {
     pub balance: u64,
     pub deposits: Vec<u64>,
     pub alarms: u32,
     pub rate: f64,
+    /// What the alarm does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub plan: Vec<Step>,
 }
 
 impl Entity for Account {
     const KIND: &str = "account";
 
-    async fn wake(&mut self, _: &mut Context<Self>) {
+    async fn wake(&mut self, context: &mut Context<Self>) {
         self.alarms += 1;
+        if !self.plan.is_empty() {
+            self.handle(Perform(self.plan.clone()), context).await.unwrap();
+        }
     }
 }
 
 /// One step of a handler.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Step {
     Deposit(u64),
+    /// Deposits, and keeps no record of it.
+    Add(u64),
     Withdraw(u64),
     Tell(String, Vec<Step>),
     Ask(String, Vec<Step>),
@@ -38,6 +48,12 @@ pub(crate) enum Step {
     MakeNan,
     Delete,
     Panic,
+    /// Panics in the first runs of a simulation.
+    PanicUntil(u32),
+    Plan(Vec<Step>),
+    Repeat(usize, Box<Step>),
+    Rates(HashMap<String, f64>),
+    TellNan,
 }
 
 /// Performs steps. The answer is the balance, or why a step was refused.
@@ -57,7 +73,8 @@ thread_local! {
 impl Handle<Perform> for Account {
     async fn handle(&mut self, Perform(steps): Perform, context: &mut Context<Self>) -> Result<u64, String> {
         RUNS.set(RUNS.get() + 1);
-        for step in steps {
+        let repeated = |step| if let Step::Repeat(count, step) = step { vec![*step; count] } else { vec![step] };
+        for step in steps.into_iter().flat_map(repeated) {
             match step {
                 Step::Deposit(amount) => {
                     self.balance += amount;
@@ -78,8 +95,15 @@ impl Handle<Perform> for Account {
                 Step::Grow(count) => self.deposits.resize(count, 0),
                 Step::MakeNan => self.rate = f64::NAN,
                 Step::Delete => context.delete(),
+                Step::PanicUntil(runs) if RUNS.get() > runs => {}
                 // this prints nothing
-                Step::Panic => std::panic::resume_unwind(Box::new(())),
+                Step::Panic | Step::PanicUntil(_) => std::panic::resume_unwind(Box::new(())),
+                Step::Add(amount) => self.balance += amount,
+                Step::Plan(steps) => self.plan = steps,
+                Step::Repeat(..) | Step::Rates(_) => {}
+                Step::TellNan => {
+                    context.entity::<Account>("bob").tell(Perform(vec![Step::Rates([("a".into(), f64::NAN)].into())]))
+                }
             }
         }
         Ok(self.balance)
@@ -100,8 +124,24 @@ impl Handle<Show> for Account {
     }
 }
 
+/// Adds 1, and answers with its value.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Echo(pub serde_json::Value);
+
+impl Message for Echo {
+    const NAME: &str = "echo";
+    type Reply = serde_json::Value;
+}
+
+impl Handle<Echo> for Account {
+    async fn handle(&mut self, Echo(value): Echo, _: &mut Context<Self>) -> serde_json::Value {
+        self.balance += 1;
+        value
+    }
+}
+
 pub(crate) fn accounts(store: Store) -> Entities<Account> {
-    Entities::new(store).takes::<Perform>().takes::<Show>()
+    Entities::new(store).takes::<Perform>().takes::<Show>().takes::<Echo>()
 }
 
 pub(crate) fn deposit(amount: u64) -> Perform {
@@ -124,13 +164,14 @@ pub(crate) fn in_bank(adjust: fn(Entities<Account>) -> Entities<Account>, test: 
     let simulation =
         Simulation::realistic(1).nodes(4).latency(Latency::Uniform(1, 3)).on_node_start(move |net, index| async move {
             if index < 3 {
-                let store = Store::new(net.state::<Database>().0.clone());
+                let store =
+                    Store::new(Observed(net.state::<Database>().0.clone(), Arc::clone(&net.state::<Arc<Dials>>())));
                 adjust(accounts(store)).host(&net.node(index).group(GROUP)).await.unwrap();
             }
         });
     let run = simulation.run(async |net| {
         let store = net.state::<Database>().0.clone();
-        let bank = Bank { net, store };
+        let bank = Bank { dials: Arc::clone(&net.state::<Arc<Dials>>()), net, store };
         bank.until(async || bank.net.node(3).group(GROUP).offers("account.host").await.unwrap().len() == 3).await;
         test(bank).await;
     });
@@ -144,6 +185,7 @@ pub(crate) fn as_it_is(entities: Entities<Account>) -> Entities<Account> {
 pub(crate) struct Bank {
     pub net: Net,
     pub store: MemoryStore,
+    pub dials: Arc<Dials>,
 }
 
 impl Bank {

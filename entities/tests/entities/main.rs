@@ -5,14 +5,24 @@ mod alarms;
 mod bank;
 mod calls;
 #[cfg(unix)]
+mod certificates;
+#[cfg(unix)]
 mod cluster;
+#[cfg(unix)]
+mod databases;
 mod failures;
 mod history;
+mod mail;
+mod messages;
+mod observed;
 mod operators;
+mod plain;
 #[cfg(unix)]
 mod postgres;
 #[cfg(unix)]
 mod processes;
+#[cfg(unix)]
+mod relay;
 #[cfg(unix)]
 mod stores;
 mod swarm;

@@ -48,7 +48,9 @@ pub(crate) async fn until(what: &str, holds: impl AsyncFn() -> bool) {
 fn programs() -> Option<PathBuf> {
     let of_debian =
         fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten().map(|version| version.path().join("bin"));
-    std::env::split_paths(&std::env::var_os("PATH")?).chain(of_debian).find(|folder| folder.join("initdb").exists())
+    // the other programs are beside the target of a link
+    let beside_initdb = |folder: PathBuf| Some(folder.join("initdb").canonicalize().ok()?.parent()?.to_owned());
+    std::env::split_paths(&std::env::var_os("PATH")?).chain(of_debian).find_map(beside_initdb)
 }
 
 impl Postgres {
@@ -66,14 +68,18 @@ impl Postgres {
         let options = ["--no-sync", "--auth=trust", "--username=test", "--encoding=UTF8", "--no-locale"];
         assert!(postgres.command("initdb").args(options).status().unwrap().success());
         let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-        for (name, pem) in [("server.crt", made.cert.pem()), ("server.key", made.signing_key.serialize_pem())] {
-            let file = postgres.folder.path().join(name);
-            fs::write(&file, pem).unwrap();
-            fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
-            chown(&file, Some(user), None).unwrap();
-        }
+        postgres.put("server.crt", &made.cert.pem());
+        postgres.put("server.key", &made.signing_key.serialize_pem());
         postgres.run().await;
         Some(postgres)
+    }
+
+    /// Writes a file into the folder of the server.
+    pub(crate) fn put(&self, name: &str, text: &str) {
+        let file = self.folder.path().join(name);
+        fs::write(&file, text).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+        chown(&file, Some(self.user), None).unwrap();
     }
 
     fn command(&self, program: &str) -> Command {
@@ -108,15 +114,53 @@ impl Postgres {
         format!("postgres://test@127.0.0.1:{}/postgres", self.port)
     }
 
-    #[allow(dead_code, reason = "the benchmark does not need it")]
-    pub(crate) fn certificate(&self) -> PathBuf {
-        self.folder.path().join("server.crt")
-    }
-
     pub(crate) async fn client(&self) -> tokio_postgres::Client {
         let (client, connection) = tokio_postgres::connect(&self.url(), tokio_postgres::NoTls).await.unwrap();
         tokio::spawn(connection);
         client
+    }
+}
+
+#[allow(dead_code, reason = "the benchmark does not need these")]
+impl Postgres {
+    pub(crate) fn certificate(&self) -> PathBuf {
+        self.folder.path().join("server.crt")
+    }
+
+    pub(crate) fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Returns a program of PostgreSQL for clients.
+    pub(crate) fn tool(&self, program: &str) -> Command {
+        Command::new(self.programs.join(program))
+    }
+
+    /// Copies a database as the manual says.
+    pub(crate) fn copy(&self, from: &str, to: &str) {
+        let file = self.folder.path().join("shop.dump");
+        assert!(self.tool("pg_dump").args(["--format=custom", from, "--file"]).arg(&file).status().unwrap().success());
+        assert!(
+            self.tool("pg_restore")
+                .args(["--single-transaction", "--dbname", to])
+                .arg(&file)
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+
+    /// Starts a standby of this server.
+    pub(crate) async fn standby(&self) -> Postgres {
+        let (programs, folder, user) = (self.programs.clone(), tempfile::tempdir().unwrap(), self.user);
+        chown(folder.path(), Some(user), None).unwrap();
+        fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o700)).unwrap();
+        let mut standby = Postgres { programs, folder, user, port: free_port(), server: None };
+        let options =
+            ["--write-recovery-conf", "--no-sync", "--checkpoint=fast", "-d", &(self.url() + "?sslmode=disable")];
+        assert!(standby.command("pg_basebackup").args(options).status().unwrap().success());
+        standby.run().await;
+        standby
     }
 }
 

@@ -1,16 +1,17 @@
 //! The stores: their contract, their tables, and the errors of opening them.
 
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path, sync::Arc, time::Duration};
 
 use chinwag::Node;
 use chinwag_entities::{
-    GroupExt, Store,
-    store::{MemoryStore, check_backend},
+    BuilderExt, GroupExt, Store,
+    store::{Change, MemoryStore, Row, check_backend},
 };
 use futures_util::future::join_all;
 
 use crate::{
     bank::{Account, Perform, Show, Step, accounts, deposit},
+    observed::Released,
     postgres::{Postgres, until},
 };
 
@@ -22,20 +23,41 @@ async fn refusal(url: &str) -> String {
     Store::open(url).await.unwrap_err().to_string()
 }
 
-async fn host(url: &str) -> Node {
+pub(crate) async fn host(url: &str) -> Node {
     let node = Node::builder().port(0).scripts(false).start().await.unwrap();
     accounts(Store::open(url).await.unwrap()).host(&node.group("all")).await.unwrap();
     node
+}
+
+/// Deposits 1 with an id, however long the store takes. Returns the balance.
+pub(crate) async fn pay(node: &Node, key: &str, id: &str) -> u64 {
+    let account = node.group("all").entity::<Account>(key).with_deadline(Duration::from_secs(60));
+    account.send_with_id(id, deposit(1)).await.unwrap().unwrap()
+}
+
+pub(crate) async fn balance(node: &Node, key: &str) -> u64 {
+    node.group("all").entity::<Account>(key).with_deadline(Duration::from_secs(60)).send(Show).await.unwrap().balance
+}
+
+async fn row(store: &Store, key: &str) -> Row {
+    store.backend().load("account", &[key.into()]).await.unwrap().remove(0).unwrap()
 }
 
 /// Opens a new store several times at once, and checks one of them.
 async fn check(url: &str) {
     let stores: Vec<Store> = join_all((0..4).map(|_| Store::open(url))).await.into_iter().map(Result::unwrap).collect();
     assert!(stores.iter().all(|store| store.backend().id() == stores[0].backend().id()));
-    check_backend(stores[0].backend()).await.unwrap();
+    let store = stores[0].backend();
+    check_backend(store).await.unwrap();
+    assert_eq!(store.tables_version(), 2);
+    let large = |token: i64| Row { token, state: Some(format!("{:?}", "x".repeat(100_000))), ..Row::default() };
+    let changes =
+        [1, 2, 3, 4].map(|token| Change { key: token.to_string().into(), expected: None, row: Arc::new(large(token)) });
+    store.commit("large", &changes).await.unwrap();
+    assert_eq!(store.load_within("large", &changes.map(|change| change.key), 150_000).await.unwrap().len(), 2);
 }
 
-/// Checks that a host takes an edit in SQL, and that tables of a later release are refused.
+/// Checks that a host takes edits in SQL and minds a constraint, and that tables of a later release are refused.
 async fn edit(url: &str, execute: impl AsyncFn(&str)) {
     let node = host(url).await;
     let ada = node.group("all").entity::<Account>("ada");
@@ -44,19 +66,84 @@ async fn edit(url: &str, execute: impl AsyncFn(&str)) {
     assert_eq!(ada.send(deposit(1)).await, Ok(Ok(8)));
     execute(r#"INSERT INTO chinwag_entities (kind, key, state) SELECT kind, 'bob', state FROM chinwag_entities WHERE kind = 'account'"#).await;
     assert_eq!(node.group("all").entity::<Account>("bob").send(deposit(1)).await, Ok(Ok(9)));
+
+    let (store, account) = (Store::open(url).await.unwrap(), |key| node.group("all").entity::<Account>(key));
+    account("bob").delete().await.unwrap();
+    assert!(row(&store, "bob").await.expires.is_some());
+    execute("UPDATE chinwag_entities SET state = (SELECT state FROM chinwag_entities WHERE key = 'ada' AND kind = 'account') WHERE key = 'bob'").await;
+    assert_eq!((row(&store, "bob").await.expires, balance(&node, "bob").await), (None, 8));
+
+    account("cleo").send(Perform(vec![Step::Tell("dan".into(), vec![Step::Panic])])).await.unwrap().unwrap();
+    execute("UPDATE chinwag_entities SET outbox = NULL WHERE key = 'cleo'").await;
+    until("the row rests", async || matches!(row(&store, "cleo").await, Row { due: None, expires: Some(_), .. })).await;
+
+    execute("UPDATE chinwag_entities SET alarm = 1 WHERE key = 'bob'").await;
+    execute("INSERT INTO chinwag_entities (kind, key, alarm) VALUES ('account', 'eve', 1)").await;
+    for key in ["bob", "eve"] {
+        until("the alarm has fired", async || account(key).send(Show).await.is_ok_and(|account| account.alarms == 1))
+            .await;
+    }
+
+    // one call is refused, and neither the others of its key nor those of its batch
+    execute(r#"CREATE UNIQUE INDEX one_thirteen ON chinwag_entities (kind) WHERE CAST(state AS text) LIKE '%13%' AND kind = 'account'"#).await;
+    assert_eq!(account("first").send(deposit(13)).await, Ok(Ok(13)));
+    let calls = [("ada", 1), ("ada", 13), ("ada", 1), ("new", 13), ("other", 1)];
+    let answers =
+        join_all(calls.map(|(key, amount)| account(key).with_deadline(Duration::from_secs(60)).send(deposit(amount))))
+            .await;
+    let is_refused = answers
+        .iter()
+        .map(|answer| answer.as_ref().is_err_and(|why| why.message.contains("the store refuses the row")));
+    assert_eq!(Vec::from_iter(is_refused), [false, true, false, true, false], "{answers:?}");
+    assert_eq!([balance(&node, "ada").await, balance(&node, "other").await], [10, 1]);
+
     node.stop().await;
-    execute("UPDATE chinwag_store SET version = 2").await;
-    assert!(refusal(url).await.contains("version 2"));
+    execute("UPDATE chinwag_store SET version = 3").await;
+    assert!(refusal(url).await.contains("version 3"));
 }
 
 /// Checks the rows in `tests/stored/entities/`: a state, an id, an alarm that is due, and a message that waits.
-async fn check_stored(url: &str) {
+/// The tables are upgraded before a host begins, or once it has served them. `execute` returns whether the store has taken a statement.
+async fn check_stored(url: &str, upgrades_first: bool, execute: impl AsyncFn(&str) -> bool) {
+    // the release that has written the tables begins `calls` so
+    let write = r#"UPDATE chinwag_entities SET token = token / 2, calls = '{"horizon":0}' WHERE key = 'old'"#;
+    let insert = |key| {
+        format!(
+            r#"INSERT INTO chinwag_entities (kind, key, token, calls) VALUES ('account', '{key}', 99, '{{"horizon":0}}')"#
+        )
+    };
+    let store = Store::open(url).await.unwrap();
+    assert!(store.backend().tables_version() == 1 && execute(&insert("old")).await && execute(write).await);
+    assert!(
+        execute("INSERT INTO chinwag_entities (kind, key, state, expires) VALUES ('account', 'restored', '{}', 1)")
+            .await
+    );
+    assert_eq!(store.backend().purge("account", 9).await.unwrap(), 0);
+    if upgrades_first {
+        store.upgrade().await.unwrap();
+    }
     let node = host(url).await;
     let account = |key| node.group("all").entity::<Account>(key);
     assert_eq!(account("ada").send_with_id("pay", deposit(5)).await, Ok(Ok(5)));
     assert_eq!(account("ada").send(Show).await.unwrap().deposits, [5]);
     until("the alarm has fired", async || account("bob").send(Show).await.unwrap().alarms == 1).await;
     until("the message has arrived", async || account("cleo").send(Show).await.unwrap().balance == 3).await;
+    assert_eq!(pay(&node, "ada", "more").await, 6);
+    assert_eq!(row(&store, "ada").await.calls.contains(r#""id":"pay""#), !upgrades_first);
+
+    store.upgrade().await.unwrap();
+    assert!(!execute(write).await && !execute(&insert("new")).await);
+    until("the host writes the new form", async || {
+        account("ada").send(Perform(vec![Step::CancelAlarm])).await.is_ok()
+            && row(&store, "ada").await.calls.contains("entries")
+    })
+    .await;
+    node.stop().await;
+    let node = host(url).await;
+    assert_eq!(
+        [pay(&node, "ada", "pay").await, pay(&node, "ada", "more").await, balance(&node, "cleo").await],
+        [5, 6, 3]
+    );
     node.stop().await;
 }
 
@@ -83,6 +170,20 @@ async fn the_store_in_memory_keeps_the_contract() {
 }
 
 #[tokio::test]
+async fn a_backend_of_the_first_release_keeps_the_contract_and_has_ids_and_messages() {
+    check_backend(&Released(MemoryStore::new(1))).await.unwrap();
+    let (store, node) =
+        (Store::new(Released(MemoryStore::new(1))), Node::builder().port(0).scripts(false).start().await.unwrap());
+    assert!(store.upgrade().await.unwrap_err().to_string().contains("only tables of version 1"));
+    accounts(store).host(&node.group("all")).await.unwrap();
+    let steps = [2, 3].map(|amount| Step::Tell("bob".into(), vec![Step::Deposit(amount)]));
+    node.group("all").entity::<Account>("ada").send(Perform(steps.into())).await.unwrap().unwrap();
+    until("the messages have arrived", async || balance(&node, "bob").await == 5).await;
+    assert_eq!([pay(&node, "bob", "pay").await, pay(&node, "bob", "pay").await], [6, 6]);
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn sqlite_keeps_the_contract_takes_edits_and_tells_a_copy_from_its_file() {
     let folder = tempfile::tempdir().unwrap();
     let [file, copy] = ["my shop.db", "copy.db"].map(|name| folder.path().join(name));
@@ -95,10 +196,67 @@ async fn sqlite_keeps_the_contract_takes_edits_and_tells_a_copy_from_its_file() 
 
 #[tokio::test]
 async fn the_first_tables_of_sqlite_open() {
+    for upgrades_first in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("shop.db");
+        fs::write(&file, stored("sqlite.db")).unwrap();
+        let execute = async |sql: &str| rusqlite::Connection::open(&file).unwrap().execute_batch(sql).is_ok();
+        check_stored(&sqlite(&file), upgrades_first, execute).await;
+    }
+}
+
+#[tokio::test]
+async fn the_file_of_sqlite_is_whole_after_a_stop_and_a_backup_restores_it_also_after_a_crash() {
     let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("shop.db");
-    fs::write(&file, stored("sqlite.db")).unwrap();
-    check_stored(&sqlite(&file)).await;
+    let path = |name: &str| folder.path().join(name);
+    let balance_in = async |name| {
+        let node = host(&sqlite(&path(name))).await;
+        (balance(&node, "ada").await, node.drain().await).0
+    };
+    let store = Store::open(&sqlite(&path("shop.db"))).await.unwrap();
+    let node =
+        Node::builder().port(0).scripts(false).host("all", accounts(store.clone())).unwrap().start().await.unwrap();
+    pay(&node, "ada", "first").await;
+    let backup = format!("VACUUM INTO '{}'", path("backup.db").display());
+    rusqlite::Connection::open(path("shop.db")).unwrap().execute_batch(&backup).unwrap();
+    pay(&node, "ada", "second").await;
+    // Another process copies the files as a crash leaves them. To close one of them in this process would drop the locks of SQLite.
+    for end in ["", "-wal", "-shm"] {
+        let files = ["shop", "crashed"].map(|name| path(&format!("{name}.db{end}")));
+        assert!(std::process::Command::new("cp").args(files).status().unwrap().success());
+    }
+    node.drain().await;
+    assert!(!path("shop.db-wal").exists());
+    fs::copy(path("shop.db"), path("copy.db")).unwrap();
+    assert_eq!(balance_in("copy.db").await, 2);
+    assert!(row(&store, "ada").await.state.is_some(), "a store opens again when it is used");
+
+    ["crashed.db-wal", "crashed.db-shm"].into_iter().for_each(|name| fs::remove_file(path(name)).unwrap());
+    fs::copy(path("backup.db"), path("crashed.db")).unwrap();
+    assert_eq!(balance_in("crashed.db").await, 1);
+}
+
+#[tokio::test]
+async fn the_log_of_sqlite_shrinks_after_a_long_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, log) =
+        (folder.path().join("shop.db"), || folder.path().join("shop.db-wal").metadata().unwrap().len() >> 20);
+    let (store, reader) = (Store::open(&sqlite(&file)).await.unwrap(), rusqlite::Connection::open(&file).unwrap());
+    let write = async |key: &str, bytes: usize| {
+        let row = Arc::new(Row { state: Some("1".repeat(bytes)), ..Row::default() });
+        store.backend().commit("large", &[Change { key: key.into(), expected: None, row }]).await.unwrap();
+    };
+    for (key, is_idle) in [("a", false), ("b", true)] {
+        reader.execute_batch("BEGIN; SELECT * FROM chinwag_store").unwrap();
+        write(key, 12 << 20).await;
+        assert!(log() >= 12);
+        reader.execute_batch("COMMIT").unwrap();
+        match is_idle {
+            true => assert_eq!(store.backend().purge("large", 1).await.unwrap(), 0),
+            false => drop(join_all(["1", "2"].map(|key| write(key, 1))).await),
+        }
+        assert!(log() <= 8, "{} MB", log());
+    }
 }
 
 #[tokio::test]
@@ -113,9 +271,24 @@ async fn postgres_keeps_the_contract_checks_certificates_takes_edits_and_opens_i
     );
     edit(&format!("{url}?sslmode=require"), async |sql| client.batch_execute(sql).await.unwrap()).await;
 
-    client.batch_execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public").await.unwrap();
-    client.batch_execute(str::from_utf8(&stored("postgres.sql")).unwrap()).await.unwrap();
-    check_stored(&url).await;
+    for upgrades_first in [false, true] {
+        client.batch_execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public").await.unwrap();
+        client.batch_execute(str::from_utf8(&stored("postgres.sql")).unwrap()).await.unwrap();
+        client.batch_execute("RESET ALL").await.unwrap();
+        check_stored(&url, upgrades_first, async |sql| client.batch_execute(sql).await.is_ok()).await;
+    }
+
+    client
+        .batch_execute("DROP SCHEMA public CASCADE; CREATE ROLE shop LOGIN; CREATE SCHEMA AUTHORIZATION shop")
+        .await
+        .unwrap();
+    let node = host(&url.replace("test@", "shop@")).await;
+    assert_eq!(pay(&node, "ada", "pay").await, 1);
+    client.batch_execute("UPDATE shop.chinwag_entities SET state = NULL").await.unwrap();
+    assert_eq!(balance(&node, "ada").await, 0);
+    client.batch_execute("DELETE FROM shop.chinwag_entities").await.unwrap();
+    assert!(client.query("SELECT FROM shop.chinwag_calls", &[]).await.unwrap().is_empty());
+    node.stop().await;
 }
 
 #[tokio::test]
@@ -171,13 +344,13 @@ async fn a_store_that_cannot_be_opened_says_why_and_shows_no_password() {
 fn a_thread_without_a_runtime_calls_an_entity() {
     struct Unpark(std::thread::Thread);
     impl std::task::Wake for Unpark {
-        fn wake(self: std::sync::Arc<Self>) {
+        fn wake(self: Arc<Self>) {
             self.0.unpark();
         }
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let node = runtime.block_on(host("memory:"));
-    let waker = std::sync::Arc::new(Unpark(std::thread::current())).into();
+    let waker = Arc::new(Unpark(std::thread::current())).into();
     let mut call = std::pin::pin!(node.group("all").entity::<Account>("ada").send(deposit(2)));
     loop {
         match call.as_mut().poll(&mut std::task::Context::from_waker(&waker)) {

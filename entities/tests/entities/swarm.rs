@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use crate::{
     bank::Database,
     history::{self, History},
+    mail::{self, Mail},
 };
 
 /// A mistake that the check has to find.
@@ -59,6 +60,9 @@ async fn start(net: Net, index: usize, flaw: Option<Flaw>, end: Duration) {
     let group = node.group(GROUP);
     // it fails only if the node is stopped meanwhile
     let _ = history::host(store, &group).await;
+    if flaw.is_none() {
+        mail::start(net.clone(), index, end).await;
+    }
     actix::spawn(async move {
         while net.now() < end {
             let draw = node.random();
@@ -103,6 +107,7 @@ fn run(seed: u64, flaw: Option<Flaw>) -> (Vec<String>, [usize; 2]) {
         }
     };
     let swarm = swarm.on_node_start(move |net, index| start(net, index, flaw, end)).check("entities", check);
+    let swarm = swarm.check("one-way messages", |net: Net| async move { net.state::<Mail>().check().await });
     let violations = swarm.replay(&scenario, false).unwrap().violations;
     (violations.iter().map(|found| format!("seed {seed}: {}: {}", found.check, found.what)).collect(), calls.get())
 }

@@ -1,0 +1,128 @@
+//! [`Lanes`]: the one-way messages that this host is sending, by sender and receiver.
+//!
+//! A lane has only committed messages. It goes on without its sender's task, so a slow handler of the sender holds up nothing that was
+//! told before. It ends once the sender's row has what became of them.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::{Rc, Weak},
+    sync::Arc,
+};
+
+use tokio::sync::Semaphore;
+
+use crate::outbox::{Letter, Outbox};
+
+/// The most lanes, and the bytes from which on no further one opens. The rows of the others are due, so the sweep finds them.
+const MOST_LANES: usize = 16_384;
+const MOST_BYTES: usize = 256 << 20;
+
+/// The bytes from which on a lane takes no more messages from its row.
+const LANE_BYTES: usize = 512 << 10;
+
+/// The most messages that leave together, and the bytes from which on no further one joins them.
+const BATCH: usize = 128;
+const BATCH_BYTES: usize = 256 << 10;
+
+/// How many lanes begin to send at a time: half of the calls that a node has under way to a peer by default.
+const AT_ONCE: usize = 128;
+
+/// The key of the sender, and the kind and the key of the receiver.
+type Route = (Arc<str>, String, String);
+
+pub(super) struct Lanes {
+    open: RefCell<BTreeMap<Route, Weak<Lane>>>,
+    bytes: Cell<usize>,
+    pub turns: Semaphore,
+}
+
+pub(super) struct Lane {
+    lanes: Rc<Lanes>,
+    pub route: Route,
+    waiting: RefCell<Vec<Rc<Letter>>>,
+    /// The last message that has arrived. The row may still have it.
+    last: RefCell<Option<Rc<Letter>>>,
+    /// Whether a task sends its messages, or has failed to.
+    is_taken: Cell<bool>,
+}
+
+fn bytes_of(letter: &Letter) -> usize {
+    size_of::<Letter>() + letter.key.len() + letter.body.len()
+}
+
+/// Returns the first messages, until they have so many bytes.
+fn first<'a>(letters: impl Iterator<Item = &'a Rc<Letter>>, most: usize) -> Vec<Rc<Letter>> {
+    let mut total = 0;
+    let fits = |letter: &&Rc<Letter>| {
+        let has_room = total < most;
+        total += bytes_of(letter);
+        has_room
+    };
+    letters.take_while(fits).cloned().collect()
+}
+
+impl Lanes {
+    pub(super) fn new() -> Rc<Lanes> {
+        Rc::new(Lanes { open: RefCell::default(), bytes: Cell::new(0), turns: Semaphore::new(AT_ONCE) })
+    }
+
+    /// Gives the lanes of a key the messages of its committed row. Returns those that now need a task.
+    pub(super) fn fill(self: &Rc<Lanes>, key: &Arc<str>, outbox: &Outbox) -> Vec<Rc<Lane>> {
+        let fill = |letters: Vec<&Rc<Letter>>| {
+            let lane = self.find_or_open((key.clone(), letters[0].kind.clone(), letters[0].key.clone()))?;
+            let last = lane.last.borrow().clone();
+            let arrived =
+                last.and_then(|last| letters.iter().position(|letter| letter.is(&last))).map_or(0, |at| at + 1);
+            lane.set(first(letters.into_iter().skip(arrived), LANE_BYTES));
+            let needs_task = !lane.waiting.borrow().is_empty() && !lane.is_taken.replace(true);
+            needs_task.then_some(lane)
+        };
+        outbox.lanes().filter_map(fill).collect()
+    }
+
+    fn find_or_open(self: &Rc<Lanes>, route: Route) -> Option<Rc<Lane>> {
+        let mut open = self.open.borrow_mut();
+        if let Some(lane) = open.get(&route) {
+            return lane.upgrade();
+        }
+        if open.len() >= MOST_LANES || self.bytes.get() >= MOST_BYTES {
+            return None;
+        }
+        let (waiting, last, is_taken) = Default::default();
+        let lane = Rc::new(Lane { lanes: self.clone(), route: route.clone(), waiting, last, is_taken });
+        open.insert(route, Rc::downgrade(&lane));
+        Some(lane)
+    }
+}
+
+impl Lane {
+    fn set(&self, letters: Vec<Rc<Letter>>) {
+        let sum = |letters: &[Rc<Letter>]| letters.iter().map(|letter| bytes_of(letter)).sum::<usize>();
+        let (added, removed) = (sum(&letters), sum(&self.waiting.replace(letters)));
+        self.lanes.bytes.set(self.lanes.bytes.get() + added - removed);
+    }
+
+    /// Returns the messages that leave next. If there are none, the lane's task has to end.
+    pub(super) fn next_batch(&self) -> Vec<Rc<Letter>> {
+        let waiting = self.waiting.borrow();
+        self.is_taken.set(!waiting.is_empty());
+        // a message without a number leaves alone
+        let numbered = waiting.iter().take(BATCH).take_while(|letter| letter.number.is_some()).count();
+        first(waiting.iter().take(numbered.max(1)), BATCH_BYTES)
+    }
+
+    pub(super) fn note_arrived(&self, arrived: &[Rc<Letter>]) {
+        let has_arrived = |letter: &Rc<Letter>| arrived.iter().any(|other| letter.is(other));
+        let rest = self.waiting.borrow().iter().filter(|letter| !has_arrived(letter)).cloned().collect();
+        self.set(rest);
+        self.last.replace(arrived.last().cloned());
+    }
+}
+
+impl Drop for Lane {
+    fn drop(&mut self) {
+        self.set(Vec::new());
+        self.lanes.open.borrow_mut().remove(&self.route);
+    }
+}

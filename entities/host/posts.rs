@@ -1,0 +1,132 @@
+//! Takes the one-way messages that one sender has for one entity.
+//!
+//! A node has only so many calls under way to another one, so messages for a busy entity must not keep theirs. They stay in its queue, and
+//! their sender is told to ask again later. It then gets the answer that it has missed.
+
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
+
+use chinwag::CallError;
+use futures_util::future::LocalBoxFuture;
+use tokio::{
+    sync::oneshot,
+    time::{Instant, sleep_until, timeout},
+};
+
+use super::state::Host;
+use crate::wire::{Envelope, Number, Post, Posted, Reply};
+
+/// How long a sender is left waiting. A guess.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+/// How long an answer is kept for a sender that asks again, which is longer than its pauses.
+const ANSWER_TIME: Duration = Duration::from_secs(3);
+
+/// The most senders whose messages wait in the queue of one key.
+const MOST_SENDERS: usize = 1_024;
+
+/// The messages in the queues of a host, by the keys of their receivers.
+#[derive(Default)]
+pub(super) struct Posts(RefCell<BTreeMap<String, OfKey>>);
+
+#[derive(Default)]
+struct OfKey {
+    /// Each sender, with the answer that it has missed once there is one, and until when that is kept.
+    senders: BTreeMap<String, Option<(First, Reply, Instant)>>,
+    /// Whether the last sender has waited in vain.
+    is_busy: bool,
+}
+
+/// The id and the number of the first message.
+type First = (Option<String>, Option<Number>);
+
+type Enqueue<'a> = &'a dyn Fn(Envelope) -> Result<LocalBoxFuture<'static, Reply>, CallError>;
+
+impl Posts {
+    fn change<T>(&self, key: &str, change: impl FnOnce(&mut OfKey) -> T) -> T {
+        let mut keys = self.0.borrow_mut();
+        let of_key = keys.entry(key.to_owned()).or_default();
+        let (result, is_empty) = (change(of_key), of_key.senders.is_empty());
+        if is_empty {
+            keys.remove(key);
+        }
+        result
+    }
+
+    /// Takes a call and its `post`. `enqueue` puts one message into the queue of the key.
+    pub(super) fn take(
+        self: &Rc<Posts>,
+        host: &Host,
+        mut first: Envelope,
+        mut post: Box<Post>,
+        enqueue: Enqueue<'_>,
+    ) -> Result<LocalBoxFuture<'static, Reply>, CallError> {
+        let later = || Reply::Posted(Posted::Later);
+        let (key, from, id) = (first.key.clone(), post.from.clone(), (first.id.clone(), post.number));
+        let (at_once, is_busy) = self.change(&key, |of_key| {
+            let at_once = match of_key.senders.get(&from) {
+                Some(Some(_)) => {
+                    of_key.senders.remove(&from).flatten().filter(|(of, ..)| *of == id).map(|(_, missed, _)| missed)
+                }
+                Some(None) => Some(later()),
+                None => (of_key.senders.len() >= MOST_SENDERS).then(later),
+            };
+            (at_once, of_key.is_busy)
+        });
+        if let Some(reply) = at_once {
+            return Ok(Box::pin(async move { reply }));
+        }
+        let (more, mut after) = (std::mem::take(&mut post.more), post.number);
+        first.post = Some(post);
+        let mut replies = vec![enqueue(first)?];
+        for mut next in more.into_iter().take_while(|_| host.setup.status.is_half_empty()) {
+            let Some(post) = next.post.as_mut().filter(|_| after.is_some() && next.key == key) else { break };
+            (post.after, after) = (after, post.number);
+            let Ok(reply) = enqueue(next) else { break };
+            replies.push(reply);
+        }
+        self.change(&key, |of_key| of_key.senders.insert(from.clone(), None));
+
+        let ((answer, answered), posts, own) = (oneshot::channel(), self.clone(), key.clone());
+        host.spawn(async move {
+            let Err(missed) = answer.send(sum_up(replies).await) else {
+                return posts.change(&own, |of_key| {
+                    of_key.is_busy = false;
+                    of_key.senders.remove(&from);
+                });
+            };
+            let end = Instant::now() + ANSWER_TIME;
+            posts.change(&own, |of_key| of_key.senders.insert(from.clone(), Some((id, missed, end))));
+            sleep_until(end).await;
+            posts.change(&own, |of_key| {
+                if of_key
+                    .senders
+                    .get(&from)
+                    .is_some_and(|missed| missed.as_ref().is_some_and(|(.., kept)| *kept <= end))
+                {
+                    of_key.senders.remove(&from);
+                }
+            });
+        });
+        let (posts, patience) = (self.clone(), if is_busy { PATIENCE / 10 } else { PATIENCE });
+        Ok(Box::pin(async move {
+            let reply = timeout(patience, answered).await.ok().and_then(Result::ok);
+            reply.unwrap_or_else(|| {
+                posts.change(&key, |of_key| of_key.is_busy = true);
+                later()
+            })
+        }))
+    }
+}
+
+/// Returns how many of the messages have arrived, or else what has become of the first.
+async fn sum_up(replies: Vec<LocalBoxFuture<'static, Reply>>) -> Reply {
+    let mut count = 0;
+    for reply in replies {
+        match reply.await {
+            Reply::Posted(Posted::Arrived(_)) => count += 1,
+            other if count == 0 => return other,
+            _ => break,
+        }
+    }
+    Reply::Posted(Posted::Arrived(count))
+}

@@ -1,0 +1,94 @@
+//! The outbox and the watermarks together, with senders that pause for any time.
+
+use chinwag::protocol::routing::{STEP, mix};
+
+use super::*;
+use crate::watermarks::{Arrival, Watermarks};
+
+const FROM: &str = "all/list/ada";
+
+fn letter(key: &str, body: u64, number: Number) -> Letter {
+    Letter { number: Some(number), ..Letter::new("list", key.to_owned(), "append".to_owned(), body.to_string()) }
+}
+
+/// Delivers a lane as a host does, and may fail at any message.
+fn deliver(lane: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now: i64, draw: u64) -> Outcome {
+    let (mut arrived, most) = (Vec::new(), (draw % 4) as usize);
+    for letter in lane.iter().take(most) {
+        let number = letter.number.unwrap();
+        match marks.find(FROM, number, now) {
+            Arrival::New => {
+                ran.push(letter.body.parse().unwrap());
+                marks.add(FROM, number);
+            }
+            Arrival::Done => {}
+            Arrival::TooOld(horizon) if arrived.is_empty() => {
+                return Outcome::TooOld { letter: letter.clone(), horizon, epoch: mix(draw) };
+            }
+            Arrival::TooOld(_) | Arrival::Full => break,
+        }
+        arrived.push(letter.clone());
+    }
+    if arrived.is_empty() { Outcome::Failed(lane[0].clone()) } else { Outcome::Arrived(arrived) }
+}
+
+#[test]
+fn messages_run_once_and_in_order_whichever_version_of_the_row_is_sent_and_whenever() {
+    let (mut renumbered, mut forgotten) = (0, 0);
+    for seed in 0..60 {
+        let mut draws = (1..).map(|step: u64| mix(mix(seed).wrapping_add(step.wrapping_mul(STEP))));
+        let (mut outbox, mut marks, mut ran) = (Outbox::default(), Watermarks::default(), Vec::new());
+        let (mut versions, mut outcomes, mut now, mut told) = (Vec::new(), Vec::new(), 1_000_000_000, 0);
+        for step in 0.. {
+            let (draw, is_healed) = (draws.next().unwrap(), step > 120);
+            let pick = |count: usize| if is_healed { count - 1 } else { (draw >> 32) as usize % count };
+            match draw % 7 {
+                // three hosts number the messages, and their clocks differ
+                0 if !is_healed => {
+                    let host = (draw >> 8) % 3;
+                    told += 1;
+                    outbox.add(letter("bob", told, [host, (now as u64 - 500 * host) * 1_000 + told]), now);
+                }
+                1 => versions.extend(outbox.lanes().map(|lane| lane.into_iter().cloned().collect::<Vec<_>>())),
+                2 | 3 if !versions.is_empty() => {
+                    outcomes.push(deliver(&versions[pick(versions.len())], &mut marks, &mut ran, now, draw >> 8));
+                }
+                4 if !outcomes.is_empty() => {
+                    let outcome = &outcomes[pick(outcomes.len())];
+                    renumbered += usize::from(outbox.apply(outcome, now) && matches!(outcome, Outcome::TooOld { .. }));
+                    outbox = Outbox::read(outbox.write().as_deref()).unwrap();
+                }
+                5 => {
+                    let is_confirmed =
+                        |[epoch, count]: Number| outbox.numbers().all(|(_, n)| n[0] != epoch || n[1] > count);
+                    for (from, number) in marks.list().into_iter().filter(|(_, number)| is_confirmed(*number)) {
+                        forgotten += usize::from(marks.forget(&from, number));
+                    }
+                }
+                _ => {
+                    now += [1, 100, 40_000, 90_000_000][(draw >> 8) as usize % if is_healed { 3 } else { 4 }];
+                    outbox.wake(now);
+                }
+            }
+            if is_healed && outbox.write().is_none() {
+                break;
+            }
+            assert!(step < 100_000, "seed {seed}: the messages do not arrive");
+        }
+        assert_eq!(ran, Vec::from_iter(1..=told), "seed {seed}");
+    }
+    assert!(renumbered > 60 && forgotten > 60, "{renumbered} were renumbered, and {forgotten} forgotten");
+}
+
+#[test]
+fn a_lane_that_fails_pauses_ever_longer_and_holds_up_no_other() {
+    let mut outbox = Outbox::default();
+    ["bob", "bob", "cleo"].into_iter().zip(1..).for_each(|(key, count)| outbox.add(letter(key, count, [1, count]), 0));
+    let [failing, other] = [0, 2].map(|index| outbox.0[index].clone());
+    outbox.apply(&Outcome::Failed(failing.clone()), 0);
+    assert_eq!(Vec::from_iter(outbox.lanes().map(|lane| lane[0].key.as_str())), ["cleo"]);
+    outbox.apply(&Outcome::Arrived(vec![other]), 0);
+    let pauses = [0; 7].map(|now| outbox.apply(&Outcome::Failed(failing.clone()), now).then(|| outbox.due().unwrap()));
+    assert_eq!(pauses.map(Option::unwrap), [1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
+    assert!(!outbox.wake(29_999) && outbox.wake(30_000) && outbox.lanes().count() == 1);
+}

@@ -1,0 +1,203 @@
+//! [`Connection`]: one connection to a primary, with its settings and its prepared statements.
+
+use std::{collections::BTreeMap, error::Error, net::IpAddr, time::Duration};
+
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use tokio::{net::lookup_host, task::AbortHandle, time::timeout};
+use tokio_postgres::{
+    Client, Row, SimpleQueryMessage, SimpleQueryRow, Statement,
+    config::SslMode,
+    error::{DbError, SqlState},
+    types::{ToSql, Type},
+};
+
+use super::{tls::Tls, url::Target};
+use crate::store::backend::StoreError;
+
+/// A statement that its host has given up must end, and so must a session whose host is out of reach. A statement that has waited for a
+/// row must see its new token. Each is planned once, and looks up its keys one by one, whatever the statistics say of the table.
+const SESSION: &str = "
+    SET statement_timeout = '3s'; SET lock_timeout = 0;
+    SELECT set_config('idle_session_timeout', '60s', false) WHERE current_setting('idle_session_timeout', true) IS NOT NULL;
+    SET default_transaction_isolation = 'read committed';
+    SET plan_cache_mode = force_generic_plan; SET jit = off;
+    SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off;
+    SELECT pg_is_in_recovery() OR current_setting('transaction_read_only')::boolean, current_setting('server_encoding'),
+        (SELECT oid FROM pg_database WHERE datname = current_database()), pg_backend_pid(),
+        (SELECT extract(epoch FROM backend_start) FROM pg_stat_get_activity(pg_backend_pid()))";
+
+const SYSTEM: &str = "SELECT system_identifier FROM pg_control_system()";
+
+/// After how long the next address of a name is tried beside the first.
+const HEAD_START: Duration = Duration::from_millis(750);
+
+pub(super) type Values = Vec<(Box<dyn ToSql + Send + Sync>, Type)>;
+
+/// Why a statement has failed.
+pub(super) struct Fault {
+    pub why: StoreError,
+    /// What the server has said, if it has refused the statement.
+    pub refusal: Option<Box<DbError>>,
+}
+
+impl Fault {
+    pub(super) fn code(&self) -> &str {
+        self.refusal.as_ref().map_or("", |refusal| refusal.code().code())
+    }
+
+    pub(super) fn is(&self, state: &SqlState) -> bool {
+        self.code() == state.code()
+    }
+}
+
+impl From<StoreError> for Fault {
+    fn from(why: StoreError) -> Fault {
+        Fault { why, refusal: None }
+    }
+}
+
+impl From<Fault> for StoreError {
+    fn from(fault: Fault) -> StoreError {
+        fault.why
+    }
+}
+
+impl From<tokio_postgres::Error> for Fault {
+    fn from(why: tokio_postgres::Error) -> Fault {
+        Fault { refusal: why.as_db_error().cloned().map(Box::new), why: described(why) }
+    }
+}
+
+/// Describes an error with its causes, which tokio-postgres leaves out.
+pub(super) fn described(why: impl Error) -> StoreError {
+    let mut text = why.to_string();
+    for cause in std::iter::successors(why.source(), |cause| (*cause).source()).map(ToString::to_string) {
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    StoreError::new(text)
+}
+
+pub(super) struct Connection {
+    client: Client,
+    statements: BTreeMap<&'static str, Statement>,
+    task: AbortHandle,
+    /// Whether it can take the next statement.
+    pub is_idle: bool,
+    /// The system identifier and the OID of its database, unless the role may not read the first.
+    pub place: Option<[u64; 2]>,
+    /// The id of its process in the server, and when that began.
+    pub process: [String; 2],
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        // an idle connection says farewell by itself, and any other one would wait for its answer
+        if !self.is_idle {
+            self.task.abort();
+        }
+    }
+}
+
+fn last_row(messages: Vec<SimpleQueryMessage>) -> Option<SimpleQueryRow> {
+    messages
+        .into_iter()
+        .rev()
+        .find_map(|message| if let SimpleQueryMessage::Row(row) = message { Some(row) } else { None })
+}
+
+impl Connection {
+    /// Connects to the first address of a server that answers as a primary.
+    pub(super) async fn open(target: &Target, tls: &Tls) -> Result<Connection, Fault> {
+        let addresses: Vec<Option<IpAddr>> = match target.address {
+            None if target.host.starts_with('/') => vec![None],
+            None => {
+                lookup_host((&*target.host, target.port)).await.map_err(described)?.map(|at| Some(at.ip())).collect()
+            }
+            address => vec![address],
+        };
+        let (mut addresses, mut attempts, mut fault) = (addresses.into_iter(), FuturesUnordered::new(), None::<Fault>);
+        loop {
+            attempts.extend(addresses.next().map(|address| Connection::open_at(target, address, tls)));
+            match timeout(HEAD_START, attempts.next()).await {
+                Ok(Some(Ok(connection))) => return Ok(connection),
+                // an address where nothing listens explains the least
+                Ok(Some(Err(why))) => {
+                    fault = fault.filter(|_| why.why.to_string().starts_with("error connecting")).or(Some(why))
+                }
+                Ok(None) => return Err(fault.unwrap_or_else(|| StoreError::new("the name has no address").into())),
+                Err(_) => {}
+            }
+        }
+    }
+
+    async fn open_at(target: &Target, address: Option<IpAddr>, tls: &Tls) -> Result<Connection, Fault> {
+        let mut config = target.config.clone();
+        config.host(&target.host).port(target.port);
+        address.map(|address| config.hostaddr(address).ssl_negotiation(tls.negotiation));
+        let (first, second) = if address.is_some() { tls.modes } else { (SslMode::Disable, None) };
+        let mut connected = config.ssl_mode(first).connect(tls.connector()?).await;
+        let is_refused = |why: &tokio_postgres::Error| match why.code() {
+            Some(code) => *code == SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
+            None => why.source().is_some_and(|cause| !cause.is::<std::io::Error>()),
+        };
+        if let Some(second) = second.filter(|_| connected.as_ref().is_err_and(is_refused))
+            && let Ok(instead) = config.ssl_mode(second).connect(tls.connector()?).await
+        {
+            connected = Ok(instead);
+        }
+        let (client, socket) = connected?;
+        let (task, statements, process) = (tokio::spawn(socket).abort_handle(), BTreeMap::new(), Default::default());
+        let mut connection = Connection { client, statements, task, is_idle: false, place: None, process };
+        connection.prepare().await.map(|()| connection)
+    }
+
+    async fn prepare(&mut self) -> Result<(), Fault> {
+        let stated = last_row(self.client.simple_query(SESSION).await?);
+        let column = |index: usize| stated.as_ref().and_then(|row| row.try_get(index).ok()?).unwrap_or_default();
+        if column(0) != "f" {
+            return Err(StoreError::new("it is a standby or read-only, and only a primary is used").into());
+        }
+        if !["UTF8", "SQL_ASCII"].contains(&column(1)) {
+            return Err(StoreError::new(format!("the database has the encoding {}, and needs UTF8", column(1))).into());
+        }
+        let system = match self.client.simple_query(SYSTEM).await.map_err(Fault::from) {
+            Ok(messages) => last_row(messages).and_then(|row| row.try_get(0).ok()??.parse::<i64>().ok()),
+            // the role may not call the function, or the server is only compatible with PostgreSQL
+            Err(fault) if ["42", "0A"].iter().any(|class| fault.code().starts_with(class)) => None,
+            Err(fault) => return Err(fault),
+        };
+        self.place = system.zip(column(2).parse().ok()).map(|(system, database)| [system as u64, database]);
+        (self.process, self.is_idle) = ([3, 4].map(|index| column(index).to_owned()), true);
+        Ok(())
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.client.is_closed()
+    }
+
+    /// Runs one prepared statement, or without values a script.
+    pub(super) async fn query(&mut self, text: &'static str, values: Option<&Values>) -> Result<Vec<Row>, Fault> {
+        self.is_idle = false;
+        let outcome = match values {
+            Some(values) => self.query_prepared(text, values).await,
+            None => self.client.batch_execute(text).await.map(|()| Vec::new()),
+        };
+        let outcome = outcome.map_err(Fault::from);
+        // the classes are for a broken connection, a plan that is outdated, a server that has become read-only, and one that shuts down
+        let is_harmless =
+            |fault: &Fault| !["08", "0A", "25", "57P"].iter().any(|class| fault.code().starts_with(class));
+        self.is_idle = outcome.as_ref().err().is_none_or(|fault| fault.refusal.is_some() && is_harmless(fault));
+        outcome
+    }
+
+    async fn query_prepared(&mut self, text: &'static str, values: &Values) -> Result<Vec<Row>, tokio_postgres::Error> {
+        if !self.statements.contains_key(text) {
+            let types: Vec<Type> = values.iter().map(|(_, of)| of.clone()).collect();
+            self.statements.insert(text, self.client.prepare_typed(text, &types).await?);
+        }
+        let values: Vec<&(dyn ToSql + Sync)> = values.iter().map(|(value, _)| &**value as _).collect();
+        self.client.query(&self.statements[text], &values).await
+    }
+}

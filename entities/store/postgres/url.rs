@@ -1,0 +1,297 @@
+//! The URL of a database, as libpq reads it, with the variables of the environment and the file of passwords.
+//!
+//! An error names an option and never its value, which may be a part of a password.
+
+use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, str::FromStr, time::Duration};
+
+use percent_encoding::percent_decode_str;
+use tokio_postgres::{Config, config::ChannelBinding};
+
+use crate::store::backend::StoreError;
+
+/// The most connections to a server, unless the URL has `max_connections`.
+const CONNECTIONS: usize = 16;
+
+/// How long a connection may take to open, unless the URL has `connect_timeout`.
+const CONNECT_TIME: Duration = Duration::from_secs(10);
+
+/// Each variable, and the option that it sets.
+const VARIABLES: [(&str, &str); 27] = [
+    ("PGHOST", "host"),
+    ("PGHOSTADDR", "hostaddr"),
+    ("PGPORT", "port"),
+    ("PGDATABASE", "dbname"),
+    ("PGUSER", "user"),
+    ("PGPASSWORD", "password"),
+    ("PGPASSFILE", "passfile"),
+    ("PGOPTIONS", "options"),
+    ("PGAPPNAME", "application_name"),
+    ("PGCONNECT_TIMEOUT", "connect_timeout"),
+    ("PGCHANNELBINDING", "channel_binding"),
+    ("PGTARGETSESSIONATTRS", "target_session_attrs"),
+    ("PGSSLMODE", "sslmode"),
+    ("PGSSLNEGOTIATION", "sslnegotiation"),
+    ("PGSSLCERT", "sslcert"),
+    ("PGSSLCERTMODE", "sslcertmode"),
+    ("PGSSLKEY", "sslkey"),
+    ("PGSSLROOTCERT", "sslrootcert"),
+    ("PGSSLCRL", "sslcrl"),
+    ("PGSSLCRLDIR", "sslcrldir"),
+    ("PGSSLSNI", "sslsni"),
+    ("PGSSLMINPROTOCOLVERSION", "ssl_min_protocol_version"),
+    ("PGSSLMAXPROTOCOLVERSION", "ssl_max_protocol_version"),
+    ("PGGSSENCMODE", "gssencmode"),
+    ("PGSERVICE", "service"),
+    ("PGREQUIREAUTH", "require_auth"),
+    ("PGREQUIREPEER", "requirepeer"),
+];
+
+/// The options that nothing has taken yet.
+pub(super) struct Options {
+    given: BTreeMap<String, String>,
+    pub home: Option<PathBuf>,
+}
+
+/// One server of a URL.
+#[derive(Clone)]
+pub(super) struct Target {
+    /// A name, an address, or the folder of a socket.
+    pub host: String,
+    pub address: Option<IpAddr>,
+    pub port: u16,
+    /// It has all but the above, and TLS.
+    pub config: Config,
+    pub connect_time: Duration,
+    pub connections: usize,
+}
+
+fn decoded(text: &str) -> Result<String, StoreError> {
+    let text = percent_decode_str(text).decode_utf8().map_err(|_| StoreError::new("a part of the URL is not UTF-8"))?;
+    Ok(text.into_owned())
+}
+
+pub(super) fn invalid(name: &str, expected: &str) -> StoreError {
+    StoreError::new(format!("the option {name} must be {expected}"))
+}
+
+/// Splits `host:port`, where the host can be an address in brackets.
+fn host_and_port(server: &str) -> (&str, &str) {
+    match server.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((host, port)) => (host, port.strip_prefix(':').unwrap_or(port)),
+        None => server.split_once(':').unwrap_or((server, "")),
+    }
+}
+
+impl Options {
+    pub(super) fn read(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Options, StoreError> {
+        let no_url = || StoreError::new("its URL begins with postgres:// or postgresql://");
+        let rest = url.split_once("://").ok_or_else(no_url)?.1;
+        // Unlike libpq, this takes a password with a slash, where what precedes the slash is no host with a port.
+        let first = rest.split('/').next().unwrap_or(rest);
+        let is_port = |server| host_and_port(server).1.bytes().all(|byte| byte.is_ascii_digit());
+        let has_user = first.contains('@') || !first.split('?').next().unwrap_or(first).split(',').all(is_port);
+        let (user, rest) = rest.split_once('@').filter(|_| has_user).unwrap_or(("", rest));
+        let ((user, password), (rest, query)) =
+            (user.split_once(':').unwrap_or((user, "")), rest.split_once('?').unwrap_or((rest, "")));
+        let (servers, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let (hosts, ports): (Vec<&str>, Vec<&str>) = servers.split(',').map(host_and_port).unzip();
+
+        let mut given = BTreeMap::new();
+        given.extend(VARIABLES.iter().filter_map(|(name, option)| Some((option.to_string(), variable(name)?))));
+        let (hosts, ports) = (hosts.join(","), ports.join(","));
+        let parts = [("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", database)];
+        for (name, value) in parts.into_iter().filter(|(_, value)| !value.is_empty()) {
+            given.insert(name.to_owned(), decoded(value)?);
+        }
+        for option in query.split('&').filter(|option| !option.is_empty()) {
+            let (name, value) = match option.split_once('=') {
+                Some(("ssl", "true") | ("requiressl", "1")) => ("sslmode", "require"),
+                Some(("requiressl", "0")) => ("sslmode", "prefer"),
+                Some(option) => option,
+                None => return Err(StoreError::new("an option of the URL has no =")),
+            };
+            given.insert(decoded(name)?, decoded(value)?);
+        }
+        given.retain(|_, value| !value.is_empty());
+        if let Some(user) = variable("USER") {
+            given.entry("user".to_owned()).or_insert(user);
+        }
+        Ok(Options { given, home: variable("HOME").map(PathBuf::from) })
+    }
+
+    pub(super) fn take(&mut self, name: &str) -> Option<String> {
+        self.given.remove(name)
+    }
+
+    pub(super) fn one_of(&mut self, name: &str, values: &[&'static str]) -> Result<Option<&'static str>, StoreError> {
+        let find = |given: String| values.iter().copied().find(|value| value.eq_ignore_ascii_case(&given));
+        let unsupported = || invalid(name, &format!("one of {}; no other value is supported", values.join(", ")));
+        self.take(name).map(|given| find(given).ok_or_else(unsupported)).transpose()
+    }
+
+    /// Takes a number. As in libpq, zero or less leaves the default.
+    fn positive(&mut self, name: &str) -> Result<Option<u32>, StoreError> {
+        let number = self.take(name).map(|text| text.trim().parse::<i32>()).transpose();
+        Ok(number
+            .map_err(|_| invalid(name, "a number"))?
+            .and_then(|number| number.try_into().ok())
+            .filter(|number| *number > 0))
+    }
+
+    fn seconds(&mut self, name: &str) -> Result<Option<Duration>, StoreError> {
+        Ok(self.positive(name)?.map(|seconds| Duration::from_secs(seconds.into())))
+    }
+
+    /// Takes a list with a value for each server, of which any may be left out.
+    fn list<T: FromStr>(&mut self, name: &str, expected: &str) -> Result<Vec<Option<T>>, StoreError> {
+        let read =
+            |text: &str| (!text.is_empty()).then(|| text.parse().map_err(|_| invalid(name, expected))).transpose();
+        self.take(name).iter().flat_map(|list| list.split(',')).map(read).collect()
+    }
+
+    fn config(&mut self) -> Result<Config, StoreError> {
+        let mut config = Config::new();
+        self.take("user").map(|user| config.user(user));
+        self.take("dbname").map(|name| config.dbname(name));
+        self.take("password").map(|password| config.password(password));
+        self.take("options").map(|options| config.options(options));
+        let fallback = self.take("fallback_application_name").unwrap_or_else(|| "chinwag".to_owned());
+        config.application_name(self.take("application_name").unwrap_or(fallback));
+        config.channel_binding(match self.one_of("channel_binding", &["disable", "prefer", "require"])? {
+            Some("disable") => ChannelBinding::Disable,
+            Some("require") => ChannelBinding::Require,
+            _ => ChannelBinding::Prefer,
+        });
+        config.keepalives(self.one_of("keepalives", &["0", "1"])? != Some("0"));
+        config.keepalives_idle(self.seconds("keepalives_idle")?.unwrap_or(Duration::from_secs(30)));
+        self.seconds("keepalives_interval")?.map(|time| config.keepalives_interval(time));
+        let retries = self.positive("keepalives_retries")?;
+        self.positive("keepalives_count")?.or(retries).map(|count| config.keepalives_retries(count));
+        self.positive("tcp_user_timeout")?.map(|millis| config.tcp_user_timeout(Duration::from_millis(millis.into())));
+        // Only the primary is used, so neither of these has a choice to make.
+        self.one_of(
+            "target_session_attrs",
+            &["any", "read-write", "read-only", "primary", "standby", "prefer-standby"],
+        )?;
+        self.one_of("load_balance_hosts", &["disable", "random"])?;
+        self.one_of("gssencmode", &["disable", "prefer"])?;
+        self.one_of("client_encoding", &["UTF8", "UTF-8", "unicode", "auto"])?;
+        Ok(config)
+    }
+
+    /// Takes all options but those of TLS, which have to be taken first, and refuses the rest.
+    pub(super) fn into_targets(mut self) -> Result<Vec<Target>, StoreError> {
+        let config = self.config()?;
+        let connect_time = self.seconds("connect_timeout")?.unwrap_or(CONNECT_TIME);
+        let connections = self.take("max_connections").map_or(Some(CONNECTIONS), |text| text.parse().ok());
+        let connections = connections.filter(|count| (2..=10_000).contains(count));
+        let connections = connections.ok_or_else(|| invalid("max_connections", "a number from 2 to 10000"))?;
+        let hosts: Vec<Option<String>> = self.list("host", "a list of names")?;
+        let addresses: Vec<Option<IpAddr>> = self.list("hostaddr", "a list of IP addresses")?;
+        let ports: Vec<Option<u16>> = self.list("port", "a list of numbers up to 65535")?;
+        let count = hosts.len().max(addresses.len()).max(1);
+        if ![hosts.len(), addresses.len()].iter().all(|len| [0, count].contains(len))
+            || ![0, 1, count].contains(&ports.len())
+        {
+            return Err(StoreError::new("the options host, hostaddr and port must name the same number of servers"));
+        }
+        let file = self.take("passfile").map(PathBuf::from).or(self.home.as_ref().map(|home| home.join(".pgpass")));
+        let passwords = file.and_then(read_passwords).unwrap_or_default();
+        if let Some(name) = self.given.keys().next() {
+            let variable =
+                VARIABLES.iter().find(|(_, option)| option == name).map(|(variable, _)| format!(" ({variable})"));
+            return Err(StoreError::new(format!(
+                "the option {name:.40}{} is not supported",
+                variable.unwrap_or_default()
+            )));
+        }
+        let target = |index: usize| {
+            let (address, mut config) = (addresses.get(index).copied().flatten(), config.clone());
+            let port = ports.get(index).or(ports.first()).copied().flatten().unwrap_or(5432);
+            let host = hosts.get(index).cloned().flatten().or(address.map(|address| address.to_string()));
+            let user = config.get_user().unwrap_or_default();
+            let wanted =
+                [host.as_deref().unwrap_or("localhost"), &port.to_string(), config.get_dbname().unwrap_or(user), user];
+            if let Some(password) = find_password(&passwords, wanted).filter(|_| config.get_password().is_none()) {
+                config.password(password);
+            }
+            Target { host: host.unwrap_or_else(default_host), address, port, config, connect_time, connections }
+        };
+        Ok((0..count).map(target).collect())
+    }
+}
+
+fn default_host() -> String {
+    let folders = ["/var/run/postgresql", "/tmp"].into_iter().filter(|_| cfg!(unix));
+    folders.into_iter().find(|folder| std::path::Path::new(folder).is_dir()).unwrap_or("localhost").to_owned()
+}
+
+fn read_passwords(file: PathBuf) -> Option<String> {
+    #[cfg(unix)]
+    if std::os::unix::fs::MetadataExt::mode(&file.metadata().ok()?) & 0o077 != 0 {
+        log::warn!("{} is not used, because others may read it", file.display());
+        return None;
+    }
+    std::fs::read_to_string(file).ok()
+}
+
+/// Finds the first line `host:port:database:user:password` that matches.
+fn find_password(lines: &str, wanted: [&str; 4]) -> Option<String> {
+    lines.lines().filter(|line| !line.starts_with('#')).find_map(|line| {
+        let (mut fields, mut characters) = (vec![String::new()], line.chars());
+        while let Some(character) = characters.next() {
+            match character {
+                ':' => fields.push(String::new()),
+                '\\' => fields.last_mut()?.push(characters.next().unwrap_or('\\')),
+                other => fields.last_mut()?.push(other),
+            }
+        }
+        let is_match = fields.iter().zip(wanted).all(|(field, wanted)| field == "*" || field == wanted);
+        fields.into_iter().nth(4).filter(|_| is_match)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn targets(url: &str, variables: &[(&str, &str)]) -> Result<Vec<String>, String> {
+        let variable = |name: &str| variables.iter().find(|(own, _)| *own == name).map(|(_, value)| value.to_string());
+        let targets = Options::read(url, variable).and_then(Options::into_targets).map_err(|why| why.to_string())?;
+        let shown = |Target { host, port, config, .. }: Target| {
+            let password = String::from_utf8_lossy(config.get_password().unwrap_or_default());
+            format!(
+                "{}:{password}@{host} {port}/{}",
+                config.get_user().unwrap_or("?"),
+                config.get_dbname().unwrap_or("?")
+            )
+        };
+        Ok(targets.into_iter().map(shown).collect())
+    }
+
+    #[test]
+    fn the_url_comes_before_the_environment_and_that_before_the_file_of_passwords() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "# none\nb:*:*:ada:no\n\\:\\:1:7:shop:ada:a\\:b\n").unwrap();
+        let variables = [("PGPASSWORD", "env"), ("PGHOST", "h"), ("PGPORT", "9"), ("PGUSER", "bob")];
+        let cases = [
+            ("postgres://ada:p%40?@a:1,[::1]/s%20p", &variables[..], &["ada:p@?@a 1/s p", "ada:p@?@::1 5432/s p"][..]),
+            ("postgresql:///shop", &variables, &["bob:env@h 9/shop"]),
+            ("postgres://ada:x/y@a/shop?host=%2Frun&port=2", &[], &["ada:x/y@/run 2/shop"]),
+            ("postgres://a/shop?user=ada@b&target_session_attrs=standby", &[], &["ada@b:@a 5432/shop"]),
+            ("postgres://ada@[::1]:7/shop", &[("PGPASSFILE", file.path().to_str().unwrap())], &["ada:a:b@::1 7/shop"]),
+        ];
+        for (url, variables, expected) in cases {
+            assert_eq!(targets(url, variables).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn what_is_not_supported_is_refused_by_its_name() {
+        for name in ["service", "requirepeer", "gssencmode", "sslmood", "max_connections", "connect_timeout", "port"] {
+            let why = targets(&format!("postgres://a/shop?{name}=secret"), &[]).unwrap_err();
+            assert!(why.contains(name) && !why.contains("secret"), "{why}");
+        }
+        assert!(targets("postgres://a/shop", &[("PGSERVICE", "shop")]).unwrap_err().contains("PGSERVICE"));
+    }
+}

@@ -1,0 +1,218 @@
+//! Hosts beside a PostgreSQL server that is in trouble, is copied or is replaced.
+
+use std::{
+    sync::{Arc, Barrier, OnceLock},
+    time::Duration,
+};
+
+use chinwag::{ErrorKind, Node, Phase};
+use chinwag_entities::{
+    BuilderExt, Context, Entities, Entity, GroupExt, Handle, Message, Store,
+    store::{Change, Row, Write, Written},
+};
+use futures_util::future::{join, join_all};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use tokio_postgres::Client;
+
+use crate::{
+    bank::{Account, accounts, deposit},
+    postgres::{Postgres, until},
+    relay::Relay,
+    stores::{balance, host, pay},
+};
+
+async fn count(client: &Client, rows: &str) -> i64 {
+    client.query_one(&format!("SELECT count(*) FROM {rows}"), &[]).await.unwrap().get(0)
+}
+
+/// Sets a setting of the server, and waits until sessions have it.
+async fn reload(client: &Client, name: &str, value: &str) {
+    client.batch_execute(&format!("ALTER SYSTEM SET {name} = '{value}'")).await.unwrap();
+    client.batch_execute("SELECT pg_reload_conf()").await.unwrap();
+    until(name, async || {
+        count(client, &format!("pg_settings WHERE name = '{name}' AND setting = '{value}'")).await == 1
+    })
+    .await;
+}
+
+fn insert(key: &str) -> Change {
+    let token = key.bytes().fold(0_i64, |token, byte| token.wrapping_mul(257).wrapping_add(byte.into()));
+    Change { key: key.into(), expected: None, row: Arc::new(Row { token, calls: "{}".into(), ..Row::default() }) }
+}
+
+#[tokio::test]
+async fn commits_that_wait_for_a_standby_are_not_cancelled_count_among_the_connections_and_give_them_back() {
+    let Some(postgres) = Postgres::start().await else { return };
+    let (store, operator) =
+        (Store::open(&(postgres.url() + "?max_connections=4")).await.unwrap(), postgres.client().await);
+    let of_host =
+        async |state| count(&operator, &format!("pg_stat_activity WHERE application_name = 'chinwag' {state}")).await;
+    reload(&operator, "synchronous_standby_names", "away").await;
+    let commit = async |key: u32| {
+        timeout(Duration::from_millis(200), store.backend().commit("k", &[insert(&key.to_string())])).await
+    };
+    // the server begins to wait a moment after the reload
+    let (key, has_waited) = (std::cell::Cell::new(0), async || of_host("AND wait_event = 'SyncRep'").await == 3);
+    until("three commits wait", async || commit(key.replace(key.get() + 1)).await.is_err() && has_waited().await).await;
+    let before = count(&operator, "chinwag_entities").await;
+    until("the host has asked about them", async || {
+        assert!(commit(key.replace(key.get() + 1)).await.is_err() && of_host("").await <= 4);
+        of_host("AND wait_event = 'SyncRep' AND query_start < now() - interval '6s'").await == 3
+    })
+    .await;
+    assert_eq!(count(&operator, "chinwag_entities").await, before);
+    until("reads go on", async || store.backend().load("k", &["a".into()]).await.is_ok()).await;
+    reload(&operator, "synchronous_standby_names", "").await;
+    until("the idle connections are closed", async || of_host("").await == 0).await;
+    assert_eq!(count(&operator, "chinwag_entities").await, before + 3);
+}
+
+#[tokio::test]
+async fn a_host_goes_on_at_the_promoted_standby_and_after_its_only_server_was_silent() {
+    let Some(mut primary) = Postgres::start().await else { return };
+    let (standby, relay) = (primary.standby().await, Relay::start(primary.port()).await);
+    reload(&primary.client().await, "synchronous_standby_names", "*").await;
+    assert!(Store::open(&standby.url()).await.unwrap_err().to_string().contains("only a primary"));
+    let second = Relay::start(standby.port()).await;
+    let servers = format!("127.0.0.1:{},127.0.0.1:{}", relay.port, second.port);
+    let node = host(&format!("postgres://test@{servers}/postgres?target_session_attrs=any")).await;
+    let alone =
+        Store::open(&format!("postgres://test@127.0.0.1:{}/postgres?max_connections=2", relay.port)).await.unwrap();
+    assert_eq!(pay(&node, "ada", "first").await, 1);
+
+    relay.set_silent(true);
+    assert!(timeout(Duration::from_millis(100), alone.backend().commit("k", &[insert("lost")])).await.is_err());
+    relay.set_silent(false);
+    let is_written = async || alone.backend().commit("k", &[insert("later")]).await.is_ok();
+    let failover = async {
+        until("the only server is used again", is_written).await;
+        relay.set_silent(true);
+        primary.crash();
+        standby.client().await.batch_execute("SELECT pg_promote()").await.unwrap();
+    };
+    failover.await;
+    assert_eq!(pay(&node, "ada", "second").await, 2);
+    node.stop().await;
+}
+
+/// An entity whose handler keeps its thread until the test lets it go.
+#[derive(Default, Serialize, Deserialize)]
+struct Sum(u8);
+
+impl Entity for Sum {
+    const KIND: &str = "sum";
+}
+
+#[derive(Serialize, Deserialize)]
+struct Compute;
+
+impl Message for Compute {
+    const NAME: &str = "compute";
+    type Reply = ();
+}
+
+fn meet() {
+    static BOTH: OnceLock<Barrier> = OnceLock::new();
+    BOTH.get_or_init(|| Barrier::new(2)).wait();
+}
+
+impl Handle<Compute> for Sum {
+    async fn handle(&mut self, _: Compute, _: &mut Context<Self>) {
+        meet();
+        meet();
+    }
+}
+
+#[tokio::test]
+async fn an_open_import_a_busy_thread_and_a_reload_leave_other_writes_alone_and_durable() {
+    let Some(mut postgres) = Postgres::start().await else { return };
+    let (store, operator) = (Store::open(&postgres.url()).await.unwrap(), postgres.client().await);
+    operator.batch_execute("BEGIN; INSERT INTO chinwag_entities (kind, key) VALUES ('k', 'b')").await.unwrap();
+    let writes = ["a", "b", "c"].map(|key| Write { change: insert(key), entries: Vec::new() });
+    let written = store.backend().commit_with_entries("k", &writes).await.unwrap();
+    assert!(matches!(written[..], [Written::Yes, Written::No, _]), "{written:?}");
+    operator.batch_execute("ROLLBACK").await.unwrap();
+
+    let sums = Entities::<Sum>::new(store.clone()).takes::<Compute>().on_own_thread();
+    let builder = Node::builder().port(0).scripts(false).host("all", sums).unwrap();
+    let node = builder.host("all", accounts(store)).unwrap().start().await.unwrap();
+    node.ready().await.unwrap();
+    let computing = node.group("all").entity::<Sum>("a").with_deadline(Duration::from_secs(60)).send(Compute);
+    let meanwhile = async {
+        tokio::task::spawn_blocking(meet).await.unwrap();
+        for count in 1..=20 {
+            assert_eq!(pay(&node, "ada", &count.to_string()).await, count);
+        }
+        tokio::task::spawn_blocking(meet).await.unwrap();
+    };
+    join(computing, meanwhile).await.0.unwrap();
+
+    reload(&operator, "wal_writer_delay", "10000").await;
+    reload(&operator, "synchronous_commit", "off").await;
+    for count in 21..=30 {
+        assert_eq!(pay(&node, "ada", &count.to_string()).await, count);
+    }
+    postgres.crash();
+    postgres.run().await;
+    assert_eq!(balance(&node, "ada").await, 30);
+    node.stop().await;
+}
+
+async fn join_with(seed: &Node, url: &str) -> Node {
+    let builder = Node::builder().port(0).scripts(false).join(seed.addr().to_string());
+    builder.host("all", accounts(Store::open(url).await.unwrap())).unwrap().start().await.unwrap()
+}
+
+#[tokio::test]
+async fn a_restored_dump_is_another_store_until_all_hosts_have_moved_to_it_and_a_recreated_database_is_one_store() {
+    let Some(postgres) = Postgres::start().await else { return };
+    let (old, operator) = (postgres.url(), postgres.client().await);
+    let new = format!("postgres://test@127.0.0.1:{}/shop", postgres.port());
+    let first = host(&old).await;
+    assert_eq!(pay(&first, "ada", "first").await, 1);
+    operator.batch_execute("CREATE DATABASE shop").await.unwrap();
+    postgres.copy(&old, &new);
+
+    let second = join_with(&first, &new).await;
+    until("it says why", async || {
+        second.handle().waits_for().into_values().any(|what| what.contains("different stores"))
+    })
+    .await;
+    assert_eq!(second.phase(), Phase::CatchingUp);
+    first.drain().await;
+    second.ready().await.unwrap();
+    assert_eq!([pay(&second, "ada", "first").await, pay(&second, "ada", "second").await], [1, 2]);
+
+    operator.batch_execute("ALTER DATABASE shop ALLOW_CONNECTIONS false").await.unwrap();
+    until("the database is dropped", async || {
+        let end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'shop'";
+        operator.batch_execute(end).await.is_ok() && operator.batch_execute("DROP DATABASE shop").await.is_ok()
+    })
+    .await;
+    operator.batch_execute("CREATE DATABASE shop").await.unwrap();
+    let third = join_with(&second, &new).await;
+    until("both host it", async || {
+        third.group("all").offers("account.host").await.unwrap().len() == 2 && third.phase() == Phase::Ready
+    })
+    .await;
+    assert_eq!([pay(&second, "ada", "third").await, pay(&third, "ada", "fourth").await], [1, 2]);
+    join_all([second.stop(), third.stop()]).await;
+}
+
+#[tokio::test]
+async fn a_node_whose_builder_has_the_kind_is_not_ready_while_its_store_is_away() {
+    let store = chinwag_entities::store::MemoryStore::new(1);
+    store.set_away(true);
+    let builder = Node::builder().port(0).scripts(false).group("shop");
+    let node = builder.host("shop", accounts(Store::new(store.clone()))).unwrap().start().await.unwrap();
+    assert!(!node.health().await.is_ready());
+    until("it says why", async || node.handle().waits_for().into_values().any(|what| what.contains("it is away")))
+        .await;
+    store.set_away(false);
+    node.ready().await.unwrap();
+    assert_eq!(node.group("shop").entity::<Account>("ada").send(deposit(1)).await, Ok(Ok(1)));
+    node.stop().await;
+    let twice = accounts(Store::new(store)).takes::<crate::bank::Show>();
+    assert_eq!(Node::builder().host("shop", twice).unwrap_err().kind, ErrorKind::BadArgument);
+}
