@@ -1,6 +1,6 @@
-//! Entities on real processes: durable writes beside a bare loop, calls while hosts fail, and the memory of idle entities.
+//! Entities on real processes: durable writes beside a bare loop, one-way messages, calls while hosts fail, and the memory of idle entities.
 //!
-//! `cargo bench --bench entities -- [--quick] [--json] [writes] [failures] [idle]`
+//! `cargo bench --bench entities -- [--quick] [--json] [writes] [messages] [failures] [idle]`
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 #[path = "../tests/entities/cluster.rs"]
@@ -52,8 +52,23 @@ impl Handle<Add> for Tally {
     }
 }
 
+/// Tells the entity with this key to add 1.
+#[derive(Serialize, Deserialize)]
+struct Pass(String);
+
+impl Message for Pass {
+    const NAME: &str = "pass";
+    type Reply = ();
+}
+
+impl Handle<Pass> for Tally {
+    async fn handle(&mut self, Pass(to): Pass, context: &mut Context<Self>) {
+        context.entity::<Tally>(to).tell(Add(1));
+    }
+}
+
 async fn host(store: Store, group: &Group) -> Result<(), CallError> {
-    Entities::<Tally>::new(store).takes::<Add>().idle_after(Duration::MAX).host(group).await
+    Entities::<Tally>::new(store).takes::<Add>().takes::<Pass>().idle_after(Duration::MAX).host(group).await
 }
 
 /// What clients have seen.
@@ -164,6 +179,10 @@ impl Bare {
     }
 }
 
+fn shown(store: &str, hosts: usize) -> String {
+    if hosts == 0 { format!("{store}, the client is the host") } else { format!("{store}, {hosts} hosts") }
+}
+
 struct Bench {
     keys: u64,
     time: Duration,
@@ -207,9 +226,33 @@ impl Bench {
         node.stop().await;
         turns.sort_by(|one, other| one.0.total_cmp(&other.0));
         let (ratio, many, one) = turns[1];
-        let hosts = if hosts == 0 { "the client is the host".to_owned() } else { format!("{hosts} hosts") };
         let rest = [format!("{ratio:.2}"), format!("{one:.0}"), format!("{:.2}", one / many[0])];
-        [format!("{name}, {hosts}")].into_iter().chain(many.map(|figure| format!("{figure:.0}"))).chain(rest).collect()
+        [shown(name, hosts)].into_iter().chain(many.map(|figure| format!("{figure:.0}"))).chain(rest).collect()
+    }
+
+    /// Lets 100 entities tell one, with a call for each message. The time ends when the last one has been committed.
+    async fn messages(&self, (name, url): (&str, &str), hosts: usize) -> Vec<String> {
+        let node = cluster::node(0, None).await;
+        let (group, mut processes, to) = (node.group(GROUP), Vec::new(), format!("all of {hosts}"));
+        for _ in 0..hosts {
+            processes.push(Host::start(&node, url, Tally::KIND, None).await);
+        }
+        if hosts == 0 {
+            host(Store::open(url).await.unwrap(), &group).await.unwrap();
+        }
+        let (began, told) = (Instant::now(), Cell::new(0));
+        let caller = async |number: usize| {
+            while began.elapsed() < self.time {
+                group.entity::<Tally>(format!("sender {}", number % 100)).send(Pass(to.clone())).await.unwrap();
+                told.update(|told| told + 1);
+            }
+        };
+        (0..400).map(caller).collect::<FuturesUnordered<_>>().count().await;
+        let taken = async || group.entity::<Tally>(&to).send(Add(0)).await.unwrap();
+        postgres::until("all messages have arrived", async || taken().await >= told.get()).await;
+        let (rate, twice) = (told.get() as f64 / began.elapsed().as_secs_f64(), taken().await - told.get());
+        node.stop().await;
+        vec![shown(name, hosts), format!("{rate:.0}"), twice.to_string()]
     }
 
     async fn failures(&self, url: &str) -> Vec<Vec<String>> {
@@ -291,9 +334,11 @@ async fn main() {
         return;
     }
     if has("--help") {
-        return println!("usage: cargo bench --bench entities -- [--quick] [--json] [writes] [failures] [idle]");
+        return println!(
+            "usage: cargo bench --bench entities -- [--quick] [--json] [writes] [messages] [failures] [idle]"
+        );
     }
-    let wants = |part| has(part) || !["writes", "failures", "idle"].into_iter().any(has);
+    let wants = |part| has(part) || !["writes", "messages", "failures", "idle"].into_iter().any(has);
     let (keys, seconds) = if has("--quick") { (10_000, 1) } else { (100_000, 3) };
     let bench = Bench { keys, time: Duration::from_secs(seconds), is_json: has("--json") };
     let (postgres, folder) = (Postgres::start().await, tempfile::tempdir().unwrap());
@@ -315,6 +360,15 @@ async fn main() {
         }
         bench
             .table(&["store", "writes/s", "rows of a batch", "bare loop", "ratio", "on one key", "of all keys"], &rows);
+    }
+    if wants("messages") {
+        let mut rows = Vec::new();
+        for (name, url) in of_postgres.iter().map(|url| ("PostgreSQL", url)).chain([("SQLite", &sqlite)]) {
+            for hosts in [0, 3] {
+                rows.push(bench.messages((name, url), hosts).await);
+            }
+        }
+        bench.table(&["store", "one-way messages/s", "ran twice"], &rows);
     }
     if wants("failures") {
         let rows = bench.failures(of_postgres.as_ref().unwrap_or(&sqlite)).await;

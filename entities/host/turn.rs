@@ -203,8 +203,7 @@ impl Activation {
                 Job::Sent(outcome, _) => {
                     let now = self.now();
                     self.is_changed |= self.record.outbox.apply(outcome, now);
-                    // a host that has lost the key would otherwise compete with the new one for as long as the entity tells
-                    self.should_deliver |= self.host.setup.sender.is_host_of(&self.key);
+                    self.should_deliver = true;
                     None
                 }
                 Job::Confirmed(marks) => {
@@ -319,9 +318,10 @@ impl Activation {
                 failed(ErrorKind::Interrupted, "the entity may have forgotten the call")
             }
             Known::Forgotten(horizon) => Reply::Forgotten(horizon),
-            Known::IdTaken(method) => {
-                Reply::Failed(bad_argument(format!("the id is that of an earlier call of {method}")))
-            }
+            Known::IdTaken(method) => Reply::Failed(bad_argument(format!(
+                "the id is that of an earlier call of {}",
+                method.trim_start_matches('@')
+            ))),
             Known::Full => {
                 failed(ErrorKind::Busy, "the entity has too many calls with ids that are within their deadlines")
             }
@@ -456,6 +456,9 @@ impl Activation {
     }
 
     fn open_gate(&mut self) {
+        // a host that has lost the key would otherwise compete with the new one for as long as messages come and go
+        let is_served = self.gate.iter().any(|(job, _)| matches!(job, Job::Call(_)))
+            || self.host.setup.sender.is_host_of(&self.key);
         for (job, reply) in self.gate.drain(..) {
             match (job, reply) {
                 (Job::Call(call), Some(reply)) => call.answer(reply),
@@ -463,10 +466,10 @@ impl Activation {
                 _ => {}
             }
         }
-        if std::mem::take(&mut self.should_deliver) {
+        if std::mem::take(&mut self.should_deliver) && is_served {
             self.deliver();
         }
-        if std::mem::take(&mut self.should_confirm) && !self.record.watermarks.is_empty() {
+        if std::mem::take(&mut self.should_confirm) && is_served && !self.record.watermarks.is_empty() {
             self.confirm_watermarks();
         }
     }

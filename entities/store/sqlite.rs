@@ -55,6 +55,9 @@ const PURGE: &str = "
 /// The size to which the write-ahead log shrinks after a long read has made it grow. SQLite usually begins it anew at 4 MB.
 const LOG_BYTES: u64 = 8 << 20;
 
+/// The most operations that wait for a connection, each on a thread. A kind has up to five, unless the disk hangs.
+const MOST_WAITING: usize = 200;
+
 /// How long the last host waits for other processes, to empty the log.
 const CLOSE_TIME: Duration = Duration::from_millis(500);
 
@@ -179,6 +182,9 @@ fn place_of(file: &Path) -> u64 {
 
 impl Sqlite {
     /// Runs an operation on a thread that may wait for the disk. One that is dropped before it has the connection does not run.
+    ///
+    /// That thread also waits for the connection. The caller's may be in a handler that computes when its turn comes, and would hold up
+    /// all other kinds.
     fn on_thread<T: Send + 'static>(
         &self,
         connection: &Shared,
@@ -186,9 +192,15 @@ impl Sqlite {
     ) -> Pending<'static, T> {
         let (connection, file) = (connection.clone(), self.file.clone());
         Box::pin(async move {
-            let mut connection = connection.lock_owned().await;
+            if Arc::strong_count(&connection) > MOST_WAITING {
+                return Err(StoreError::new("too many operations wait for its file"));
+            }
+            let caller = Arc::new(());
+            let waits = Arc::downgrade(&caller);
             let perform = move || {
+                let mut connection = connection.blocking_lock();
                 let open = match &mut *connection {
+                    _ if waits.strong_count() == 0 => return Err(StoreError::new("nobody waits for it")),
                     Some(open) => open,
                     closed => closed.insert(file.check().and_then(|()| connect(&file.path).map_err(StoreError::new))?),
                 };
@@ -377,12 +389,15 @@ impl Backend for Sqlite {
     /// can have the file open, so the log is emptied first.
     fn close_connections(&self) -> Pending<'_, ()> {
         Box::pin(async move {
-            let (mut reader, mut writer) =
-                (self.reader.clone().lock_owned().await, self.writer.clone().lock_owned().await);
-            let file = self.file.clone();
+            let (connections, file) = ([self.writer.clone(), self.reader.clone()], self.file.clone());
             let close = move || {
-                let last = writer.take().or(reader.take()).filter(|_| file.check().is_ok());
-                last.map_or(Ok(()), |last| empty_log(&last, CLOSE_TIME))
+                // an operation that has yet to get its connection would open it again
+                let is_used = || connections.iter().any(|connection| Arc::strong_count(connection) > 2);
+                (0..CLOSE_TIME.as_millis())
+                    .take_while(|_| is_used())
+                    .for_each(|_| std::thread::sleep(Duration::from_millis(1)));
+                let [writer, reader] = connections.map(|connection| connection.blocking_lock().take());
+                writer.or(reader).filter(|_| file.check().is_ok()).map_or(Ok(()), |last| empty_log(&last, CLOSE_TIME))
             };
             spawn_blocking(close).await.map_err(StoreError::new)?.map_err(StoreError::new)
         })

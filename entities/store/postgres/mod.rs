@@ -11,10 +11,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    sync::Semaphore,
-    time::{Instant, timeout},
-};
+use tokio::time::{Instant, timeout};
 use tokio_postgres::{
     error::SqlState,
     types::{ToSql, Type},
@@ -39,9 +36,6 @@ const SEARCH_TIME: Duration = Duration::from_secs(1);
 pub(super) struct Postgres {
     pool: Pool,
     tables: Mutex<Tables>,
-    /// All kinds look for due rows all the time, and would otherwise keep a connection each.
-    listings: Semaphore,
-    purges: Semaphore,
 }
 
 /// What the table `chinwag_store` has last said.
@@ -74,7 +68,7 @@ impl Postgres {
         let mut options = Options::read(url, |name| std::env::var(name).ok())?;
         let tls = Tls::take(&mut options)?;
         let pool = Pool::start(options.into_targets()?, tls).await?;
-        let store = Postgres { pool, tables: Mutex::default(), listings: Semaphore::new(2), purges: Semaphore::new(1) };
+        let store = Postgres { pool, tables: Mutex::default() };
         store.change_tables(TABLES).await.map(|()| store)
     }
 
@@ -259,8 +253,7 @@ impl Backend for Postgres {
             let (time, key) = after.map_or((i64::MIN, String::new()), |row| (row.due, row.key.clone()));
             let (kind, most) = (value(kind.to_owned(), Type::TEXT), value(most as i64, Type::INT8));
             let values = vec![kind, value(time, Type::INT8), value(key, Type::TEXT), most];
-            let _turn = self.listings.acquire().await;
-            let rows = self.pool.query(Access::Read, DUE, Some(values)).await;
+            let rows = self.pool.query(Access::Listing, DUE, Some(values)).await;
             let rows = rows.inspect_err(|fault| self.tables().are_gone |= fault.is(&SqlState::UNDEFINED_TABLE))?;
             let first = rows.first().ok_or_else(|| StoreError::new("the table chinwag_store must have one row"))?;
             self.note_tables(first)?;
@@ -274,8 +267,7 @@ impl Backend for Postgres {
     fn purge<'a>(&'a self, kind: &'a str, most: usize) -> Pending<'a, usize> {
         Box::pin(async move {
             let values = vec![value(kind.to_owned(), Type::TEXT), value(most as i64, Type::INT8)];
-            let _turn = self.purges.acquire().await;
-            Ok(self.pool.query(Access::Write, PURGE, Some(values)).await?.len())
+            Ok(self.pool.query(Access::Purge, PURGE, Some(values)).await?.len())
         })
     }
 

@@ -52,6 +52,15 @@ const IS_WORKING: &str = "
 pub(super) enum Access {
     Read,
     Write,
+    /// All kinds look for due rows and purge all the time. They take turns, or each would keep a connection.
+    Listing,
+    Purge,
+}
+
+impl Access {
+    fn writes(self) -> bool {
+        matches!(self, Access::Write | Access::Purge)
+    }
 }
 
 pub(super) struct Pool {
@@ -64,6 +73,7 @@ pub(super) struct Pool {
 struct Shared {
     servers: Vec<Server>,
     tls: Tls,
+    listings: Semaphore,
     /// The server that is tried first.
     current: watch::Sender<usize>,
     /// The place of the database, and the servers that have had it.
@@ -75,6 +85,7 @@ struct Server {
     /// Each connection that is not idle has one of these, and one is opened only if none is idle.
     slots: Arc<Semaphore>,
     writers: Arc<Semaphore>,
+    purges: Arc<Semaphore>,
     /// The one that was used last comes last, and is used next. The others can then be closed.
     idle: Mutex<Vec<(Connection, Instant)>>,
 }
@@ -84,7 +95,7 @@ struct Lease {
     shared: Arc<Shared>,
     server: usize,
     connection: Option<Connection>,
-    _permits: [Option<OwnedSemaphorePermit>; 2],
+    _permits: Vec<OwnedSemaphorePermit>,
 }
 
 impl Drop for Lease {
@@ -105,12 +116,13 @@ fn ended() -> StoreError {
 impl Pool {
     pub(super) async fn start(targets: Vec<Target>, tls: Tls) -> Result<Pool, StoreError> {
         let server = |target: Target| {
-            let [slots, writers] = [target.connections, target.connections - 1].map(Semaphore::new).map(Arc::new);
-            Server { target, slots, writers, idle: Mutex::default() }
+            let [slots, writers, purges] =
+                [target.connections, target.connections - 1, 1].map(Semaphore::new).map(Arc::new);
+            Server { target, slots, writers, purges, idle: Mutex::default() }
         };
         let (servers, current, home) =
             (targets.into_iter().map(server).collect(), Default::default(), Mutex::default());
-        let shared = Arc::new(Shared { servers, tls, current, home });
+        let shared = Arc::new(Shared { servers, tls, listings: Semaphore::new(2), current, home });
         let ((mut running, _alive), (say, started), own) = (oneshot::channel(), oneshot::channel(), shared.clone());
         let run = move || {
             let runtime = Builder::new_current_thread().enable_all().build();
@@ -143,10 +155,14 @@ impl Pool {
     ) -> Result<Vec<Row>, Fault> {
         let (shared, (mut answer, answered)) = (self.shared.clone(), oneshot::channel());
         self.runtime.spawn(async move {
-            let lease = tokio::select! {
+            let waiting = async {
+                let turn = if access == Access::Listing { shared.listings.acquire().await.ok() } else { None };
+                (turn, shared.lease(access).await)
+            };
+            let (_turn, lease) = tokio::select! {
                 biased;
                 () = answer.closed() => return,
-                lease = shared.lease(access) => lease,
+                waited = waiting => waited,
             };
             drop(answer.send(match lease {
                 Ok(lease) => lease.query(access, text, values).await,
@@ -189,9 +205,12 @@ impl Shared {
     }
 
     async fn lease_at(self: &Arc<Shared>, server: usize, access: Access) -> Result<Lease, StoreError> {
-        let Server { slots, writers, .. } = &self.servers[server];
-        let writer = if access == Access::Write { writers.clone().acquire_owned().await.ok() } else { None };
-        let _permits = [writer, slots.clone().acquire_owned().await.ok()];
+        let (Server { slots, writers, purges, .. }, mut _permits) = (&self.servers[server], Vec::new());
+        for (bound, applies) in [(purges, access == Access::Purge), (writers, access.writes()), (slots, true)] {
+            if applies {
+                _permits.extend(bound.clone().acquire_owned().await);
+            }
+        }
         let mut lease = Lease { shared: self.clone(), server, connection: self.take_idle(server), _permits };
         if lease.connection.is_some() {
             return Ok(lease);
@@ -274,7 +293,7 @@ impl Shared {
 impl Lease {
     async fn query(mut self, access: Access, text: &'static str, values: Option<Values>) -> Result<Vec<Row>, Fault> {
         let (shared, server, connection) = (&self.shared, self.server, self.connection.as_mut().ok_or_else(ended)?);
-        let process = (access == Access::Write).then(|| connection.process.clone());
+        let process = access.writes().then(|| connection.process.clone());
         let mut running = pin!(connection.query(text, values.as_ref()));
         let give_up_server = || {
             lock(&shared.servers[server].idle).clear();

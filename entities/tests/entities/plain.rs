@@ -113,5 +113,8 @@ fn an_error_quotes_little_and_names_nothing_of_the_inside() {
         }
         let why = call(&bank, 3, "delete", json!({"key": "ada", "cached": true})).await.unwrap_err().message;
         assert!(why.starts_with("delete of the account"), "{why}");
+        call(&bank, 3, "delete", json!({"key": "ada", "id": "last"})).await.unwrap();
+        let why = call(&bank, 3, "show", json!({"key": "ada", "id": "last"})).await.unwrap_err().message;
+        assert!(why.ends_with("call of delete"), "{why}");
     });
 }

@@ -7,7 +7,7 @@ use chinwag_entities::{
     BuilderExt, GroupExt, Store,
     store::{Change, MemoryStore, Row, check_backend},
 };
-use futures_util::future::join_all;
+use futures_util::{FutureExt, future::join_all};
 
 use crate::{
     bank::{Account, Perform, Show, Step, accounts, deposit},
@@ -50,6 +50,13 @@ async fn check(url: &str) {
     let store = stores[0].backend();
     check_backend(store).await.unwrap();
     assert_eq!(store.tables_version(), 2);
+
+    // the thread of a kind may compute while its operations are under way, and does not poll them then
+    let mut unpolled: Vec<_> = (0..4).map(|_| store.due("computes", None, 1)).collect();
+    unpolled.iter_mut().for_each(|operation| drop(operation.now_or_never()));
+    tokio::time::timeout(Duration::from_secs(60), store.due("other", None, 1)).await.unwrap().unwrap();
+    drop(unpolled);
+
     let large = |token: i64| Row { token, state: Some(format!("{:?}", "x".repeat(100_000))), ..Row::default() };
     let changes =
         [1, 2, 3, 4].map(|token| Change { key: token.to_string().into(), expected: None, row: Arc::new(large(token)) });
