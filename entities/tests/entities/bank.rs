@@ -172,7 +172,9 @@ pub(crate) fn in_bank(adjust: fn(Entities<Account>) -> Entities<Account>, test: 
     let run = simulation.run(async |net| {
         let store = net.state::<Database>().0.clone();
         let bank = Bank { dials: Arc::clone(&net.state::<Arc<Dials>>()), net, store };
-        bank.until(async || bank.net.node(3).group(GROUP).offers("account.host").await.unwrap().len() == 3).await;
+        for node in (0..4).map(|node| bank.net.node(node)) {
+            bank.until(async || node.group(GROUP).offers("account.host").await.unwrap().len() == 3).await;
+        }
         test(bank).await;
     });
     run.unwrap();
