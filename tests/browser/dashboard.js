@@ -63,6 +63,15 @@ const tests = {
     await page.waitForSelector(`#ring .here:not([data-sid="${other}"])`);
   },
 
+  // a line leads to every member, from another one or from the origin in the middle
+  async tree(page, url, count) {
+    await page.goto(url);
+    await until(page, heard, Number(count));
+    await until(page, (count) => document.querySelectorAll("#ring .lines .told[d]").length === count, Number(count));
+    await page.waitForSelector("#ring .origin path", { state: "attached" });
+    await picture(page, "tree");
+  },
+
   // the panels show what the node does and holds, and a member that sees another one differently
   async panels(page, url, count, viewer, seen) {
     const views = `**/dashboard/on/${viewer}/local/membership/list`;

@@ -171,6 +171,17 @@ fn a_browser_shows_all_nodes_a_message_on_its_way_and_a_failure() {
     look(&browser, "cluster", &[&format!("http://{seed}/"), "6", &sid, &pid]);
 }
 
+#[test]
+fn the_rumor_of_up_is_one_tree() {
+    let Some(browser) = browser() else { return };
+    let mut command = Command::new(process::PROGRAM);
+    let mut child = command.args(["up", "8", "--json"]).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+    let (shown, _up) = (process::StreamReader::start(child.stdout.take().unwrap()), process::OwnedChild::from(child));
+    shown.shows("rumor_ms");
+    let first: serde_json::Value = serde_json::from_str(shown.text().lines().next().unwrap()).unwrap();
+    look(&browser, "tree", &[&format!("http://{}/", first["address"].as_str().unwrap()), "8"]);
+}
+
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 struct Reserve;
