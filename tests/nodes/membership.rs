@@ -252,9 +252,9 @@ async fn busy_and_unreachable_members_stay_and_an_expelled_member_stays_out() {
     let events = Events::of(one).await;
     let nid = victim.node.nid();
     drop(victim);
-    // the verdict on the victim takes longer than everything else that is checked below
     for node in &nodes {
         until("the victim is gone", async || !sees(node, "g", nid).await).await;
+        until("it has had its turn to ask", async || status(node, made_up.nid()).await != Some(Status::Pending)).await;
     }
     for node in &nodes {
         assert_ne!(status(node, busy.nid()).await, Some(Status::Failed));
