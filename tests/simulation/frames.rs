@@ -69,3 +69,21 @@ fn in_rounds_twice_as_many_rumors_take_hardly_more_frames_and_arrive_in_time() {
     let (few, many) = (frames(40), frames(20));
     assert!(many * 10 <= few * 11, "{few} and {many}");
 }
+
+#[test]
+fn a_large_group_opens_its_links_only_once_it_has_stood_for_a_while() {
+    let simulation = Simulation::realistic(1).nodes(300).without_scripts().seeds([]).settings(Settings::off().into());
+    let frames = simulation.run(async |net| {
+        net.advance(Duration::from_secs(1)).await;
+        let mut frames = [0; 2];
+        for (frames, seconds) in frames.iter_mut().zip([8, 8]) {
+            let before = net.counts();
+            net.advance(Duration::from_secs(seconds)).await;
+            *frames = net.counts().since(before).frames;
+        }
+        frames
+    });
+    // comparisons take the same number in both times
+    let [waiting, opening] = frames.unwrap();
+    assert!(opening > waiting + 300 * 10, "{waiting} frames, and then {opening}");
+}

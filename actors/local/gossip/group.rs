@@ -39,7 +39,9 @@ type RumorId = rumor::Id<Nid>;
 pub(super) struct LinkPlan {
     /// The digest of the members at the last look.
     pub view: u64,
-    /// The members that have yet to get their link, the most useful one last. `None` until the view has been the same at two looks.
+    /// The looks for which that view has yet to last.
+    pub looks: usize,
+    /// The members that have yet to get their link, the most useful one last. `None` until those looks are over.
     pub rest: Option<Vec<Nid>>,
 }
 

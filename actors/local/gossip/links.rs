@@ -1,9 +1,16 @@
 //! Opens the links that arcs need, before a rumor needs them. [`Ring::links_for`](chinwag_protocol::rumor::Ring::links_for) decides which.
 
 use super::{actor::Gossip, group::LinkPlan};
+use crate::link::KEPT_LINKS;
 
 /// The most links that a node opens at one look, which is once a second. A guess: a node of a hundred is done in a few seconds.
 const AT_ONCE: usize = 8;
+
+/// The members of a large group may share one machine, which is busy with them for long. So many members open one link each time, the
+/// members beyond [`KEPT_LINKS`] make a node wait for one look for so many of them, and it waits for at most so many looks. All are guesses.
+const ONE_AT_ONCE: usize = 800;
+const MEMBERS_PER_LOOK: usize = 16;
+const MOST_LOOKS: usize = 120;
 
 impl Gossip {
     /// Opens some of the links that are missing, unless the machine `is_busy`. Returns whether there is more to do.
@@ -16,9 +23,14 @@ impl Gossip {
             let Some(members) = groups.get(gid).ok().filter(|members| group.has_arcs(members)) else { continue };
             let (ring, fanout, plan) = (members.ring(), group.fanout(members.len()), &mut group.links);
             if plan.view != ring.digest() {
-                (*plan, has_more) = (LinkPlan { view: ring.digest(), rest: None }, true);
+                let looks = 1 + (members.len().saturating_sub(KEPT_LINKS) / MEMBERS_PER_LOOK).min(MOST_LOOKS);
+                *plan = LinkPlan { view: ring.digest(), looks, rest: None };
+            }
+            if plan.looks > 0 {
+                (plan.looks, has_more) = (plan.looks - 1, true);
                 continue;
             }
+            room = room.min((ONE_AT_ONCE / members.len().max(1)).max(1));
             let needed = || self.state.chance(|chance| ring.links_for(self.state.nid, fanout, &linked, chance));
             let rest = plan.rest.get_or_insert_with(|| needed().into_iter().rev().collect());
             while let Some(peer) = rest.pop_if(|peer| room > 0 || linked.contains(*peer)) {
