@@ -9,7 +9,7 @@ use std::{process::ExitCode, time::Duration};
 
 use support::{
     Arguments, Common, OwnOptions, Report, figure, words,
-    work::{self, Protection, chinwag},
+    work::{self, Protection, Row, chinwag},
 };
 
 /// Which rows to measure.
@@ -17,7 +17,7 @@ use support::{
 struct Only(Option<String>);
 
 impl OwnOptions for Only {
-    const USAGE: &'static str = "[--only PART-OF-A-ROW|topics|latency|protected|minute]";
+    const USAGE: &'static str = "[--only PART-OF-A-ROW|topics|latency|protected[:PART-OF-A-ROW]|minute]";
 
     fn take(&mut self, option: &str, arguments: &mut Arguments<'_>) -> Result<bool, String> {
         if option == "--only" {
@@ -35,15 +35,14 @@ fn main() -> ExitCode {
             match only.as_deref() {
                 Some("topics") => work::sharing::compare(&mut report, quick).await,
                 Some("latency") => work::sharing::latency(&mut report, quick).await,
-                Some("protected") => protected(&mut report, quick).await,
                 Some("minute") => sustained(&mut report, minute).await,
-                Some(part) => {
-                    let rows = Vec::from_iter(work::ROWS.into_iter().filter(|row| row.to_string().contains(part)));
-                    work::compare(&mut report, &rows, quick).await;
-                }
+                Some(part) => match part.strip_prefix("protected") {
+                    Some(part) => protected(&mut report, &rows_with(part.trim_start_matches(':')), quick).await,
+                    None => work::compare(&mut report, &rows_with(part), quick).await,
+                },
                 None => {
                     work::compare(&mut report, &work::ROWS, quick).await;
-                    protected(&mut report, quick).await;
+                    protected(&mut report, &work::ROWS, quick).await;
                     sustained(&mut report, minute).await;
                 }
             }
@@ -52,12 +51,16 @@ fn main() -> ExitCode {
     })
 }
 
-async fn protected(report: &mut Report, quick: bool) {
+fn rows_with(part: &str) -> Vec<Row> {
+    work::ROWS.into_iter().filter(|row| row.to_string().contains(part)).collect()
+}
+
+async fn protected(report: &mut Report, measured: &[Row], quick: bool) {
     let mut rows = Vec::new();
-    for row in work::ROWS {
-        eprintln!("with a secret and with TLS: {row}");
+    for &row in measured {
         let mut cells = vec![words(row.to_string())];
         for protection in [Protection::Secret, Protection::Tls] {
+            eprintln!("{protection:?}: {row}");
             cells.push(figure(chinwag::measure(row, protection, quick).await.0, row.decimals()));
         }
         rows.push(cells);
