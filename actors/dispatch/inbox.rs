@@ -50,7 +50,10 @@ use crate::{
     outbound::choice::check_tags,
     persistence::backlog::{Receipt, Running},
     request::{Request, Response, Source, value},
-    runtime::{errors::crashed, task::spawn},
+    runtime::{
+        errors::crashed,
+        task::{let_woken_tasks_run, spawn},
+    },
     settings::defaults::TASK_BYTES,
     telemetry::{
         meters::Meter,
@@ -68,9 +71,11 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 /// The pause before a message is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The most letters that an actor gets before the thread's other work has a turn. Their number doubles while they take less than
-/// [`QUICK`] together, and shrinks to what fits into that time otherwise. Both are guesses.
-const MOST_AT_ONCE: usize = 64;
+/// The most letters that an actor gets at once. glibc keeps seven free blocks of each size at hand, and further ones cost ten times as much.
+/// The number doubles from one while the letters take less than [`QUICK`] together, and shrinks to what fits into that time otherwise.
+const MOST_AT_ONCE: usize = 6;
+
+/// How long actors may work on messages before the thread looks at its sockets and timers. A guess.
 const QUICK: Duration = Duration::from_millis(1);
 
 /// How many rumors of a line are stored as seen together at first, and again after a batch that took longer than [`BRISK`]. A crash loses those
@@ -87,8 +92,8 @@ pub(crate) struct Inbox {
     unfinished: RefCell<BTreeMap<Client, usize>>,
     /// Held while messages are handed to their service. actix empties a mailbox without yielding, so an actor on the node's thread
     /// that got all messages at once would keep the node from answering probes.
-    /// It has the service that got the last letters, and how many it gets at once.
-    handing_over: Mutex<(Text, usize)>,
+    /// It has the time that actors have worked since the thread last looked at its sockets and timers.
+    handing_over: Mutex<Duration>,
 }
 
 /// A sender, a group and a service.
@@ -286,8 +291,7 @@ impl Inbox {
 
     /// Hands the messages of a line to their service, in order.
     async fn empty(self: Rc<Inbox>, line: Line) {
-        let (state, mut batch) = (&self.pipeline.state, FIRST_BATCH);
-        let mut at_once = self.handing_over.try_lock().ok().filter(|last| last.0 == line.2).map_or(1, |last| last.1);
+        let (state, mut batch, mut at_once) = (&self.pipeline.state, FIRST_BATCH, 1);
         let (turns, added) = (&state.budgets.performing, self.pipeline.table.borrow().added.clone());
         let mut change = pin!(added.notified());
         loop {
@@ -395,16 +399,19 @@ impl Inbox {
                     }
                 }
             }
-            let (mut handing_over, began) = (self.handing_over.lock().await, Instant::now());
+            let (mut worked, began) = (self.handing_over.lock().await, Instant::now());
             let indices = next..next + count;
             let started = self.start(&message, indices.clone());
-            yield_now().await;
+            let_woken_tasks_run().await;
             let took = began.elapsed();
             let fitting = count * QUICK.as_micros() as usize / (took.as_micros() as usize).max(1);
-            (next, *at_once) =
-                (indices.end, if took < QUICK { MOST_AT_ONCE.min(2 * *at_once) } else { fitting.max(1) });
-            *handing_over = (message.call.service.clone(), *at_once);
-            drop(handing_over);
+            (next, *at_once) = (indices.end, fitting.clamp(1, MOST_AT_ONCE.min(2 * *at_once)));
+            *worked += took;
+            if *worked >= QUICK {
+                *worked = Duration::ZERO;
+                yield_now().await;
+            }
+            drop(worked);
             if let Some(Letter { method, .. }) = message.letter(indices.start) {
                 let name = format_args!("{}.{}.{method}", message.call.gid, message.call.service);
                 self.pipeline.caller.doors().reports.ran_without_pause(&name, took);
