@@ -44,6 +44,9 @@ const RETRANSMISSION: Duration = Duration::from_millis(200);
 /// A sender's buffer holds what the network carries in this time.
 const BUFFER: Duration = Duration::from_millis(2);
 
+/// How often a receiver notices the bytes of a batch that takes long.
+const PART: Duration = Duration::from_millis(50);
+
 /// One end of a connection.
 pub(super) struct End {
     network: Rc<Network>,
@@ -74,10 +77,14 @@ impl End {
         let (mut pipe, now) = (self.sending.borrow_mut(), Instant::now());
         let seconds = batch.as_ref().map_or(0, Bytes::len) as f64
             / self.network.conditions.get().bandwidth.unwrap_or(u64::MAX) as f64;
-        let free_at = pipe.free_at.unwrap_or(now).max(now) + Duration::from_secs_f64(seconds);
+        let (first, transit) = (pipe.free_at.unwrap_or(now).max(now), self.network.transit(self.me, self.peer));
+        let free_at = first + Duration::from_secs_f64(seconds);
         pipe.free_at = Some(free_at);
         self.network.recorder.count(|counts| counts.frames += u64::from(batch.is_some()));
-        pipe.push(free_at + self.network.transit(self.me, self.peer), batch);
+        for part in (1..).map(|count| first + PART * count).take_while(|part| *part < free_at) {
+            pipe.push(part + transit, Some(Bytes::new()));
+        }
+        pipe.push(free_at + transit, batch);
     }
 }
 

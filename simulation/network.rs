@@ -324,6 +324,10 @@ impl Transport for NodeTransport {
         }
     }
 
+    fn stalled_for(&self, to: &NodeAddr) -> Option<Duration> {
+        self.links.as_ref()?.stalled_for(to)
+    }
+
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.links.as_ref().is_some_and(|links| links.has(to))
     }

@@ -123,6 +123,10 @@ impl Transport for RealisticTransport {
         self.plain().within_process(|| self.0.send(to, typed, replier));
     }
 
+    fn stalled_for(&self, to: &NodeAddr) -> Option<Duration> {
+        self.0.stalled_for(to)
+    }
+
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.0.has(to)
     }

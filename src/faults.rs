@@ -232,6 +232,10 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
         }
     }
 
+    fn stalled_for(&self, to: &NodeAddr) -> Option<Duration> {
+        self.transport.stalled_for(to).filter(|_| self.faults.are_none())
+    }
+
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.faults.are_none() && self.transport.is_linked(to)
     }

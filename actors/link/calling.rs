@@ -101,6 +101,8 @@ struct Pool<N: Network> {
     recent: RefCell<Weak<Link<N::Identity>>>,
     /// The last link that was opened, to any peer.
     last: Cell<Succession>,
+    /// The [grace](chinwag_protocol::link::CallerEnd::grace) that the last link had when it opened.
+    grace: Cell<Duration>,
     /// Until when each peer gets plain requests, and whether typed messages are among these.
     refusals: RefCell<BTreeMap<Key, (Instant, bool)>>,
 }
@@ -125,9 +127,9 @@ impl<N: Network> Links<N> {
     /// Begins without links. They read answers of at most `longest` bytes. No other thread that calls the same nodes has the same `id`.
     /// `kept` says how many links stay open without a call, and for how long.
     pub fn new(network: N, longest: usize, id: u64, kept: (usize, Duration)) -> Links<N> {
-        let (last, (links, recent, refusals)) = (Cell::new(Succession { caller: id, number: 0 }), Default::default());
+        let (last, (links, recent, grace, refusals)) = (Cell::new(Succession { caller: id, number: 0 }), Default::default());
         let linked = RefCell::new(Rc::new(Ring::from_iter([])));
-        Links(Rc::new(Pool { network, longest, kept, began: Instant::now(), links, linked, recent, last, refusals }))
+        Links(Rc::new(Pool { network, longest, kept, began: Instant::now(), links, linked, recent, last, grace, refusals }))
     }
 
     /// Returns the network.
@@ -143,6 +145,11 @@ impl<N: Network> Links<N> {
     /// Returns whether a link to a peer is open, and the peer answers on it.
     pub fn is_usable(&self, to: &NodeAddr) -> bool {
         self.0.find(to).is_some_and(|link| link.health.get() == Health::Good && link.peer.borrow().is_some())
+    }
+
+    /// Returns for how long the link to a peer has made no progress, if there is one.
+    pub fn stalled_for(&self, to: &NodeAddr) -> Option<Duration> {
+        self.0.find(to).map(|link| link.end.borrow().stalled_for(self.0.began.elapsed()))
     }
 
     /// Describes each link.
@@ -298,6 +305,7 @@ impl<N: Network> Pool<N> {
         let stay = || links.values().filter(|link| link.idle.get() == life).count();
         let idle = if links.len() < most || stay() < most { life } else { life.min(IDLE) };
         let link = Rc::new(Link::new(to.bare(), self.began, self.longest, idle));
+        link.end.borrow_mut().expect_grace(self.grace.get());
         links.insert(key, link.clone());
         spawn(Running { link: link.clone(), pool: Rc::downgrade(self) }.run(self.clone()));
         Some(link)
@@ -381,8 +389,10 @@ impl<N: Network> Running<N> {
             Some(Dialled::Open(socket, peer)) => {
                 let succession = pool.succession(to);
                 pool.change_linked(to, Ring::insert);
+                link.opened(peer, succession);
+                pool.grace.set(link.end.borrow().grace());
                 drop(pool);
-                link.run(socket, peer, succession, || self.retire()).await;
+                link.run(socket, || self.retire()).await;
                 self.retire();
             }
             Some(Dialled::Failed(why)) => {

@@ -144,10 +144,13 @@ impl<I> Link<I> {
         .await
     }
 
-    /// Uses a socket until the link ends. `retire` is called once later calls may take another link.
-    pub(super) async fn run(&self, mut socket: impl Socket, peer: Peer<I>, succession: Succession, retire: impl Fn()) {
+    pub(super) fn opened(&self, peer: Peer<I>, succession: Succession) {
         self.end.borrow_mut().opened(self.began.elapsed(), (peer.version > 1).then_some(succession));
         self.peer.replace(Some(peer));
+    }
+
+    /// Uses a socket until the link ends. `retire` is called once later calls may take another link.
+    pub(super) async fn run(&self, mut socket: impl Socket, retire: impl Fn()) {
         let mut timer = None;
         poll_fn(|task| self.poll(&mut socket, &mut timer, &retire, task)).await;
     }

@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
-    link::{BATCH, Frames, Malformed, NOTICE, Parcel, Request, Succession, read_request, write_answer},
+    link::{BATCH, Frames, Malformed, NOTICE, Parcel, Request, Succession, read_request, write_answer, write_progress},
     packed::Packed,
     release_if_empty,
 };
@@ -40,9 +40,12 @@ const BYTES_IN_A_TURN: usize = 16 << 10;
 /// receipts delay none of its pushes.
 const RECEIPT_TIME: Duration = Duration::from_millis(20);
 
+/// How often the caller is told that a long message is arriving. A guess: well within the shortest timeout of a transfer.
+const PROGRESS: Duration = Duration::from_millis(100);
+
 /// The node behind a link, and the socket in front of it.
 pub trait Host {
-    /// Returns the next batch that has arrived, or `None` if the link has to end.
+    /// Returns the next batch that has arrived, or `None` if the link has to end. An empty batch says that a part of one has arrived.
     fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>>;
 
     /// Returns whether the sender of the last batch may call the node. A stranger cannot replace the link of another caller.
@@ -120,6 +123,8 @@ pub struct Serving {
     /// What the caller has stated of this link, and the number of its latest one.
     succession: Option<(Succession, Arc<AtomicU64>)>,
     has_read: bool,
+    /// Since when parts of a message have arrived without a report to the caller.
+    unreported: Option<Instant>,
     /// Whether the connection has ended or was malformed. Nothing is read after that.
     has_ended: bool,
 }
@@ -155,6 +160,7 @@ impl Serving {
             callers,
             succession,
             has_read,
+            unreported: None,
             has_ended,
         }
     }
@@ -224,7 +230,7 @@ impl Serving {
 
     /// Begins the calls that have arrived, for one turn. An error ends the link.
     fn read(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Result<(), Malformed> {
-        let (mut began, mut calls, mut bytes) = (None, 0, 0);
+        let (mut began, mut calls, mut bytes, mut has_arrived) = (None, 0, 0, false);
         loop {
             let Some(message) = self.answers.frames.next_message()? else {
                 // what has been begun is answered first
@@ -232,12 +238,16 @@ impl Serving {
                     self.has_to_yield = true;
                     return Ok(());
                 }
+                if std::mem::replace(&mut has_arrived, true) {
+                    self.report_progress();
+                }
                 match host.poll_batch(task) {
                     Poll::Ready(batch) => self.answers.frames.receive(batch.ok_or(Malformed)?),
                     Poll::Pending => return Ok(()),
                 }
                 continue;
             };
+            (has_arrived, self.unreported) = (false, None);
             if !std::mem::replace(&mut self.has_read, true)
                 && let Some(succession) = Succession::read(&message)
             {
@@ -255,6 +265,15 @@ impl Serving {
                 self.has_to_yield = true;
                 return Ok(());
             }
+        }
+    }
+
+    /// Notes that bytes have arrived that complete no message.
+    fn report_progress(&mut self) {
+        let now = Instant::now();
+        if now >= *self.unreported.get_or_insert(now) + PROGRESS {
+            self.unreported = Some(now);
+            write_progress(&mut self.answers.frames);
         }
     }
 

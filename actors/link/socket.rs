@@ -9,7 +9,7 @@ use crate::platform::transport::{Replier, TransportFuture, Typed};
 
 /// Carries whole batches to a peer and back, in order.
 pub trait Socket {
-    /// Returns the next batch that has arrived, or `None` if the connection has ended.
+    /// Returns the next batch that has arrived, or `None` if the connection has ended. An empty batch says that a part of one has arrived.
     fn poll_receive(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>>;
 
     /// Sends batches while `next` has some and the connection takes them, and wakes the task when it takes more. Returns false if the

@@ -77,6 +77,11 @@ pub trait Transport {
         false
     }
 
+    /// Returns for how long the calls on the link to a peer have made no progress, or `None` if there is no link.
+    fn stalled_for(&self, _to: &NodeAddr) -> Option<Duration> {
+        None
+    }
+
     /// Returns the [keys](NodeAddr::key) of the peers to which links are open, or `None` if requests take no links. Gossip prefers these peers.
     fn linked(&self) -> Option<Rc<Ring<Nid>>> {
         None
@@ -121,7 +126,8 @@ pub trait Transport {
     /// Resolves a host's name and a port to the addresses of nodes. A transport without names returns the name itself.
     ///
     /// # Errors
-    /// [`ErrorKind::Unreachable`] if the name has no address.
+    /// A [refusal](CallError::refused) if there is no such name. Any other error means that nobody knows, and a new node then waits as it does
+    /// for a silent seed.
     fn resolve(&self, host: &str, port: u16) -> TransportFuture<Result<Vec<NodeAddr>, CallError>> {
         let node = NodeAddr::new(host, port);
         Box::pin(async move { Ok(vec![node]) })

@@ -45,6 +45,12 @@ impl Call {
             || self.gid.is_local() && self.service == "comm" && matches!(&*self.method, "compare" | "drain")
     }
 
+    /// Returns whether nodes make this call to move their own data. On a link, its time begins again whenever the link makes progress.
+    pub(crate) fn is_transfer(&self) -> bool {
+        self.is_protocol()
+            || self.gid.is_local() && self.service == "comm" && matches!(&*self.method, "compare" | "feed" | "post")
+    }
+
     /// The rights that the call needs, beside those for what its arguments name. `log.read` is a method of the program `chinwag`.
     ///
     /// ```

@@ -8,7 +8,7 @@ use super::{
     frames::{BATCH, Frames, Lane, Malformed},
     message::{Head, NOTICE, Parcel, Succession, read_answer},
 };
-use crate::{call::CallError, pause, value::Text};
+use crate::{call::{CallError, MAX_DEADLINE}, pause, value::Text};
 
 /// How often calls under way are checked for callers that have given up. A guess.
 const SWEEP: Duration = Duration::from_millis(100);
@@ -59,6 +59,8 @@ struct Pending<T> {
     lane: Lane,
     is_ordered: bool,
     deadline: Duration,
+    /// For a transfer: its time, which counts from the link's last progress, and when it ends in any case.
+    transfer: Option<(Duration, Duration)>,
 }
 
 /// How far a link is with giving way to a new one.
@@ -80,6 +82,8 @@ pub struct CallerEnd<T> {
     last_id: u32,
     last_call: Duration,
     last_heard: Duration,
+    /// When the link has last made progress, or has begun to have calls under way.
+    last_progress: Duration,
     /// Since when an answer has been awaited and nothing has arrived.
     silent_since: Option<Duration>,
     is_pinged: bool,
@@ -106,6 +110,7 @@ impl<T> CallerEnd<T> {
             last_id: 0,
             last_call: now,
             last_heard: now,
+            last_progress: now,
             silent_since: None,
             is_pinged: false,
             is_unproven: false,
@@ -118,11 +123,16 @@ impl<T> CallerEnd<T> {
         }
     }
 
+    /// Makes a link that opens expect peers to be as slow as the last one was. They often share a machine or a network.
+    pub fn expect_grace(&mut self, grace: Duration) {
+        self.grace = grace.min(RETIRE);
+    }
+
     /// Notes that the connection has opened, which shows how long the peer takes to answer. A peer of version 1 is told no succession.
     pub fn opened(&mut self, now: Duration, succession: Option<Succession>) {
         self.proof_time = now.saturating_sub(self.last_heard).saturating_mul(2).clamp(PROOF, DOUBT);
         self.note_pace(now.saturating_sub(self.last_heard));
-        self.last_heard = now;
+        (self.last_heard, self.last_progress) = (now, now);
         if let Some(succession) = succession {
             self.frames.push(Lane::own(NOTICE), NOTICE, &Head::Follows(succession), Bytes::new());
         }
@@ -176,7 +186,8 @@ impl<T> CallerEnd<T> {
     /// Sends a call in a lane, or without an order.
     pub fn call(&mut self, now: Duration, lane: Option<Lane>, parcel: Parcel, caller: T) {
         let names = [parcel.call.service.clone(), parcel.call.method.clone()];
-        let (id, lane) = self.begin(now, lane, parcel.call.context.time_left, Ended { caller, names });
+        let time = (parcel.call.context.time_left, parcel.call.is_transfer());
+        let (id, lane) = self.begin(now, lane, time, Ended { caller, names });
         parcel.write(&mut self.frames, lane, id);
     }
 
@@ -194,7 +205,7 @@ impl<T> CallerEnd<T> {
     /// Asks for an empty answer, which shows that the earlier calls of a lane have begun.
     pub fn flush(&mut self, now: Duration, lane: Lane, time_left: Duration, caller: T) {
         let (id, lane) =
-            self.begin(now, Some(lane), time_left, Ended { caller, names: ["link".into(), "ping".into()] });
+            self.begin(now, Some(lane), (time_left, false), Ended { caller, names: ["link".into(), "ping".into()] });
         self.frames.push(lane, id, &Head::Ping { id }, Bytes::new());
     }
 
@@ -203,10 +214,14 @@ impl<T> CallerEnd<T> {
         self.last_id
     }
 
-    fn begin(&mut self, now: Duration, lane: Option<Lane>, time_left: Duration, ended: Ended<T>) -> (u32, Lane) {
+    fn begin(&mut self, now: Duration, lane: Option<Lane>, (time_left, is_transfer): (Duration, bool), ended: Ended<T>) -> (u32, Lane) {
         let (id, is_ordered, deadline) = (self.next_id(), lane.is_some(), now + time_left);
         let lane = lane.unwrap_or(Lane::own(id));
-        self.pending.push_back(Pending { id, ended, lane, is_ordered, deadline });
+        if self.pending.is_empty() {
+            self.last_progress = now;
+        }
+        let transfer = is_transfer.then_some((time_left, now + MAX_DEADLINE));
+        self.pending.push_back(Pending { id, ended, lane, is_ordered, deadline, transfer });
         (self.is_hot, self.last_call) = (now.saturating_sub(self.last_call) < HOT, now);
         self.silent_since.get_or_insert(now);
         self.next_sweep = Some(self.next_sweep.unwrap_or(now + SWEEP).min(deadline));
@@ -233,15 +248,20 @@ impl<T> CallerEnd<T> {
         batch: Bytes,
         mut answer: impl FnMut(T, Result<Bytes, CallError>),
     ) -> Result<(), Malformed> {
+        let (mut has_moved, unfinished) = (batch.is_empty(), self.frames.unfinished());
         self.frames.receive(batch);
         while let Some(message) = self.frames.next_message()? {
             let (id, reply) = read_answer(&message, self.frames.last_length())?;
+            has_moved |= id != NOTICE || reply.as_ref().is_ok_and(|report| !report.is_empty());
             if self.renewal == Renewal::Asked(id) {
                 self.pending.iter_mut().for_each(|pending| pending.is_ordered = false);
             }
             if let Some(pending) = self.take(id) {
                 answer(pending.ended.caller, reply);
             }
+        }
+        if has_moved || self.frames.unfinished() > unfinished {
+            self.last_progress = now;
         }
         self.note_pace(self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since)));
         (self.silent_since, self.last_heard) = ((!self.pending.is_empty()).then_some(now), now);
@@ -255,6 +275,11 @@ impl<T> CallerEnd<T> {
 
     /// Ends the calls that are late or whose callers are gone, and returns them.
     pub fn sweep(&mut self, now: Duration, is_gone: impl Fn(&T) -> bool) -> Vec<Ended<T>> {
+        for Pending { deadline, transfer, .. } in &mut self.pending {
+            if let Some((time, end)) = *transfer {
+                *deadline = end.min(self.last_progress + time).max(*deadline);
+            }
+        }
         let is_over = |pending: &Pending<T>| pending.deadline <= now || is_gone(&pending.ended.caller);
         let (over, under_way): (Vec<_>, Vec<_>) = self.pending.drain(..).partition(is_over);
         self.pending = under_way.into();
@@ -317,6 +342,11 @@ impl<T> CallerEnd<T> {
 
     fn silence(&self, now: Duration) -> Duration {
         self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since + self.grace))
+    }
+
+    /// Returns for how long the calls under way have made no progress, beyond what the peer's slowness explains.
+    pub fn stalled_for(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.last_progress + self.grace)
     }
 
     /// Returns whether no call is under way or has been a moment ago, so that buffers can be freed.

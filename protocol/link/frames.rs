@@ -191,7 +191,7 @@ impl Frames {
         true
     }
 
-    /// Takes the next batch, after [`next_message`](Self::next_message) has returned `None`.
+    /// Takes the next batch, after [`next_message`](Self::next_message) has returned `None`. It may be empty.
     pub fn receive(&mut self, batch: Bytes) {
         debug_assert!(self.arrived.is_empty(), "a batch is read before the next one");
         self.arrived = batch;

@@ -165,6 +165,11 @@ pub fn write_answer(frames: &mut Frames, id: u32, answer: Result<Bytes, CallErro
     frames.push(Lane::own(id), id, &head, body);
 }
 
+/// Adds the report that bytes of a long message are arriving. Earlier releases take it for the answer to a ping.
+pub fn write_progress(frames: &mut Frames) {
+    write_answer(frames, NOTICE, Ok(Bytes::from_static(b"+")));
+}
+
 /// Reads the answer to a request, and the request's id.
 pub(super) fn read_answer(
     Received { bytes, is_too_long }: &Received,

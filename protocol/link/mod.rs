@@ -7,18 +7,23 @@
 //!                  Cancel { id }                    nobody waits for the answer any more
 //!                  Ping { id }                      answered once the earlier calls of its lane have begun
 //! node -> caller   Answer { id, is_error }, answer
+//!                  Answer { id: 0 }, "+"            bytes of a long message are arriving
 //! ```
 //!
 //! The arguments are one [packed](crate::packed) message, or the body that the same call would have over HTTP. So is the answer.
 //! The pushes of rounds are notices. The other requests of gossip and membership are calls like any other, but their
 //! [receipts](crate::packed::Packed::RECEIPT) wait a moment, so that many share a batch. One-way messages are calls that carry [`posts`].
 //!
+//! A slow link is not a silent one. The time of a *transfer*, which is a request of gossip, membership, topics, values or one-way messages,
+//! counts from the last *progress* of its link: an answer, a part of one, or the report that a long message is arriving. So a transfer
+//! that moves never begins again. The answer to a ping is no progress, because the thread that answers it need not be the node's.
+//!
 //! - `frames.rs` cuts messages into frames and joins frames into batches. It keeps the order within a *lane*, which is an actor.
 //! - `message.rs` has the heads of the messages.
 //! - `caller.rs` is the end that makes calls: their deadlines, and when the link is silent, unused or stale.
 //!
 //! Nothing here knows the socket, which carries whole batches in order: a WebSocket between processes, a queue in the simulator. The
-//! socket also authenticates. A link has one direction, so that the node that is called knows of each call who makes it.
+//! socket gives an empty batch when only a part of one has arrived, and it authenticates. A link has one direction, so that the node that is called knows of each call who makes it.
 
 mod caller;
 mod frames;
@@ -30,7 +35,7 @@ mod tests;
 pub use self::{
     caller::{CallerEnd, Ended, Health},
     frames::{BATCH, Frames, Lane, Malformed, Received},
-    message::{NOTICE, Parcel, Request, Succession, read_request, write_answer},
+    message::{NOTICE, Parcel, Request, Succession, read_request, write_answer, write_progress},
 };
 
 /// The version of the messages. It rises when one of them changes. A node of version 1 knows no `Follows`, and answers notices. One of

@@ -166,6 +166,13 @@ impl Feed {
         }
     }
 
+    /// Notes that the batch is on its way. A member that has refused it before stays silent.
+    pub(super) fn moves(&mut self, now: Duration) {
+        if self.failure.is_none() {
+            self.silent_since = self.silent_since.map(|_| now);
+        }
+    }
+
     /// Gives the feed up, because the member does not have it. Its messages become gaps in the next one.
     pub(super) fn reopen(&mut self) {
         let unanswered =

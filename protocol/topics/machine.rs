@@ -590,6 +590,11 @@ impl Topics {
         (requests, wake)
     }
 
+    /// Notes that a slow link still carries the request to a member, which therefore is not silent.
+    pub fn moves(&mut self, now: Duration, member: &Nid) {
+        self.peers.get_mut(member).into_iter().for_each(|peer| peer.feed.moves(now));
+    }
+
     /// Takes the outcome of a request.
     pub fn answered(&mut self, now: Duration, member: Nid, token: u64, answer: Result<Answer, Failure>) {
         let is_current =

@@ -374,6 +374,10 @@ impl Transport for HttpTransport {
         self.links().send(to, typed, replier);
     }
 
+    fn stalled_for(&self, to: &NodeAddr) -> Option<Duration> {
+        self.links().stalled_for(to)
+    }
+
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.links().has(to)
     }

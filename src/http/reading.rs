@@ -34,8 +34,7 @@ use super::{
     stated::{Header, Stated},
 };
 
-/// How long a client may take to send a body, if the call's deadline is not earlier. This is a guess: the largest body arrives
-/// in time at 3 Mbit/s.
+/// How long a client may take to send more of a body. The whole body has until the deadline of its call. This is a guess.
 pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Why a request is not a call, and the form of the response. The form is that of the body, or `None` if it is not known.
@@ -126,7 +125,7 @@ pub(super) async fn read(
     state: &ServerState,
 ) -> Result<Asked, Box<Refusal>> {
     let client = call.context.client();
-    let limit = TimeLimit::After(call.context.time_left.min(BODY_TIMEOUT));
+    let limit = TimeLimit::After(call.context.time_left);
     let mut hasher = admitted.is_signed().then(Box::<BodyHasher>::default);
     let arrived = {
         let arriving = pin!(whole(body, state, client, &mut hasher));
@@ -155,7 +154,7 @@ fn take<'a>(
 ) -> Result<Taken<'a>, Box<Refusal>> {
     let bad = |message: String| Refusal::new(StatusCode::BAD_REQUEST, message);
     let (body, charge) = match arrived {
-        None => return Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time").into()),
+        None | Some(Err(Unread::Stalled)) => return Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time").into()),
         Some(Err(Unread::TooLarge)) => return Err(too_large(state, &"more").into()),
         Some(Err(Unread::Busy)) => return Err(no_room(None).into()),
         Some(Err(Unread::BrokeOff(why))) => return Err(bad(format!("the body broke off: {why}")).into()),
@@ -231,6 +230,7 @@ async fn decode_elsewhere(body: Bytes, charge: Charge, limits: Limits) -> Result
 enum Unread {
     TooLarge,
     Busy,
+    Stalled,
     BrokeOff(PayloadError),
 }
 
@@ -243,7 +243,8 @@ async fn whole(
     hasher: &mut Option<Box<BodyHasher>>,
 ) -> Result<(Bytes, Option<Charge>), Unread> {
     let most = state.limits.bytes;
-    let Some(first) = taken(body.next().await, hasher)? else { return Ok((Bytes::new(), None)) };
+    let first = in_time(TimeLimit::After(BODY_TIMEOUT), body.next()).await.ok_or(Unread::Stalled)?;
+    let Some(first) = taken(first, hasher)? else { return Ok((Bytes::new(), None)) };
     within(first.len(), most)?;
     // in most cases the body is complete
     let second = body.next().now_or_never().map(|piece| taken(piece, hasher)).transpose()?;
@@ -286,12 +287,12 @@ async fn gather(
     let hold = |bytes| charge.set(bytes).map_err(|_| Unread::Busy);
     hold(first.len())?;
     let mut next = async || {
-        poll_fn(|task| match charge.poll_gone(task) {
+        let piece = poll_fn(|task| match charge.poll_gone(task) {
             // others needed the room
             Poll::Ready(()) => Poll::Ready(Err(Unread::Busy)),
             Poll::Pending => body.poll_next_unpin(task).map(|piece| taken(piece, hasher)),
-        })
-        .await
+        });
+        in_time(TimeLimit::After(BODY_TIMEOUT), piece).await.unwrap_or(Err(Unread::Stalled))
     };
     let mut piece = match second {
         Some(piece) => piece,

@@ -74,9 +74,14 @@ impl Asking {
         let patience = self.state.clock.after(SEED_TIMEOUT);
         // Without this wait, the node would join twice. One that remembers asks meanwhile, because its only round may take as long.
         let first_attempt = async || {
-            let _ = timeout_at(patience, until(&self.membership, |membership| membership.has_attempted)).await;
+            let attempted = || until(&self.membership, |membership| membership.has_attempted);
+            let is_answered = || self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() > 1);
+            // a seed that answers slowly is a sign of a busy machine, and questions to all members would add to its load
+            if timeout_at(patience, attempted()).await.is_err() && self.is_new() && is_answered() {
+                attempted().await;
+            }
         };
-        if self.membership.borrow().settling.stage() == Stage::New {
+        if self.is_new() {
             first_attempt().await;
         }
         'rounds: while !self.has_joined_through_settled().await {
@@ -95,6 +100,10 @@ impl Asking {
             self.state.clock.sleep(pause).await;
         }
         self.membership.borrow_mut().settle(self.state.now());
+    }
+
+    fn is_new(&self) -> bool {
+        self.membership.borrow().settling.stage() == Stage::New
     }
 
     fn question(&self, node: &NodeAddr) -> LocalBoxFuture<'static, Result<Report, CallError>> {
@@ -172,7 +181,7 @@ impl Asking {
             Ok(Report { stage, seeds, .. }) => {
                 let room = (settings.seeds.len() + MAX_LEADS).saturating_sub(round.seeds.len());
                 // A member may have been restarted with the seeds of another cluster.
-                if self.membership.borrow().settling.stage() == Stage::New && matches!(through, Through::Seed) {
+                if self.is_new() && matches!(through, Through::Seed) {
                     seeds.iter().take(room).flat_map(|seed| seed.parse()).for_each(|seed| self.resolve(round, seed));
                 }
                 match stage {

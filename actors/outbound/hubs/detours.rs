@@ -19,8 +19,10 @@ use crate::{
     wiring::{caller::Caller, doors::Doors, outboxes::Target},
 };
 
-/// How long a way may take until the next one is tried, and the bytes for which it gets a second more. Both are guesses.
+/// How long a way may make no progress until the next one is tried. A guess.
 const PAUSE: Duration = Duration::from_millis(400);
+
+/// The bytes for which a way through a third node gets a second more, because nothing shows its progress. A guess.
 const BYTES_IN_A_SECOND: f64 = 64_000.0;
 
 /// How many third nodes are tried for one request. A guess.
@@ -40,36 +42,44 @@ pub(super) struct Request {
     pub time_left: Duration,
 }
 
-/// Sends a request now, and returns the future of its answer.
-pub(super) fn send(
+/// Sends a request now, and returns the future of its answer. `on_progress` is called from time to time while a slow link carries it.
+pub(super) fn send<P: Fn() + Send + Sync>(
     doors: &Arc<Doors>,
     request: Request,
-) -> impl Future<Output = Result<String, CallError>> + Send + use<> {
+    on_progress: P,
+) -> impl Future<Output = Result<String, CallError>> + Send + use<P> {
     let known = doors.hubs.detour(&request.target.node);
     let sent = known.is_none().then(|| request.send_directly(doors));
-    let (doors, end) = (doors.clone(), doors.clock.after(request.time_left));
+    let (doors, began) = (doors.clone(), Instant::now());
     async move {
         let Some(sent) = sent else {
-            return match request.go_around(&doors, known, end).await {
+            return match request.go_around(&doors, known, began).await {
                 Some(answer) => Ok(answer),
                 None => request.send_directly(&doors).await,
             };
         };
-        // this is boxed and begun late, because most requests need none of it
-        let around = async |pause: Option<Duration>| {
-            if let Some(pause) = pause {
-                doors.clock.sleep(pause).await;
+        let stalled = async {
+            let mut began = began;
+            loop {
+                doors.clock.sleep(PAUSE / 2).await;
+                match doors.transport.get().and_then(|transport| transport.stalled_for(&request.target.node)) {
+                    Some(time) if time < PAUSE / 2 => began = Instant::now(),
+                    _ if doors.clock.since(began) >= PAUSE => break began,
+                    _ => continue,
+                }
+                on_progress();
             }
-            Box::pin(request.go_around(&doors, None, end)).await
         };
+        // this is boxed and begun late, because most requests need none of it
+        let around = |began| Box::pin(request.go_around(&doors, None, began));
         let mut sent = pin!(sent);
         tokio::select! {
             biased;
             reply = &mut sent => match reply {
-                Err(why) if !why.is_answer() && why.kind != ErrorKind::Stopping => around(None).await.ok_or(why),
+                Err(why) if !why.is_answer() && why.kind != ErrorKind::Stopping => around(began).await.ok_or(why),
                 reply => reply,
             },
-            answer = around(Some(request.pause())) => match answer {
+            answer = stalled.then(around) => match answer {
                 Some(answer) => Ok(answer),
                 None => sent.await,
             },
@@ -112,8 +122,9 @@ impl Request {
         typed::send(doors, &self.target, call, self.sealed.clone()).map(read_result::<String>)
     }
 
-    /// Tries third nodes until `end`, beginning with the known one, and remembers the one that has brought an answer.
-    async fn go_around(&self, doors: &Arc<Doors>, known: Option<NodeAddr>, end: Instant) -> Option<String> {
+    /// Tries third nodes for the time of a request that `began` then, the known one first. Remembers the one that has brought an answer.
+    async fn go_around(&self, doors: &Arc<Doors>, known: Option<NodeAddr>, began: Instant) -> Option<String> {
+        let end = began + doors.clock.to_real(self.time_left);
         let (caller, node) = (&Caller::new(doors.clone()), &self.target.node);
         let arguments = vec![
             Value::from(vec![Packed::from(self.sealed.as_blob()?).to_text()]),

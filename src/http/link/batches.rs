@@ -47,6 +47,7 @@ impl<S: Source> Host for Reading<'_, S> {
             Err(_) => Err(End::Wrong(CloseCode::Policy)),
         };
         Poll::Ready(match read {
+            Ok(part) if part.is_empty() => Some(part),
             Ok(message) => socket.verify(&message),
             Err(end) => {
                 if let (End::Closed(_), Some(keeper)) = (&end, &socket.caller.keeper) {

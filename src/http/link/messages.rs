@@ -1,6 +1,6 @@
 //! Reads the frames of a WebSocket as messages. A proxy may cut a message into fragments, and put control frames between them.
 
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use actix_http::ws::{CloseCode, CloseReason, OpCode, Parser};
 use actix_web::web::{BufMut as _, Bytes, BytesMut};
@@ -44,21 +44,34 @@ impl Reader {
         Reader { is_server, arrived: arrived.into(), fragments: None, ping: None }
     }
 
+    /// Returns the next message, or an empty one if only a part of it has arrived.
     pub(super) fn poll_message(
         &mut self,
         source: &mut impl Source,
         task: &mut Context<'_>,
     ) -> Poll<Result<Bytes, End>> {
-        let wrong = |code| Poll::Ready(Err(End::Wrong(code)));
+        let (wrong, mut has_read) = (|code| Poll::Ready(Err(End::Wrong(code))), false);
         loop {
             let (is_last, kind, bytes) = match Parser::parse(&mut self.arrived, self.is_server, LONGEST) {
                 Ok(Some((is_last, kind, bytes))) => (is_last, kind, bytes.unwrap_or_default()),
                 // the parser waits for the whole frame before it looks at its length
                 Ok(None) if self.arrived.len() > HEAD + LONGEST => return wrong(CloseCode::Size),
-                Ok(None) if ready!(source.poll_fill(task, &mut self.arrived)) => continue,
-                Ok(None) | Err(_) => return wrong(CloseCode::Protocol),
+                Ok(None) => match source.poll_fill(task, &mut self.arrived) {
+                    Poll::Ready(true) => {
+                        has_read = true;
+                        continue;
+                    }
+                    Poll::Ready(false) => return wrong(CloseCode::Protocol),
+                    // the pings of a proxy are no part of a message
+                    Poll::Pending if has_read && (!self.arrived.is_empty() || self.fragments.is_some()) => {
+                        return Poll::Ready(Ok(Bytes::new()));
+                    }
+                    Poll::Pending => return Poll::Pending,
+                },
+                Err(_) => return wrong(CloseCode::Protocol),
             };
             match (kind, &mut self.fragments) {
+                (OpCode::Binary, None) if is_last && bytes.is_empty() => return wrong(CloseCode::Protocol),
                 (OpCode::Binary, None) if is_last => return Poll::Ready(Ok(bytes.freeze())),
                 (OpCode::Binary, None) => self.fragments = Some(bytes),
                 (OpCode::Continue, Some(message)) if message.len() + bytes.len() > LONGEST => {
