@@ -273,7 +273,7 @@ impl Net {
             server.told_to_stop.notified().await;
             let is_drain = net.timeline().has(Fault::Drain(index));
             net.0.timeline.borrow_mut().stop(net.now(), (index, life), is_drain);
-            server.wind_down(&node).await;
+            node.wind_down(&*server).await;
             // a process cannot drop the task that runs
             net.clone().0.network.spawn(async move {
                 if net.life(index) == life && net.lives(index) {

@@ -1,24 +1,17 @@
 //! What the program around a simulated node does: it reads the calls that arrive, and ends the node when that is told to stop.
 
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{cell::Cell, rc::Rc};
 
 use chinwag_actors::{
-    crossing::Crossing, handle::NodeHandle, link::Callers, local::membership::FAREWELL, request::Response,
+    crossing::Crossing,
+    handle::{NodeHandle, ending},
+    link::Callers,
+    request::Response,
 };
-use chinwag_protocol::{call::CallError, lifecycle::STOP_TIME, link::Parcel, packed::Packed, peer};
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep, timeout, timeout_at},
-};
+use chinwag_protocol::{call::CallError, link::Parcel, packed::Packed, peer};
+use tokio::sync::Notify;
 
 use super::encoding::{read_arguments, write_reply};
-
-/// How long a real program waits at most for the farewell and the calls under way, and then for the node to save its state.
-const CALLS: Duration = Duration::from_millis(1_500);
-const SAVING: Duration = Duration::from_millis(6_500);
-
-/// How often the program looks whether the calls under way have finished.
-const INTERVAL: Duration = Duration::from_millis(5);
 
 /// The server of one life of a node.
 #[derive(Default)]
@@ -64,19 +57,14 @@ impl Server {
         };
         Ok(answer)
     }
+}
 
-    /// Does what a real program does between the stop of its node and its own end.
-    pub(super) async fn wind_down(&self, node: &NodeHandle) {
-        let began = Instant::now();
-        node.refuse_calls();
-        let _ = timeout(STOP_TIME + FAREWELL, node.farewell()).await;
+impl ending::Server for Server {
+    async fn close(&self) {
         self.is_closed.set(true);
-        let finished = async {
-            while Rc::strong_count(&self.under_way) > 1 {
-                sleep(INTERVAL).await;
-            }
-        };
-        let _ = timeout_at(began + CALLS, finished).await;
-        let _ = timeout(SAVING, node.finish_saving()).await;
+    }
+
+    fn has_calls(&self) -> bool {
+        Rc::strong_count(&self.under_way) > 1
     }
 }

@@ -1,50 +1,37 @@
-//! How a node ends: with the runtime that started it, and once its calls are answered.
+//! The server's share in the [end of a node](chinwag_actors::handle::ending), and the end of the runtime that started it.
 
 use std::{
     sync::{atomic::Ordering, mpsc as mpsc_std},
     time::Duration,
 };
 
-use chinwag_actors::{handle::NodeHandle, local::membership};
-use chinwag_protocol::lifecycle::STOP_TIME;
-use tokio::{
-    sync::{mpsc, watch},
-    time::{Instant, sleep, timeout_at},
-};
+use actix_web::dev::ServerHandle as HttpHandle;
+use chinwag_actors::handle::ending::{ENDING_TIME, Server};
+use tokio::sync::{mpsc, watch};
 
 use crate::http::state::ServerState;
 
-/// How long a node that stops takes at most to hand over and to say farewell.
-pub(crate) const FAREWELL: Duration = STOP_TIME.saturating_add(membership::FAREWELL);
+/// How long the end of the runtime that started a node waits for the node to end, and to close its last connection.
+const RUNTIME_WAIT: Duration = ENDING_TIME.saturating_add(Duration::from_millis(500));
 
-/// How long a node that stops takes at most to say farewell and to let the calls under way finish.
-pub(crate) const DRAIN: Duration = Duration::from_millis(1_500);
+/// The HTTP interface of a node that ends, with the server if that is the node's own.
+pub(crate) struct Closing<'a>(pub &'a ServerState, pub Option<&'a HttpHandle>);
 
-/// How long a node that stops takes at most to save its state. It waits up to six seconds for the gossip that it performs.
-pub(crate) const SAVING: Duration = Duration::from_millis(6_500);
-
-/// How long the end of the runtime that started a node waits for the node to say farewell, to let calls finish, to save its
-/// state, and to close its last connection.
-const RUNTIME_WAIT: Duration = Duration::from_millis(8_500);
-
-/// How long the server stays open for the last answers after the last call has finished.
-const FLUSH: Duration = Duration::from_millis(20);
-
-/// Returns when a node that stops now abandons its calls: after [`DRAIN`], or after its farewell if a drain has used all its time.
-pub(crate) fn end_of_calls(node: Option<&NodeHandle>) -> Instant {
-    Instant::now() + node.map_or(DRAIN, |node| DRAIN.min(node.time_to_drain() + membership::FAREWELL + FLUSH))
-}
-
-/// Waits until the calls under way have finished, or until their `end`.
-pub(crate) async fn drain(state: &ServerState, end: Instant) {
-    let drained = async {
-        while state.under_way.load(Ordering::Acquire) > 0 {
-            sleep(Duration::from_millis(5)).await;
+impl Server for Closing<'_> {
+    async fn close(&self) {
+        if let Some(own) = self.1 {
+            own.pause().await;
         }
-        sleep(FLUSH).await;
-    };
-    let _ = timeout_at(end, drained).await;
-    state.drained.send_replace(true);
+        self.0.closed.store(true, Ordering::Release);
+    }
+
+    fn has_calls(&self) -> bool {
+        self.0.under_way.load(Ordering::Acquire) > 0
+    }
+
+    fn abandon_calls(&self) {
+        self.0.drained.send_replace(true);
+    }
 }
 
 /// Stops the node when the runtime that started it ends. A task of that runtime holds it, and a runtime that ends drops its

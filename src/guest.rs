@@ -19,7 +19,7 @@ use std::{
     future::pending,
     io,
     rc::Rc,
-    sync::{Arc, atomic::Ordering, mpsc as mpsc_std},
+    sync::{Arc, mpsc as mpsc_std},
     time::Duration,
 };
 
@@ -37,6 +37,7 @@ use chinwag_protocol::{
     group::{Group, GroupConfig},
     host,
     identity::{Gid, NodeAddr},
+    lifecycle::STOP_TIME,
     wire::Limits,
 };
 use tokio::{
@@ -48,7 +49,7 @@ use tokio::{
 
 use crate::{
     data,
-    ending::{FAREWELL, RuntimeGuard, SAVING, drain, end_of_calls},
+    ending::{Closing, RuntimeGuard},
     http::{HttpTransport, gate::Gate, hosted::Guest, hosts::Hosts, pages::Origins, state::ServerState},
     keys::Keys,
     mount::{Mount, REPLACEMENT},
@@ -223,13 +224,7 @@ impl End {
             () = warn_unserved(mount, me) => {}
             () = check_answerer(mount, me, transport) => {}
         }
-        node.refuse_calls();
-        let end = end_of_calls(Some(node));
-        // the server still answers the peers that ask for rumors that they lack
-        let has_left = timeout(FAREWELL, node.farewell()).await.unwrap_or(true);
-        state.closed.store(true, Ordering::Release);
-        drain(state, end).await;
-        let _ = timeout(SAVING, node.finish_saving()).await;
+        let has_left = node.wind_down(&Closing(state, None)).await;
         node.close().await;
         has_left
     }
@@ -304,7 +299,7 @@ impl End {
         let MembershipSettings { detection, cluster, .. } = self.settings.membership.clone();
         (environment.settings.membership.detection, environment.settings.membership.cluster) = (detection, cluster);
         let successor = node::start(environment);
-        let _ = timeout(FAREWELL, successor.farewell()).await;
+        let _ = timeout(STOP_TIME + membership::FAREWELL, successor.farewell()).await;
         successor.close().await;
     }
 }

@@ -15,7 +15,7 @@ use std::{
 };
 
 use actix_web::dev::ServerHandle as HttpHandle;
-use chinwag_actors::{crossing::Crossing, environment::NewPart, handle::NodeHandle, service::AnyService};
+use chinwag_actors::{crossing::Crossing, environment::NewPart, handle::{NodeHandle, ending::CALLS_TIME}, service::AnyService};
 use chinwag_protocol::{
     call::CallError,
     host,
@@ -31,7 +31,7 @@ use crate::tls::TlsError;
 use crate::{
     config::{Config, ConfigError},
     data::{self, DataError},
-    ending::{DRAIN, FAREWELL, RuntimeGuard, SAVING, drain, end_of_calls},
+    ending::{Closing, RuntimeGuard},
     faults::Faults,
     http::{
         gate::{Entry, Gate},
@@ -287,7 +287,7 @@ fn serve(
     })
 }
 
-/// Serves until the node is told to stop. Then says farewell, lets the calls under way finish, and ends the server.
+/// Serves until the node is told to stop. Then winds it down, and ends the server.
 async fn until_stopped(
     http: actix_web::dev::Server,
     checks: Option<actix_web::dev::Server>,
@@ -301,18 +301,8 @@ async fn until_stopped(
     let checks = checks.map(|checks| (checks.handle(), tokio::spawn(checks)));
     let closing = async {
         stops.recv().await;
-        let end = end_of_calls(running.get());
         if let Some(node) = running.get() {
-            // nobody has told the node itself if it stops because its runtime ends
-            node.refuse_calls();
-            // the server is still open, because peers that hear the farewell may ask for rumors that they lack
-            let _ = tokio::time::timeout(FAREWELL, node.farewell()).await;
-        }
-        handle.pause().await;
-        state.closed.store(true, Ordering::Release);
-        drain(&state, end).await;
-        if let Some(node) = running.get() {
-            let _ = tokio::time::timeout(SAVING, node.finish_saving()).await;
+            node.wind_down(&Closing(&state, Some(&handle))).await;
         }
         handle.stop(false).await;
     };
@@ -324,7 +314,7 @@ async fn until_stopped(
         handle.stop(false).await;
     }
     // the server does not wait for its worker, so this waits until the sender is dropped with the last connection
-    let _ = tokio::time::timeout(DRAIN, closed).await;
+    let _ = tokio::time::timeout(CALLS_TIME, closed).await;
     // an error means that nobody waits for the end
     let _ = gone.send(true);
 }

@@ -6,6 +6,8 @@
 
 mod answers;
 pub mod crossing;
+#[doc(hidden)]
+pub mod ending;
 mod group;
 mod group_services;
 mod health;

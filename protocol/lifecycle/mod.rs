@@ -46,6 +46,9 @@ pub const LEAVE_TIME: Duration = Duration::from_secs(3);
 /// The same when the node stops without a drain.
 pub const STOP_TIME: Duration = Duration::from_secs(1);
 
+/// How long a node that has handed over waits until the first peers have its farewell.
+pub const FAREWELL_TIME: Duration = Duration::from_millis(500);
+
 /// Where a node is in its life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -7,6 +7,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     group::{Group, GroupConfig, Member},
     identity::{Gid, Nid, NodeAddr},
+    lifecycle::FAREWELL_TIME,
     member_list::Known,
     peer::{self, Body, Entry, Outgoing, Ping, Relay, Stated},
     swim::{Claim, Input, Outcome, Output, Status, Swim, Update},
@@ -35,7 +36,7 @@ use crate::{
 };
 
 /// The longest time that a leaving node waits until the first peers have its farewell.
-pub const FAREWELL: Duration = Duration::from_millis(500);
+pub const FAREWELL: Duration = FAREWELL_TIME;
 
 /// The actor that drives the membership protocol.
 pub(crate) struct Membership {
