@@ -20,13 +20,13 @@
 //! cluster/       what a node knows of the members: events, facts, offered actors, topics and values
 //! persistence/   saves the state that outlives a process
 //! wiring/        the messages between the actors, their addresses, and the state that they share
-//! outbound/      calls on other nodes: lanes, the choice of a member, calls on all, typed messages, bundles of rumors
 //! dispatch/      the pipeline through which every call enters, the route table, and the inbox
-//! local/         the node's own services: routes, comm, groups, status, gossip, membership
+//! outbound/      calls on other nodes: lanes, the choice of a member, calls on all, typed messages, bundles of rumors
 //! handle/        NodeHandle and Group: the typed Rust API
+//! local/         the node's own services: routes, comm, groups, status, gossip, membership
 //! service.rs     Service: how a service is written in Rust
-//! offer/         Offer, RemoteRecipient, GroupActor: the actors of an application, offered to every node
 //! sharing/       Topic, Map, Counter: what the members of a group share
+//! offer/         Offer, RemoteRecipient, GroupActor: the actors of an application, offered to every node
 //! group/         the services of each group, written with Service
 //! node/          starts a node and the supervisors of its groups, drives its lifecycle, and ends them
 //! example.rs     what the examples in the documentation have in common

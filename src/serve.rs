@@ -15,7 +15,12 @@ use std::{
 };
 
 use actix_web::dev::ServerHandle as HttpHandle;
-use chinwag_actors::{crossing::Crossing, environment::NewPart, handle::{NodeHandle, ending::CALLS_TIME}, service::AnyService};
+use chinwag_actors::{
+    crossing::Crossing,
+    environment::NewPart,
+    handle::{NodeHandle, ending::CALLS_TIME},
+    service::AnyService,
+};
 use chinwag_protocol::{
     call::CallError,
     host,

@@ -47,7 +47,6 @@ use super::{pipeline::Pipeline, rights::check_rights};
 use crate::{
     cluster::providers::{is_offered, name_in},
     limits::limiter::{Permit, client_of},
-    outbound::choice::check_tags,
     persistence::backlog::{Receipt, Running},
     request::{Request, Response, Source, value},
     runtime::{
@@ -59,7 +58,7 @@ use crate::{
         meters::Meter,
         reports::{MessageKind, is_missing},
     },
-    wiring::doors::Ingress as _,
+    wiring::{doors::Ingress as _, tags::check_tags},
 };
 
 /// How long a rumor waits for a service or method that the node does not have. A guess: enough for a program to load its data.

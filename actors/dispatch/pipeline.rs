@@ -26,9 +26,8 @@ use super::{
 use crate::{
     cluster::providers::is_offered,
     limits::limiter::Permit,
-    outbound::choice::call_one_member,
     request::{
-        FromPeer, Request, Response, Source,
+        FromPeer, ReplyFuture, Request, Response, Source,
         form::{Form, Values},
     },
     runtime::{
@@ -43,12 +42,16 @@ use crate::{
 /// Returns a better error for a name that is not in the table, if it knows why the name is gone.
 pub(crate) type Explain = Box<dyn Fn(&str) -> Option<CallError>>;
 
+/// Makes a call on a member that offers its actor. The error is the answer if no member does.
+pub(crate) type PassOn = fn(Caller, Call, CallError) -> ReplyFuture;
+
 /// Answers the calls of one node, on its thread.
 pub(crate) struct Pipeline {
     pub state: Rc<NodeState>,
     pub caller: Caller,
     pub table: Arc<Published<Table>>,
     explain: Explain,
+    pass_on: PassOn,
 }
 
 /// Where a call goes.
@@ -84,8 +87,9 @@ impl Pipeline {
         caller: Caller,
         table: Arc<Published<Table>>,
         explain: Explain,
+        pass_on: PassOn,
     ) -> Pipeline {
-        Pipeline { state, caller, table, explain }
+        Pipeline { state, caller, table, explain, pass_on }
     }
 
     /// Admits, routes and invokes a call that its caller may make.
@@ -187,7 +191,7 @@ impl Pipeline {
             Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),
             Ok(Routed::Member(unknown)) => form.through_values(request, |request| {
                 let caller = self.caller.on_behalf_of(request.origin());
-                Response::Later(Box::pin(call_one_member(caller, request.call, unknown)))
+                Response::Later((self.pass_on)(caller, request.call, unknown))
             }),
             Ok(Routed::Unstarted) => {
                 refuse(CallError::new(ErrorKind::Busy, format!("the services of {} are starting", name.0)))

@@ -13,7 +13,7 @@ use chinwag_protocol::{
 
 #[cfg(doc)]
 use super::NodeHandle;
-use crate::{limits::load::Load, local::membership::Standing, wiring::caller::Caller};
+use crate::{cluster::listing::Standing, limits::load::Load, wiring::caller::Caller};
 
 /// The service `groups` of a node: its map of groups. Returned by [`NodeHandle::groups`].
 ///

@@ -16,8 +16,7 @@ use super::{
     members::{Member, TagMap, Tags},
 };
 use crate::{
-    cluster::events::Events,
-    local::membership::Standing,
+    cluster::{events::Events, listing::Standing},
     request::{Origin, script::Script},
     wiring::{
         caller::Caller,

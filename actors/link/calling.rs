@@ -127,9 +127,21 @@ impl<N: Network> Links<N> {
     /// Begins without links. They read answers of at most `longest` bytes. No other thread that calls the same nodes has the same `id`.
     /// `kept` says how many links stay open without a call, and for how long.
     pub fn new(network: N, longest: usize, id: u64, kept: (usize, Duration)) -> Links<N> {
-        let (last, (links, recent, grace, refusals)) = (Cell::new(Succession { caller: id, number: 0 }), Default::default());
+        let (last, (links, recent, grace, refusals)) =
+            (Cell::new(Succession { caller: id, number: 0 }), Default::default());
         let linked = RefCell::new(Rc::new(Ring::from_iter([])));
-        Links(Rc::new(Pool { network, longest, kept, began: Instant::now(), links, linked, recent, last, grace, refusals }))
+        Links(Rc::new(Pool {
+            network,
+            longest,
+            kept,
+            began: Instant::now(),
+            links,
+            linked,
+            recent,
+            last,
+            grace,
+            refusals,
+        }))
     }
 
     /// Returns the network.

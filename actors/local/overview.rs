@@ -10,11 +10,12 @@ use chinwag_protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{gossip::Heard, load_sources::LoadSources, membership::wire::status_name};
+use super::{gossip::Heard, load_sources::LoadSources};
 use crate::{
     cluster::{
         facts::KnownFacts,
         hub::{ByGroup, Hubs, Machine},
+        listing::status_name,
     },
     dispatch::table::Table,
     request::value,

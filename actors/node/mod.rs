@@ -56,6 +56,7 @@ use crate::{
         remembering::{Restored, keep_saving, put_again, restore},
     },
     outbound::{
+        choice::call_one_member,
         hubs::{
             self,
             parts::{TopicsPart, ValuesPart},
@@ -197,6 +198,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         caller.clone(),
         table.publish(),
         Box::new(move |name| interpreter.as_ref()?.take_lost(name)),
+        |caller, call, unknown| Box::pin(call_one_member(caller, call, unknown)),
     ));
     let inbox = Rc::new(Inbox::new(pipeline.clone()));
     let lanes = Rc::new(Lanes::new(state.transport.clone(), caller.clone()));

@@ -25,10 +25,7 @@ use chinwag_protocol::{
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use tokio::{runtime::Handle, time::Instant};
 
-use super::{
-    reading::{reader, reading_as},
-    receiver::{LocalAddress, RemoteMessage, Scoped, Sent},
-};
+use super::receiver::{LocalAddress, RemoteMessage, Scoped, Sent};
 use crate::{
     cluster::offered::Offered,
     handle::NodeHandle,
@@ -40,7 +37,12 @@ use crate::{
         time_limit::{TimeLimit, wait},
     },
     service::Scope,
-    wiring::{caller::Caller, doors::Doors, outboxes::Target},
+    wiring::{
+        caller::Caller,
+        doors::Doors,
+        outboxes::Target,
+        reading::{reader, reading_as},
+    },
 };
 
 /// The address of an actor on any node that takes messages of the type `M`.

@@ -17,7 +17,6 @@ use futures_util::{
 use super::{
     address::RemoteRecipient,
     group::{GroupActor, pack},
-    reading::reading,
     receiver::RemoteMessage,
 };
 use crate::{
@@ -27,6 +26,7 @@ use crate::{
         choice::{Offerer, Offering, without_membership},
         fan_out::{call_all_members, or_else_directly},
     },
+    wiring::reading::reading,
 };
 
 /// The largest message that travels down a tree, in bytes. As Base64, it fits into a request beside a list of members.

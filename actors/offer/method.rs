@@ -16,21 +16,17 @@ use chinwag_protocol::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{
-    reading::reading_as,
-    receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent},
-};
+use super::receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent};
 use crate::{
     cluster::{
         numbers::Attempt,
         offered::{MailboxSeat, Method, Perform},
     },
     handle::NodeHandle,
-    outbound::choice::check_tags,
     request::{Request, Response, form::Form},
     runtime::errors::stopping,
     service::Scope,
-    wiring::{caller::Caller, doors::Doors},
+    wiring::{caller::Caller, doors::Doors, reading::reading_as, tags::check_tags},
 };
 
 /// The name of a method for errors, `inventory.reserve`.

@@ -34,7 +34,6 @@ mod method;
 mod monitor;
 mod one_member;
 mod one_way;
-mod reading;
 mod receiver;
 mod reduce;
 mod singleton;
@@ -50,6 +49,7 @@ use chinwag_protocol::{
 };
 
 use self::definition::End;
+pub(crate) use self::keeper::keep;
 pub use self::{
     address::RemoteRecipient,
     all_members::AllMembers,
@@ -63,7 +63,6 @@ pub use self::{
     reduce::Reducible,
     singleton::{Singleton, Term},
 };
-pub(crate) use self::{keeper::keep, reading::reading};
 pub use crate::cluster::{
     numbers::{Attempt, Numbers, OpenCall},
     providers::Provider,

@@ -8,7 +8,6 @@
 
 use std::{
     borrow::Borrow,
-    fmt,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -31,7 +30,7 @@ use tokio::{
 
 use super::keyed;
 use crate::{
-    cluster::providers::{BUNDLES, Provider, check_for_many, has_tags, providers},
+    cluster::providers::{BUNDLES, Provider, check_for_many, providers},
     request::options::Options,
     runtime::errors::unknown_method,
     telemetry::reports::is_missing,
@@ -337,20 +336,4 @@ pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: Cal
         Some(async move { caller.call_on(&node, next).await })
     };
     offering.send_to_one(&caller, (choice, Retry::IfRefused), send).await
-}
-
-/// Checks that a call on an offered service is for this node, by the options that stand after the message.
-///
-/// # Errors
-/// [`ErrorKind::BadArgument`] for options that are none, and [`ErrorKind::NoOffer`] if the call is for members with other tags.
-pub(crate) fn check_tags(doors: &Doors, name: &dyn fmt::Display, options: Option<&Value>) -> Result<(), CallError> {
-    if options.is_none() {
-        return Ok(());
-    }
-    let Options { with, .. } = Options::read(&name.to_string(), options)?;
-    if !doors.facts.known().members.get(&doors.me.key()).is_some_and(|own| has_tags(own, &with)) {
-        let message = format!("{} has other tags than {name} is called with", doors.me);
-        return Err(CallError::new(ErrorKind::NoOffer, message));
-    }
-    Ok(())
 }

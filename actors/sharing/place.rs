@@ -14,10 +14,9 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     cluster::hub::{Hub, Machine},
     handle::Group,
-    offer::reading,
     outbound::hubs::require_member,
     telemetry::reports::MessageKind,
-    wiring::{caller::Caller, doors::Doors},
+    wiring::{caller::Caller, doors::Doors, reading::reading},
 };
 
 pub(super) struct NameInGroup<M> {

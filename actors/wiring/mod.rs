@@ -5,6 +5,8 @@ pub(crate) mod doors;
 pub(crate) mod group_changes;
 pub(crate) mod messages;
 pub(crate) mod outboxes;
+pub(crate) mod reading;
 pub(crate) mod stage;
 pub(crate) mod standing;
 pub(crate) mod state;
+pub(crate) mod tags;

@@ -8,7 +8,11 @@ use super::{
     frames::{BATCH, Frames, Lane, Malformed},
     message::{Head, NOTICE, Parcel, Succession, read_answer},
 };
-use crate::{call::{CallError, MAX_DEADLINE}, pause, value::Text};
+use crate::{
+    call::{CallError, MAX_DEADLINE},
+    pause,
+    value::Text,
+};
 
 /// How often calls under way are checked for callers that have given up. A guess.
 const SWEEP: Duration = Duration::from_millis(100);
@@ -214,7 +218,13 @@ impl<T> CallerEnd<T> {
         self.last_id
     }
 
-    fn begin(&mut self, now: Duration, lane: Option<Lane>, (time_left, is_transfer): (Duration, bool), ended: Ended<T>) -> (u32, Lane) {
+    fn begin(
+        &mut self,
+        now: Duration,
+        lane: Option<Lane>,
+        (time_left, is_transfer): (Duration, bool),
+        ended: Ended<T>,
+    ) -> (u32, Lane) {
         let (id, is_ordered, deadline) = (self.next_id(), lane.is_some(), now + time_left);
         let lane = lane.unwrap_or(Lane::own(id));
         if self.pending.is_empty() {

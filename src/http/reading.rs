@@ -154,7 +154,9 @@ fn take<'a>(
 ) -> Result<Taken<'a>, Box<Refusal>> {
     let bad = |message: String| Refusal::new(StatusCode::BAD_REQUEST, message);
     let (body, charge) = match arrived {
-        None | Some(Err(Unread::Stalled)) => return Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time").into()),
+        None | Some(Err(Unread::Stalled)) => {
+            return Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time").into());
+        }
         Some(Err(Unread::TooLarge)) => return Err(too_large(state, &"more").into()),
         Some(Err(Unread::Busy)) => return Err(no_room(None).into()),
         Some(Err(Unread::BrokeOff(why))) => return Err(bad(format!("the body broke off: {why}")).into()),

@@ -1,18 +1,13 @@
 //! The list of all known nodes, as `membership.list` returns it.
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
-    identity::{Gid, NodeAddr},
-    peer::Stated,
+    identity::Gid,
     swim,
     value::{Object, Value},
 };
 
-use super::{
-    actor::{Membership, time_of_day},
-    wire::{self, status_name},
-};
-use crate::cluster::facts::tags;
+use super::actor::{Membership, time_of_day};
+use crate::cluster::{facts::tags, listing::status_name};
 
 /// The most bytes of tags in one list, so that the list of a large cluster can be written. Further members are listed without
 /// theirs. A guess: a quarter of the longest message.
@@ -70,35 +65,5 @@ impl Membership {
             }
         }
         Value::Object(list)
-    }
-}
-
-/// One entry of `membership.list`.
-#[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
-pub struct Standing {
-    /// The node's address.
-    pub node: NodeAddr,
-    /// The node's status, as the listing node sees it.
-    pub status: swim::Status,
-    /// The node's latest known incarnation. It is of life 0 if the node states none.
-    pub incarnation: swim::Incarnation,
-    /// When the node became unreachable, failed, left or was expelled, in milliseconds since 1970 by the listing node's clock.
-    /// `None` for any other status.
-    pub since: Option<f64>,
-}
-
-impl Standing {
-    /// Reads an entry.
-    ///
-    /// # Errors
-    /// [`ErrorKind::BadAnswer`] if the value is not an entry.
-    pub(crate) fn from_value(entry: &Value) -> Result<Standing, CallError> {
-        let bad = || CallError::new(ErrorKind::BadAnswer, "not an entry of a member list");
-        let node = NodeAddr::from_value(entry)?;
-        let status = entry.get("status").and_then(Value::as_str).and_then(wire::status_of_name).ok_or_else(bad)?;
-        let incarnation = entry.clone().deserialize::<Stated>()?.statement.incarnation;
-        let since = entry.get("since").and_then(Value::as_f64);
-        Ok(Standing { node: node.bare(), status, incarnation, since })
     }
 }

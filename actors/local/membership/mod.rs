@@ -79,7 +79,7 @@ mod state;
 mod subscribing;
 pub(crate) mod wire;
 
-pub use self::{actor::FAREWELL, listing::Standing, state::MAX_SUBSCRIBERS};
+pub use self::{actor::FAREWELL, state::MAX_SUBSCRIBERS};
 pub(crate) use self::{
     actor::{METHODS, Membership, create_state},
     liveness::{KnownLives, LivenessObserver},
@@ -87,6 +87,9 @@ pub(crate) use self::{
     state::{Owned, SharedMembership},
 };
 pub use crate::{
-    cluster::events::{Event, Events, Peer},
+    cluster::{
+        events::{Event, Events, Peer},
+        listing::Standing,
+    },
     settings::{MembershipSettings as Settings, Seed},
 };

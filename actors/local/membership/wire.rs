@@ -41,32 +41,6 @@ pub(crate) fn address(node: &NodeAddr) -> NodeAddr {
     node.bare()
 }
 
-/// The name of a status in `membership.list`.
-pub(crate) fn status_name(status: Status) -> &'static str {
-    match status {
-        Status::Pending => "pending",
-        Status::Unreachable => "unreachable",
-        Status::Alive => "alive",
-        Status::Suspect => "suspect",
-        Status::Failed => "failed",
-        Status::Left => "left",
-        Status::Expelled => "expelled",
-    }
-}
-
-pub(crate) fn status_of_name(name: &str) -> Option<Status> {
-    let all = [
-        Status::Pending,
-        Status::Unreachable,
-        Status::Alive,
-        Status::Suspect,
-        Status::Failed,
-        Status::Left,
-        Status::Expelled,
-    ];
-    all.into_iter().find(|status| status_name(*status) == name)
-}
-
 /// The name of the error for a node of another cluster.
 pub(crate) const STRANGER: &str = "Stranger";
 

@@ -13,11 +13,10 @@ use super::published::OfferedNames;
 use crate::{
     cluster::providers::offer_key,
     dispatch::table::Table,
-    outbound::choice::check_tags,
     request::{Invoke, Origin, ReplyFuture, Request, Response, ready, stub},
     runtime::owner::{Owner, Published},
     scripts::{Change, Host, Job, ShippedService},
-    wiring::{caller::Caller, state::NodeState},
+    wiring::{caller::Caller, state::NodeState, tags::check_tags},
 };
 
 /// Calls functions that arrived as text.

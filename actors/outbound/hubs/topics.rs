@@ -44,7 +44,8 @@ async fn run(mut view: View<Topics>) {
             let request =
                 |target| Request { target, method: "feed", sealed, answer_bytes: 0, time_left: DEFAULT_DEADLINE };
             let hub = Arc::downgrade(&view.hub);
-            let moves = move || hub.upgrade().into_iter().for_each(|hub| hub.with(|topics| topics.moves(hub.now(), &to)));
+            let moves =
+                move || hub.upgrade().into_iter().for_each(|hub| hub.with(|topics| topics.moves(hub.now(), &to)));
             let sent = view.target(to).map(|target| send(&view.doors, request(target), moves));
             under_way.push(async move {
                 let Some(sent) = sent else { return (to, token, Err(Failure::Silent)) };

@@ -4,7 +4,7 @@
 
 use std::cell::RefCell;
 
-use crate::wiring::caller::Caller;
+use super::caller::Caller;
 
 thread_local! {
     /// The node that reads a message on this thread now.
@@ -17,7 +17,7 @@ pub(crate) fn reading<T>(caller: &Caller, read: impl FnOnce() -> T) -> T {
 }
 
 /// Does the same for a caller that acts on its own.
-pub(super) fn reading_as<T>(caller: Caller, read: impl FnOnce() -> T) -> T {
+pub(crate) fn reading_as<T>(caller: Caller, read: impl FnOnce() -> T) -> T {
     /// Puts back what was there before, even if a type panics while it is read.
     struct Before(Option<Caller>);
     impl Drop for Before {
@@ -30,6 +30,6 @@ pub(super) fn reading_as<T>(caller: Caller, read: impl FnOnce() -> T) -> T {
 }
 
 /// Returns the caller of the node that reads a message on this thread now.
-pub(super) fn reader() -> Option<Caller> {
+pub(crate) fn reader() -> Option<Caller> {
     READING.with_borrow(Clone::clone)
 }
