@@ -42,10 +42,10 @@ use crate::{
     lifecycle::part::Parts,
     local::{
         comm,
-        gossip::{self, Gossip, GossipPart, GossipState},
+        gossip::{self, Gossip, GossipPart, GossipState, LivenessObserver},
         groups::{self, map::GroupMap},
         load_sources::LoadSources,
-        membership::{self, LivenessObserver, Membership, MembershipPart, Owned},
+        membership::{self, Membership, MembershipPart, Owned},
         routes::{self, Functions, RouteMethods, Routes, Starters},
         status::{self, Status},
     },

@@ -14,6 +14,7 @@ use chinwag_protocol::{
 use super::{
     fanout::compute_fanout,
     group::GroupGossip,
+    liveness::LivenessObserver,
     options::Options,
     outcomes::PendingOutcome,
     state::{GossipState, bound_retained},
@@ -21,7 +22,6 @@ use super::{
 };
 use crate::{
     dispatch::inbox::Inbox,
-    local::membership::LivenessObserver,
     runtime::thread_bound::ThreadBound,
     wiring::{
         caller::Caller,

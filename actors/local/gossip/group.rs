@@ -26,11 +26,12 @@ use tokio::sync::oneshot;
 
 use super::{
     flow::{Flow, NewRumor},
+    liveness::KnownLives,
     options::{FanoutOption, Options},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
     timers::Deadlines,
 };
-use crate::{limits::load::Fill, local::membership::KnownLives, settings::Settings, wiring::state::NodeState};
+use crate::{limits::load::Fill, settings::Settings, wiring::state::NodeState};
 
 type RumorId = rumor::Id<Nid>;
 

@@ -44,6 +44,7 @@ mod group;
 mod heard;
 mod leaving;
 mod links;
+mod liveness;
 mod options;
 mod ordering;
 mod outcomes;
@@ -61,6 +62,7 @@ pub(crate) use self::actor::Gossip;
 pub(crate) use self::{
     fanout::compute_fanout,
     heard::Heard,
+    liveness::LivenessObserver,
     options::Options,
     part::GossipPart,
     receiving::METHODS,

@@ -16,12 +16,11 @@ use chinwag_protocol::{
 use futures_util::stream::FuturesUnordered;
 
 use super::{
-    deleted_groups::DeletedGroups, group::GroupGossip, heard::Heard, options::Options, outcomes::Outcomes,
-    pending::PendingRequest, timers::Timers,
+    deleted_groups::DeletedGroups, group::GroupGossip, heard::Heard, liveness::KnownLives, options::Options,
+    outcomes::Outcomes, pending::PendingRequest, timers::Timers,
 };
 use crate::{
     limits::load::Fill,
-    local::membership::KnownLives,
     persistence::backlog::Backlog,
     runtime::owner::{Owner, Published},
     wiring::state::NodeState,

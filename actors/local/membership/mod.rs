@@ -68,7 +68,6 @@ mod join;
 mod join_through;
 mod leaving;
 mod listing;
-mod liveness;
 mod member_events;
 mod news;
 mod part;
@@ -82,9 +81,8 @@ pub(crate) mod wire;
 pub use self::{actor::FAREWELL, state::MAX_SUBSCRIBERS};
 pub(crate) use self::{
     actor::{METHODS, Membership, create_state},
-    liveness::{KnownLives, LivenessObserver},
     part::MembershipPart,
-    state::{Owned, SharedMembership},
+    state::{MembershipState, Owned, PublishedMembership},
 };
 pub use crate::{
     cluster::{
