@@ -55,8 +55,8 @@
 //! status               AddCallback; Meet; Advance, Stop           routes; groups; lifecycle
 //! groups               Reconcile; GroupChanged, Inputs; Enter     lifecycle; membership; gossip
 //! comm                 Inputs                                     membership
-//! gossip               Inputs; Configuration; SetFanout           membership; groups; gossip
-//! membership           Broadcast, Differs, Enter; Merge           gossip; groups
+//! gossip               Observed; Configuration; SetFanout         membership; groups; gossip
+//! membership           Broadcast, StatedHashes, Enter; Merge      gossip; groups
 //! group services       Members, Configuration; Broadcast          groups; gossip
 //!                      NameAndChance; Unreachable                 routes; membership
 //! lifecycle            Ready; Deleted                             the group's supervisor; gossip

@@ -10,7 +10,7 @@ use chinwag_protocol::{
     value::{Object, Value},
 };
 
-use super::{gossip::GossipState, membership::SharedMembership};
+use super::{gossip::GossipState, membership::PublishedMembership};
 use crate::{
     dispatch::table::Table,
     lifecycle::{PartReport, part::Parts},
@@ -25,7 +25,7 @@ use crate::{
 pub(crate) struct LoadSources {
     pub table: Arc<Published<Table>>,
     pub gossip: Rc<GossipState>,
-    pub membership: Option<SharedMembership>,
+    pub membership: Option<PublishedMembership>,
     pub doors: Arc<Doors>,
     pub lanes: Rc<Lanes>,
     pub parts: Weak<Parts>,

@@ -137,6 +137,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     table.borrow_mut().open_group(&Gid::local());
     let known_facts = facts.publish();
     let membership_state = membership::create_state(&state, Owned { standing, facts, groups: group_map.clone() });
+    let published_membership = membership_state.as_ref().map(|membership| membership.publish());
     let gossip_state = Rc::new(GossipState::new(former, epoch, &state.settings, founded));
 
     // the addresses exist before the actors, because the actors have each other's addresses
@@ -209,7 +210,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         parts: Rc::downgrade(&parts),
         table: table.publish(),
         gossip: gossip_state.clone(),
-        membership: membership_state.clone(),
+        membership: published_membership.clone(),
         doors: doors.clone(),
         lanes: lanes.clone(),
     };
@@ -259,9 +260,9 @@ pub fn start(environment: Environment) -> NodeHandle {
 
     let (owner, own_services) = (TableOwner(methods), RefCell::new(own_services));
     routes.start(move || Routes::new(owner.methods(), starters.clone(), own_services.take()));
-    let keeping = keep_saving(&state, &gossip_state, &membership_state, &caller);
+    let keeping = keep_saving(&state, &gossip_state, &published_membership, &caller);
     let (s, c, r, liveness) =
-        (state.clone(), caller.clone(), gossip_state.clone(), LivenessObserver::new(membership_state.clone(), doors));
+        (state.clone(), caller.clone(), gossip_state.clone(), LivenessObserver::new(published_membership, doors));
     gossip.start(move || Gossip::new(s.clone(), c.clone(), r.clone(), liveness.clone(), inbox.clone()));
     if let (Some(membership_state), Some(members)) = (membership_state.clone(), &members) {
         let (s, c, own) = (state.clone(), caller.clone(), members.clone());

@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use crate::{
     local::{
         gossip::{FormerGossip, GossipState},
-        membership::SharedMembership,
+        membership::PublishedMembership,
     },
     persistence::saving::Saving,
     platform::durable::Durable,
@@ -83,7 +83,7 @@ pub(super) fn restore(
 pub(super) fn keep_saving(
     state: &Rc<NodeState>,
     gossip: &Rc<GossipState>,
-    membership: &Option<SharedMembership>,
+    membership: &Option<PublishedMembership>,
     caller: &Caller,
 ) -> Option<Box<dyn Fn()>> {
     let saving = state.saving.clone()?;

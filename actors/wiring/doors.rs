@@ -37,10 +37,10 @@ use crate::{
     wiring::{
         group_changes::GroupChanges,
         messages::{
-            AddCallback, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted, Differs,
+            AddCallback, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted,
             DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts,
-            Keep, Meet, Members, Merge, NameAndChance, OwnGroups, Posted, Reconcile, RemoveOffer, Save, ScriptsIdle,
-            SendCall, SetFanout, StartService, Stop, Subscribe, Unreachable,
+            Keep, Meet, Members, Merge, NameAndChance, Observed, OwnGroups, Posted, Reconcile, RemoveOffer, Save,
+            ScriptsIdle, SendCall, SetFanout, StartService, StatedHashes, Stop, Subscribe, Unreachable,
         },
         outboxes::Outboxes,
         stage::Stage,
@@ -71,11 +71,11 @@ door! {
 }
 door! {
     /// The gossip of all groups.
-    GossipDoor: Request, FromPeer, Broadcast, Enter, Differs, Deleted, SetFanout
+    GossipDoor: Request, FromPeer, Broadcast, Enter, StatedHashes, Deleted, SetFanout
 }
 door! {
     /// The membership: which nodes are alive.
-    MembershipDoor: Request, FromPeer, Inputs, Unreachable, GroupChanged, Subscribe, Farewell
+    MembershipDoor: Request, FromPeer, Inputs, Observed, Unreachable, GroupChanged, Subscribe, Farewell
 }
 door! {
     /// The actor that starts and ends what the node runs.

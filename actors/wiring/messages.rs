@@ -3,7 +3,7 @@
 //! They are plain structs, so that a sender depends on a message and not on the actor that handles it: [`crate::wiring::doors`]
 //! says which actor handles which. Messages that only one actor and its own tasks use stand beside that actor.
 
-use std::{collections::BTreeSet, fmt, future::Future, pin::Pin, rc::Rc, sync::Arc};
+use std::{collections::BTreeSet, fmt, future::Future, pin::Pin, rc::Rc, sync::Arc, time::Duration};
 
 use actix::Message;
 use chinwag_protocol::{
@@ -14,7 +14,7 @@ use chinwag_protocol::{
     packed::Packed,
     peer,
     rumor::Urgency,
-    swim::Input,
+    swim::{Input, Statement},
     value::{Function, Text, Value},
 };
 use futures_util::future::BoxFuture;
@@ -22,7 +22,10 @@ use rand::rngs::ChaCha8Rng;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
-    cluster::{events::Events, offered::Offered},
+    cluster::{
+        events::{Event, Events},
+        offered::Offered,
+    },
     lifecycle::part::AnyPart,
     request::{Invoke, Origin, Request, Source, script::Script},
 };
@@ -177,12 +180,12 @@ pub(crate) struct Enter {
     pub through: Option<NodeAddr>,
 }
 
-/// A peer and this node hold different rumors of a group, as the hash that the peer stated shows.
+/// A peer has stated the hashes of the rumors that it holds in some groups.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct Differs {
-    pub gid: Gid,
+pub(crate) struct StatedHashes {
     pub peer: Nid,
+    pub hashes: Vec<(Gid, u64)>,
 }
 
 /// A group has been deleted.
@@ -218,6 +221,20 @@ impl Inputs {
     pub(crate) fn with_entry(inputs: impl IntoIterator<Item = Input<Nid>>, about: Option<Box<peer::Entry>>) -> Inputs {
         Inputs { about, ..Inputs::of(inputs) }
     }
+}
+
+/// What gossip has seen that concerns the membership.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) enum Observed {
+    /// Signs of life.
+    Inputs(Inputs),
+    /// A member has stated an id of the cluster that is new here.
+    Cluster(Statement),
+    /// A peer has taken this long to answer.
+    RoundTrip(Duration),
+    /// An event for the subscribers.
+    Event(Event),
 }
 
 /// Asks which members have never answered anybody, although they were asked.

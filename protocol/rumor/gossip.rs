@@ -198,6 +198,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.store.hash()
     }
 
+    /// Returns the same without dropping the rumors that have become too old.
+    pub fn hash_at(&self, now: Duration) -> u64 {
+        self.store.hash_without(self.earliest_births(now))
+    }
+
+    /// Returns the earliest births of the rumors that are still held, and of the calm ones among them.
+    fn earliest_births(&self, now: Duration) -> (Birth, Birth) {
+        let earliest = |age| micros(now) - micros(age);
+        (earliest(self.config.retained_age), earliest(self.config.age_limit(Urgency::Calm)))
+    }
+
     /// Notes that a peer has stated that it holds the same as this node. While nothing is new, that counts as a
     /// comparison.
     pub fn same(&mut self) {
@@ -480,8 +491,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Drops what is too old to be useful to any peer.
     pub(super) fn expire(&mut self, now: Duration) {
+        self.store.expire(self.earliest_births(now));
         let now = micros(now);
-        self.store.expire(now - micros(self.config.retained_age), now - micros(self.config.age_limit(Urgency::Calm)));
         self.seen.expire(now, &self.config);
         if self.former.as_ref().is_some_and(|former| former.is_over(now)) {
             self.former = None;

@@ -126,17 +126,26 @@ impl<P: PeerId, M> Store<P, M> {
     }
 
     /// Drops rumors that were born before `limit`, and calm rumors that were born before `calm_limit`.
-    pub(super) fn expire(&mut self, limit: Birth, calm_limit: Birth) {
-        let too_old = |(born, id): &&(Birth, Id<P>)| {
+    pub(super) fn expire(&mut self, limits: (Birth, Birth)) {
+        for id in Vec::from_iter(self.born_before(limits).cloned()) {
+            self.remove(&id);
+        }
+    }
+
+    /// Returns the hash that [`expire`](Self::expire) would leave.
+    pub(super) fn hash_without(&self, limits: (Birth, Birth)) -> u64 {
+        self.born_before(limits)
+            .filter_map(|id| self.held.get(id))
+            .fold(self.hash, |hash, held| hash.wrapping_sub(held.hash))
+    }
+
+    fn born_before(&self, (limit, calm_limit): (Birth, Birth)) -> impl Iterator<Item = &Id<P>> {
+        let too_old = move |(born, id): &&(Birth, Id<P>)| {
             *born < limit || self.held.get(id).is_some_and(|held| held.urgency.is_calm() && *born < calm_limit)
         };
         // without calm rumors, the search ends at the first limit
         let last = if self.calm == 0 { limit } else { limit.max(calm_limit) };
-        let dropped = self.by_birth.iter().take_while(|(born, _)| *born < last);
-        let dropped: Vec<Id<P>> = dropped.filter(too_old).map(|(_, id)| id.clone()).collect();
-        for id in dropped {
-            self.remove(&id);
-        }
+        self.by_birth.iter().take_while(move |(born, _)| *born < last).filter(too_old).map(|(_, id)| id)
     }
 
     fn is_waiting(&self, id: &Id<P>) -> bool {

@@ -120,6 +120,17 @@ impl<P: PeerId> Swim<P> {
         self.change(stated, merge).map_or(Relation::Stranger, |_| Relation::Member)
     }
 
+    /// Returns whether [`relate`](Self::relate) without a merge would change anything. It usually would not, and the caller can skip it.
+    pub fn learns_cluster(&self, stated: &Statement) -> bool {
+        let is_new =
+            |id: &Option<ClusterId>| id.is_some() && *id != self.cluster.id && !self.cluster.formerly.contains(id);
+        match self.change(stated, false) {
+            None | Some(Change::Nothing) => false,
+            Some(Change::Adopt(_)) => true,
+            Some(Change::Remember(_)) => stated.formerly.iter().any(is_new),
+        }
+    }
+
     /// Compares clusters with the node that made a statement, and merges with its cluster if that was requested. Call
     /// this for every request that arrives, before the rest of the request is handled, and reject the request of a
     /// stranger.

@@ -4,7 +4,7 @@ use actix::{Context, Handler, ResponseFuture};
 use chinwag_protocol::rumor::Input;
 
 use super::actor::Gossip;
-use crate::wiring::messages::{Differs, Enter};
+use crate::wiring::messages::{Enter, StatedHashes};
 
 impl Handler<Enter> for Gossip {
     type Result = ResponseFuture<()>;
@@ -38,14 +38,23 @@ impl Handler<Enter> for Gossip {
     }
 }
 
-impl Handler<Differs> for Gossip {
+impl Handler<StatedHashes> for Gossip {
     type Result = ();
 
-    fn handle(&mut self, Differs { gid, peer }: Differs, _: &mut Context<Gossip>) {
-        // A deleted group has nothing to compare.
-        let _ = self.drive(&gid, |group, entry, state, out| {
-            group.input(entry, state, Input::Differs { peer }, out);
-            Ok(())
-        });
+    fn handle(&mut self, StatedHashes { peer, hashes }: StatedHashes, _: &mut Context<Gossip>) {
+        for (gid, hash) in hashes {
+            if !self.state.groups.borrow().entry(&gid).is_ok_and(|entry| entry.members.contains(&peer)) {
+                continue;
+            }
+            if self.shared.hash(&gid, self.state.now()) == hash {
+                self.shared.groups.borrow_mut().get_mut(&gid).into_iter().for_each(|group| group.note_equal_hash());
+                continue;
+            }
+            // A deleted group has nothing to compare.
+            let _ = self.drive(&gid, |group, entry, state, out| {
+                group.input(entry, state, Input::Differs { peer }, out);
+                Ok(())
+            });
+        }
     }
 }

@@ -214,8 +214,8 @@ impl GroupGossip {
         self.machine.has_changes()
     }
 
-    pub(super) fn hash(&mut self, now: Duration) -> u64 {
-        self.machine.hash(now)
+    pub(super) fn hash(&self, now: Duration) -> u64 {
+        self.machine.hash_at(now)
     }
 
     pub(super) fn note_equal_hash(&mut self) {

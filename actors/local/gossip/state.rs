@@ -185,14 +185,7 @@ impl GossipState {
     /// Returns a hash of the rumors that this node holds in a group, or 0 if it holds none. Nodes with equal hashes have
     /// nothing to exchange.
     pub(crate) fn hash(&self, gid: &Gid, now: Duration) -> u64 {
-        self.groups.borrow_mut().get_mut(gid).map_or(0, |group| group.hash(now))
-    }
-
-    /// Notes that a peer's hash of a group equals this node's.
-    pub(crate) fn note_equal_hash(&self, gid: &Gid) {
-        if let Some(group) = self.groups.borrow_mut().get_mut(gid) {
-            group.note_equal_hash();
-        }
+        self.groups.borrow().get(gid).map_or(0, |group| group.hash(now))
     }
 
     /// Drops the state of a deleted group, and its timers. Senders that still wait get

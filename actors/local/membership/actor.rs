@@ -26,11 +26,12 @@ use crate::{
     request::{FromPeer, Origin, Request, Response, value},
     runtime::{
         errors::unknown_method,
+        owner::Published,
         supervise::{Deliver, Delivery, Supervised},
     },
     wiring::{
         caller::Caller,
-        messages::{Change, Enter, Farewell, GroupChanged, Inputs, Subscribe, Unreachable},
+        messages::{Change, Enter, Farewell, GroupChanged, Inputs, Observed, Subscribe, Unreachable},
         state::NodeState,
     },
 };
@@ -97,7 +98,7 @@ pub(crate) fn create_state(state: &NodeState, owned: Owned) -> Option<SharedMemb
             if let Some(returning) = &state.returning {
                 swim.return_to_cluster(&returning.cluster);
             }
-            Some(Rc::new(RefCell::new(MembershipState::new(swim, state, owned))))
+            Some(Rc::new(Published::owned(MembershipState::new(swim, state, owned))))
         }
         Err(why) => {
             log::error!(target: "chinwag::membership", cause:% = why; "membership does not start: {why}");
@@ -532,6 +533,19 @@ impl Handler<Inputs> for Membership {
 
     fn handle(&mut self, Inputs { inputs, about }: Inputs, context: &mut Context<Membership>) {
         self.take_entry(inputs, about, true, context);
+    }
+}
+
+impl Handler<Observed> for Membership {
+    type Result = ();
+
+    fn handle(&mut self, observed: Observed, context: &mut Context<Membership>) {
+        match observed {
+            Observed::Inputs(inputs) => self.handle(inputs, context),
+            Observed::Cluster(stated) => _ = self.membership.borrow_mut().swim.relate(&stated, false),
+            Observed::RoundTrip(took) => self.membership.borrow_mut().swim.note_round_trip(took),
+            Observed::Event(event) => self.membership.borrow().notify(event),
+        }
     }
 }
 

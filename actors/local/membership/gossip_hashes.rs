@@ -5,9 +5,10 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     peer::MAX_HEARD,
 };
+use futures_util::FutureExt as _;
 
 use super::actor::Membership;
-use crate::wiring::messages::Differs;
+use crate::{runtime::task::spawn, wiring::messages::StatedHashes};
 
 /// The most groups that are checked for one probe. The next probe continues after them, so the cost of a probe does not
 /// depend on the number of groups.
@@ -41,29 +42,11 @@ impl Membership {
         listed.into_iter().map(|gid| (gid.clone(), self.gossip.hash(&gid, now))).collect()
     }
 
-    /// Compares gossip with a peer in each group where the hash in its probe differs.
-    pub(super) fn compare_gossip_hashes(&self, nid: Nid, hashes: Vec<GroupHash>) {
-        let now = self.state.now();
-        let mut differing = Vec::new();
-        for (gid, hash) in hashes {
-            if !self.state.groups.borrow().entry(&gid).is_ok_and(|entry| entry.members.contains(&nid)) {
-                continue;
-            }
-            if self.gossip.hash(&gid, now) == hash {
-                self.gossip.note_equal_hash(&gid);
-            } else {
-                differing.push(gid);
-            }
+    /// Passes the hashes in the probe of a peer to gossip.
+    pub(super) fn compare_gossip_hashes(&self, peer: Nid, hashes: Vec<GroupHash>) {
+        if !hashes.is_empty() {
+            // Delivery fails if the node has ended.
+            spawn(self.handle.caller.doors().gossip.deliver(StatedHashes { peer, hashes }).map(drop));
         }
-        if differing.is_empty() {
-            return;
-        }
-        let doors = self.handle.caller.doors().clone();
-        crate::runtime::task::spawn(async move {
-            for gid in differing {
-                // Delivery fails if the node has ended.
-                let _ = doors.gossip.deliver(Differs { gid, peer: nid }).await;
-            }
-        });
     }
 }

@@ -39,7 +39,7 @@ struct SettleIfReady<'a>(&'a MembershipPart);
 impl Drop for SettleIfReady<'_> {
     fn drop(&mut self) {
         let MembershipPart { state, doors, membership } = self.0;
-        if let Some(mut membership) = membership.as_ref().and_then(|membership| membership.try_borrow_mut().ok())
+        if let Some(mut membership) = membership.as_ref().and_then(|membership| membership.try_borrow_mut())
             && doors.phase() == Phase::Ready
         {
             membership.settle(state.now());

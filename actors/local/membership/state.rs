@@ -33,7 +33,7 @@ use crate::{
     },
     limits::{limiter::Limiter, load::Fill},
     local::groups::map::GroupMap,
-    runtime::owner::Owner,
+    runtime::owner::{Owner, Published},
     settings::defaults,
     telemetry::metrics::Change,
     wiring::{
@@ -60,7 +60,10 @@ const CHANGES: [(&str, &str); 9] = [
 ];
 
 /// The membership state, shared by all instances of the actor.
-pub(crate) type SharedMembership = Rc<RefCell<MembershipState>>;
+pub(crate) type SharedMembership = Rc<Owner<Published<MembershipState>>>;
+
+/// The same, for all others, who only read it.
+pub(crate) type PublishedMembership = Arc<Published<MembershipState>>;
 
 /// Waits until something holds that changes by [`MembershipState::advance`].
 pub(super) async fn until(membership: &SharedMembership, mut holds: impl FnMut(&MembershipState) -> bool) {
@@ -242,8 +245,8 @@ impl MembershipState {
     ///
     /// # Errors
     /// The error for the sender if it belongs to another cluster.
-    pub(super) fn check_sender(
-        &mut self,
+    pub(crate) fn check_cluster(
+        &self,
         state: &NodeState,
         stated: &Statement,
         name: &str,
@@ -253,10 +256,23 @@ impl MembershipState {
         if !stated.is_passive() && name != own_cluster {
             return Err(wire::stranger(format!("{} is in the cluster {own_cluster:?}, not {name:?}", state.me)));
         }
-        match self.swim.relate(stated, merge) {
+        match self.swim.relation(stated, merge) {
             Relation::Member => Ok(()),
             Relation::Stranger => Err(wire::other_cluster(&state.me)),
         }
+    }
+
+    /// Does the same, and takes over what the sender knows of the cluster's id.
+    pub(super) fn check_sender(
+        &mut self,
+        state: &NodeState,
+        stated: &Statement,
+        name: &str,
+        merge: bool,
+    ) -> Result<(), CallError> {
+        self.check_cluster(state, stated, name, merge)?;
+        self.swim.relate(stated, merge);
+        Ok(())
     }
 
     /// Returns the address of a peer.
@@ -354,7 +370,7 @@ impl MembershipState {
     }
 
     /// Logs an event and sends it to all subscribers.
-    pub(crate) fn notify(&self, event: Event) {
+    pub(super) fn notify(&self, event: Event) {
         log::debug!(target: "chinwag::members", "{event:?}");
         self.bursts.borrow_mut().add(&event);
         self.send(event, "");
