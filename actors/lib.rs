@@ -45,12 +45,12 @@
 //!                      Reconcile, on the first call on a group    lifecycle
 //!                      FromPeer, also from the simulator          gossip, membership: the requests of peers
 //! NodeHandle, Group    AddCallback, Evaluate, InterruptScripts    routes
-//!                      ScriptsIdle                                routes
+//!                      ScriptsIdle, Install, AddOffer             routes
+//!                      RemoveOffer                                routes
 //!                      Members, OwnGroups                         groups
 //!                      Enter                                      gossip
 //!                      Subscribe, Farewell, Inputs                membership
-//!                      Install, AddOffer, RemoveOffer, Keep       lifecycle
-//!                      AddPart, Advance, Stop                     lifecycle
+//!                      Keep, AddPart, Advance, Stop               lifecycle
 //!                      FinishSaving, Close                        lifecycle
 //! status               AddCallback; Meet; Advance, Stop           routes; groups; lifecycle
 //! groups               Reconcile; GroupChanged, Inputs; Enter     lifecycle; membership; gossip
@@ -59,7 +59,8 @@
 //! membership           Broadcast, StatedHashes, Enter; Merge      gossip; groups
 //! group services       Members, Configuration; Broadcast          groups; gossip
 //!                      NameAndChance; Unreachable                 routes; membership
-//! lifecycle            Ready; Deleted                             the group's supervisor; gossip
+//! lifecycle            Ready; RemoveGroup, Close; Deleted         the group's supervisor; routes; gossip
+//! a group's supervisor AddGroup                                   routes
 //! the first sender     StartService                               routes, which starts groups or comm
 //! ```
 //!

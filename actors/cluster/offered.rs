@@ -33,7 +33,7 @@ use crate::{
 /// so that its mailbox takes no more memory. A guess: more than a node admits at a time by default.
 pub(crate) const MAX_ABANDONED: usize = 4_096;
 
-/// The actors that a node offers. `node/lifecycle.rs` owns them.
+/// The actors that a node offers. `local/routes/` owns them.
 #[derive(Default)]
 pub(crate) struct Offers {
     offered: RwLock<BTreeMap<Text, Arc<Offered>>>,

@@ -376,7 +376,7 @@ impl NodeHandle {
     /// Runs an instance of a service under its name.
     pub(crate) async fn install_instance(&self, install: Install) -> Result<(), CallError> {
         self.caller.refuse_new_work()?;
-        self.doors().lifecycle.deliver(install).await?
+        self.doors().routes.deliver(install).await?
     }
 
     /// Makes a closure a function that other nodes can call like one of their own, when they get it as an argument, in a

@@ -1,14 +1,12 @@
-//! The actor that starts and ends what a node runs: the services of groups, the services that users install, and the
-//! node's own actors when the node ends.
+//! The actor that starts and ends the supervisors of groups, takes the inputs of the lifecycle, and ends the node's own actors.
 
 use std::{cell::RefCell, collections::BTreeMap, fmt, rc::Rc, sync::Arc};
 
 use actix::{Actor, Context, Handler, ResponseFuture};
 use chinwag_protocol::{call::CallError, identity::Gid, lifecycle::Input};
+use futures_util::future::join;
 
 use crate::{
-    cluster::offered::Offers,
-    dispatch::{route::Kind, table::Table},
     handle::NodeHandle,
     lifecycle::part::AnyPart,
     node::{
@@ -16,15 +14,10 @@ use crate::{
         supervisor::{Ready, Supervisor},
     },
     offer::keep,
-    runtime::{
-        owner::{Owner, Published},
-        supervise::{Deliver, Supervised},
-    },
+    runtime::supervise::{Deliver, Supervised},
     service::{AnyService, Scope},
     wiring::{
-        messages::{
-            AddOffer, AddPart, Advance, Close, Deleted, FinishSaving, Install, Keep, Reconcile, RemoveOffer, Save, Stop,
-        },
+        messages::{AddPart, Advance, Close, Deleted, FinishSaving, Keep, Reconcile, RemoveGroup, Save, Stop},
         state::NodeState,
     },
 };
@@ -33,19 +26,16 @@ use crate::{
 pub(crate) struct Lifecycle {
     state: Rc<NodeState>,
     node: NodeHandle,
-    table: Rc<Owner<Published<Table>>>,
     /// The services of every group, and its fallbacks.
     services: [Arc<[AnyService]>; 2],
     running: Rc<RefCell<Running>>,
     phases: Rc<Phases>,
-    offers: Rc<Owner<Offers>>,
 }
 
 /// What runs. It is kept outside the actor, so that a panic loses none of it.
 #[derive(Default)]
 pub(crate) struct Running {
     groups: BTreeMap<Gid, Supervised<Supervisor>>,
-    services: BTreeMap<String, Box<dyn Fn()>>,
     /// Called once, when the node is told to stop.
     on_stop: Option<Box<dyn FnOnce()>>,
     /// Each ends one of the node's own actors.
@@ -74,13 +64,11 @@ impl Lifecycle {
     pub(crate) fn new(
         state: Rc<NodeState>,
         node: NodeHandle,
-        table: Rc<Owner<Published<Table>>>,
         services: [Arc<[AnyService]>; 2],
         running: Rc<RefCell<Running>>,
         phases: Rc<Phases>,
-        offers: Rc<Owner<Offers>>,
     ) -> Lifecycle {
-        Lifecycle { state, node, table, services, running, phases, offers }
+        Lifecycle { state, node, services, running, phases }
     }
 
     /// Returns the supervisor of a group, and starts it unless it runs.
@@ -88,31 +76,11 @@ impl Lifecycle {
         if let Some(supervisor) = self.running.borrow().groups.get(gid) {
             return supervisor.clone();
         }
-        self.table.borrow_mut().open_group(gid);
-        let (table, services) = (self.table.clone(), self.services.clone());
-        let scope = Scope::new(self.node.clone(), gid.clone());
+        let (services, scope) = (self.services.clone(), Scope::new(self.node.clone(), gid.clone()));
         let supervisor = Supervised::new(gid.as_str());
-        supervisor.start(move || Supervisor::new(table.clone(), services.clone(), scope.clone()));
+        supervisor.start(move || Supervisor::new(services.clone(), scope.clone()));
         self.running.borrow_mut().groups.insert(gid.clone(), supervisor.clone());
         supervisor
-    }
-
-    /// Runs a service of the node itself, in place of a service of the same name.
-    ///
-    /// # Errors
-    /// [`ErrorKind::Reserved`](chinwag_protocol::call::ErrorKind::Reserved) if a built-in service has the name.
-    pub(crate) fn install(&self, Install { name, methods, start }: Install) -> Result<(), CallError> {
-        self.table.borrow().check_free(&Gid::local(), &name)?;
-        let replaced = self.running.borrow_mut().services.remove(&name);
-        if let Some(close) = replaced {
-            close();
-        }
-        // only nodes may call this service, so a tool must not replace it
-        let kind = if name == "keyring" { Kind::BuiltIn } else { Kind::Installed };
-        let (instance, close) = start();
-        self.table.borrow_mut().insert(&Gid::local(), &name, kind, methods, instance);
-        self.running.borrow_mut().services.insert(name, close);
-        Ok(())
     }
 }
 
@@ -134,40 +102,17 @@ impl Handler<Reconcile> for Lifecycle {
                 let _ = ready.await;
             });
         }
-        self.table.borrow_mut().remove_group(&gid);
-        self.node.caller().doors().hubs.note_whole(&gid, None);
+        let doors = self.node.caller().doors();
+        doors.hubs.note_whole(&gid, None);
         let supervisor = self.running.borrow_mut().groups.remove(&gid);
         if let Some(supervisor) = supervisor {
             supervisor.close();
         }
-        let deleting = self.node.caller().doors().gossip.deliver(Deleted(gid));
+        let deleting = join(doors.routes.deliver(RemoveGroup(gid.clone())), doors.gossip.deliver(Deleted(gid)));
         Box::pin(async move {
             // on an error, the replacement of the gossip actor finds out by itself
             let _ = deleting.await;
         })
-    }
-}
-
-impl Handler<Install> for Lifecycle {
-    type Result = Result<(), CallError>;
-
-    fn handle(&mut self, install: Install, _: &mut Context<Lifecycle>) -> Self::Result {
-        self.install(install)
-    }
-}
-
-impl Handler<AddOffer> for Lifecycle {
-    type Result = Result<(), CallError>;
-
-    fn handle(&mut self, AddOffer(start): AddOffer, _: &mut Context<Lifecycle>) -> Self::Result {
-        let (offered, close) = start();
-        if let Err(refused) = self.table.borrow_mut().offer(offered.clone()) {
-            close();
-            return Err(refused);
-        }
-        self.running.borrow_mut().services.insert(offered.name.to_string(), close);
-        self.offers.add(offered);
-        Ok(())
     }
 }
 
@@ -177,19 +122,6 @@ impl Handler<Keep> for Lifecycle {
     fn handle(&mut self, Keep(posted): Keep, _: &mut Context<Lifecycle>) {
         let keeping = crate::runtime::task::spawn(keep(self.node.caller().doors().clone(), posted));
         self.running.borrow_mut().close_with([Box::new(move || keeping.abort()) as Box<dyn Fn()>]);
-    }
-}
-
-impl Handler<RemoveOffer> for Lifecycle {
-    type Result = ();
-
-    fn handle(&mut self, RemoveOffer(name): RemoveOffer, _: &mut Context<Lifecycle>) {
-        self.table.borrow_mut().withdraw(&name);
-        self.offers.remove(&name);
-        let close = self.running.borrow_mut().services.remove(name.as_str());
-        if let Some(close) = close {
-            close();
-        }
     }
 }
 
@@ -249,9 +181,9 @@ impl Handler<FinishSaving> for Lifecycle {
 }
 
 impl Handler<Close> for Lifecycle {
-    type Result = ();
+    type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, _: Close, _: &mut Context<Lifecycle>) {
+    fn handle(&mut self, _: Close, _: &mut Context<Lifecycle>) -> Self::Result {
         // a node with a folder for its state has said what becomes of its rumors, but not of other messages
         let loses =
             self.state.budgets.posted.held() > 0 || self.state.saving.is_none() && self.state.budgets.has_messages();
@@ -259,13 +191,17 @@ impl Handler<Close> for Lifecycle {
             log::warn!(target: "chinwag::messages", "this node ends while rumors or one-way messages wait, which are not performed");
         }
         self.phases.end();
-        self.table.borrow_mut().clear();
-        self.offers.withdraw_all();
-        // wakes the callers that wait for a change: there will be none
-        self.node.caller().doors().group_changes.report();
-        self.state.scripts.close();
-        let Running { groups, services, closers, .. } = std::mem::take(&mut *self.running.borrow_mut());
-        groups.into_values().for_each(|supervisor| supervisor.close());
-        services.into_values().chain(closers).for_each(|close| close());
+        let (state, doors, running) = (self.state.clone(), self.node.caller().doors().clone(), self.running.clone());
+        let closing = doors.routes.deliver(Close);
+        Box::pin(async move {
+            // on an error, the table is emptied when its actor ends
+            let _ = closing.await;
+            // wakes the callers that wait for a change: there will be none
+            doors.group_changes.report();
+            state.scripts.close();
+            let Running { groups, closers, .. } = running.take();
+            groups.into_values().for_each(|supervisor| supervisor.close());
+            closers.into_iter().for_each(|close| close());
+        })
     }
 }

@@ -4,7 +4,6 @@
 //! start(environment)                  starts the services that every node needs; the others start with the first call on them
 //! the first call on a known group     -> Reconcile: starts the group's supervisor, so that a group that is never called costs nothing
 //! groups.put, groups.del              -> Reconcile: starts the group's supervisor, or ends it
-//! NodeHandle::install                 -> Install: starts an actor that holds the service's state
 //! status.stop, NodeHandle::begin_stop -> Stop: calls Environment::on_stop; the caller of start closes the node once calls are answered
 //! ```
 
@@ -37,7 +36,7 @@ use crate::{
         hub::Hubs,
         offered::Offers,
     },
-    dispatch::{inbox::Inbox, pipeline::Pipeline, route::Kind, table::Table},
+    dispatch::{inbox::Inbox, pipeline::Pipeline, table::Table},
     handle::NodeHandle,
     lifecycle::part::Parts,
     local::{
@@ -46,7 +45,7 @@ use crate::{
         groups::{self, map::GroupMap},
         load_sources::LoadSources,
         membership::{self, Membership, MembershipPart, Owned},
-        routes::{self, Functions, RouteMethods, Routes, Starters},
+        routes::{self, RouteMethods, Routes, Starters, TableGuard},
         status::{self, Status},
     },
     node::{
@@ -111,7 +110,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let has_joined = !settings.membership.on || settings.membership.seeds.is_empty();
     let standing = Owner::new(Standing::new(environment.incarnation, has_joined, group_changes.clone()));
     let (facts, founded) = (Owner::new(Facts::new(&me)), Published::owned(founded));
-    let (offers, stage) = (Rc::new(Owner::new(Offers::default())), Owner::new(Stage::new()));
+    let (offers, stage) = (Owner::new(Offers::default()), Owner::new(Stage::new()));
 
     let given = Given {
         transport: environment.transport,
@@ -133,8 +132,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         group_services: group_services.names,
     };
     let state = Rc::new(NodeState::new(me, settings, seed, clock, given));
-    let table = Rc::new(Published::owned(Table::new(state.scripts.directory.clone(), (&state.settings).into())));
-    table.borrow_mut().open_group(&Gid::local());
+    let table = Published::owned(Table::new(state.scripts.directory.clone(), (&state.settings).into()));
     let known_facts = facts.publish();
     let membership_state = membership::create_state(&state, Owned { standing, facts, groups: group_map.clone() });
     let published_membership = membership_state.as_ref().map(|membership| membership.publish());
@@ -203,8 +201,6 @@ pub fn start(environment: Environment) -> NodeHandle {
     ));
     let inbox = Rc::new(Inbox::new(pipeline.clone()));
     let lanes = Rc::new(Lanes::new(state.transport.clone(), caller.clone()));
-    let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
-    state.scripts.interpreter.iter().for_each(|interpreter| interpreter.attach(Rc::new(functions.clone())));
     let parts = Rc::<Parts>::default();
     let sources = LoadSources {
         parts: Rc::downgrade(&parts),
@@ -221,13 +217,9 @@ pub fn start(environment: Environment) -> NodeHandle {
     let of_comm = lanes.clone();
     let starters: Starters =
         Rc::new([("groups", start_groups.clone()), ("comm", starter(&comm, move || Comm::new(of_comm.clone())))]);
-    let methods =
-        RouteMethods { state: state.clone(), caller: caller.clone(), table: table.clone(), pipeline, functions };
+    let methods = RouteMethods::new(pipeline, table, offers);
 
-    let add = |name: &str, methods: &[&str], service: Rc<dyn Invoke>| {
-        let methods = methods.iter().map(|&method| method.into()).collect();
-        table.borrow_mut().insert(&Gid::local(), name, Kind::BuiltIn, methods, service);
-    };
+    let add = |name: &str, names: &[&str], service| methods.add_built_in(name, names, service);
     add("routes", &routes::METHODS, Rc::new(methods.clone()));
     add("groups", &groups::METHODS, through_mailbox(&groups, start_groups));
     add("comm", &comm::METHODS, comm::service(state.clone(), doors.clone(), lanes, inbox.clone()));
@@ -258,7 +250,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         parts,
     );
 
-    let (owner, own_services) = (TableOwner(methods), RefCell::new(own_services));
+    let (owner, own_services) = (TableGuard(methods.clone()), RefCell::new(own_services));
     routes.start(move || Routes::new(owner.methods(), starters.clone(), own_services.take()));
     let keeping = keep_saving(&state, &gossip_state, &published_membership, &caller);
     let (s, c, r, liveness) =
@@ -273,13 +265,9 @@ pub fn start(environment: Environment) -> NodeHandle {
         add("membership", &membership::METHODS, phases.around_membership(through_mailbox(members, start)));
     }
     let running = Rc::new(RefCell::new(Running::new(on_stop)));
-    let (s, n, t, r) = (state.clone(), node.clone(), table.clone(), running.clone());
+    let (s, n, r, p) = (state.clone(), node.clone(), running.clone(), phases.clone());
     let definitions = [group_services.definitions, group_services.fallbacks];
-    let p = phases.clone();
-    let make = move || {
-        Lifecycle::new(s.clone(), n.clone(), t.clone(), definitions.clone(), r.clone(), p.clone(), offers.clone())
-    };
-    let installer = make();
+    let make = move || Lifecycle::new(s.clone(), n.clone(), definitions.clone(), r.clone(), p.clone());
     let closers: [Box<dyn Fn()>; 7] = [
         Box::new(move || routes.close()),
         Box::new(move || groups.close()),
@@ -326,7 +314,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     }
 
     for service in services {
-        if let Err(why) = installer.install(service.prepare(Scope::new(node.clone(), Gid::local()))) {
+        if let Err(why) = methods.install(service.prepare(Scope::new(node.clone(), Gid::local()))) {
             log::error!(target: "chinwag::node", cause:% = why; "this node starts without a service: {why}");
         }
     }
@@ -337,26 +325,6 @@ pub fn start(environment: Environment) -> NodeHandle {
     }
     phases.give(Input::Start);
     node
-}
-
-/// Empties the route table when the task of its actor ends, also if the node was never closed. The table, its services and the script
-/// engine refer to each other, and would otherwise stay in memory.
-struct TableOwner(RouteMethods);
-
-impl TableOwner {
-    fn methods(&self) -> RouteMethods {
-        self.0.clone()
-    }
-}
-
-impl Drop for TableOwner {
-    fn drop(&mut self) {
-        self.0.state.scripts.close();
-        self.0.caller.doors().extensions.close();
-        if let Some(mut table) = self.0.table.try_borrow_mut() {
-            table.clear();
-        }
-    }
 }
 
 /// Tells the members of `all` when it is dropped, as a task of the node's thread is when the thread's runtime ends.

@@ -6,57 +6,50 @@
 
 use std::{rc::Rc, sync::Arc};
 
-use actix::{Actor, Context, Handler, Message};
+use actix::{Actor, Context, Handler, Message, ResponseFuture};
+use futures_util::{
+    FutureExt as _,
+    future::{BoxFuture, Shared},
+};
 
 use crate::{
-    dispatch::{route::Kind, table::Table},
-    runtime::owner::{Owner, Published},
+    runtime::{task::spawn, thread_bound::ThreadBound},
     service::{AnyService, Scope},
-    wiring::messages::Install,
+    wiring::messages::{AddGroup, GroupService, Install},
 };
 
 /// Runs one group's services for as long as it lives.
 pub(crate) struct Supervisor {
-    table: Rc<Owner<Published<Table>>>,
-    /// The services, and the fallbacks.
-    services: [Arc<[AnyService]>; 2],
-    scope: Scope,
-    running: Vec<Box<dyn Fn()>>,
+    running: Rc<[GroupService]>,
+    /// Ends once the route table has the services.
+    routed: Shared<BoxFuture<'static, ()>>,
 }
 
 impl Supervisor {
-    pub(crate) fn new(
-        table: Rc<Owner<Published<Table>>>,
-        services: [Arc<[AnyService]>; 2],
-        scope: Scope,
-    ) -> Supervisor {
-        Supervisor { table, services, scope, running: Vec::new() }
+    /// Starts the services and the fallbacks of a group.
+    pub(crate) fn new([services, fallbacks]: [Arc<[AnyService]>; 2], scope: Scope) -> Supervisor {
+        let start = |(index, service): (usize, &AnyService)| {
+            let Install { name, methods, start } = service.clone().prepare(scope.clone());
+            let (instance, close) = start();
+            GroupService { name, methods, instance, close, is_fallback: index >= services.len() }
+        };
+        let running: Rc<[_]> = services.iter().chain(fallbacks.iter()).enumerate().map(start).collect();
+        log::debug!(target: "chinwag::groups", "{} runs {} services", scope.gid(), running.len());
+        let adding = AddGroup(scope.gid().clone(), ThreadBound::new(running.clone()));
+        // an error means that the node has ended
+        let routed = scope.caller().doors().routes.deliver(adding).map(drop).boxed().shared();
+        spawn(routed.clone());
+        Supervisor { running, routed }
     }
 }
 
 impl Actor for Supervisor {
     type Context = Context<Supervisor>;
-
-    fn started(&mut self, _: &mut Context<Supervisor>) {
-        let [services, fallbacks] = &self.services;
-        for (index, service) in services.iter().chain(fallbacks.iter()).enumerate() {
-            let Install { name, methods, start } = service.clone().prepare(self.scope.clone());
-            let (instance, close) = start();
-            match index < services.len() {
-                true => self.table.borrow_mut().insert(self.scope.gid(), &name, Kind::BuiltIn, methods, instance),
-                false => self.table.borrow_mut().insert_fallback(self.scope.gid(), &name, methods, instance),
-            }
-            self.running.push(close);
-        }
-        log::debug!(target: "chinwag::groups", "{} runs {} services", self.scope.gid(), self.running.len());
-    }
 }
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        for close in &self.running {
-            close();
-        }
+        self.running.iter().for_each(|service| (service.close)());
     }
 }
 
@@ -66,7 +59,9 @@ impl Drop for Supervisor {
 pub(crate) struct Ready;
 
 impl Handler<Ready> for Supervisor {
-    type Result = ();
+    type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, _: Ready, _: &mut Context<Supervisor>) {}
+    fn handle(&mut self, _: Ready, _: &mut Context<Supervisor>) -> Self::Result {
+        Box::pin(self.routed.clone())
+    }
 }

@@ -523,7 +523,7 @@ impl AnyOffer {
         let (service, methods) = (self.service(), self.methods.iter().map(|name| Value::String(name.clone())));
         let (methods, name) = (Value::from(methods.collect::<Vec<Value>>()), service.clone());
         let is_keyed = self.is_keyed;
-        doors.lifecycle.deliver(AddOffer(Box::new(move || (self.start)(&scope, &name)))).await??;
+        doors.routes.deliver(AddOffer(Box::new(move || (self.start)(&scope, &name)))).await??;
         doors.watch_offers();
         // these facts leave together
         let state = |key: &str| doors.facts.set(doors.me.key(), key, Some(true.into()));
@@ -533,7 +533,7 @@ impl AnyOffer {
                 Err(why) => Err(why),
             };
         if stated.is_err() {
-            doors.lifecycle.deliver(RemoveOffer(service)).await?;
+            doors.routes.deliver(RemoveOffer(service)).await?;
         }
         stated
     }

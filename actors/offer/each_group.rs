@@ -47,7 +47,7 @@ pub(super) async fn offer(doors: &Arc<Doors>, offer: AnyOffer) -> Result<(), Cal
         crate::runtime::task::spawn(instances.keep(all.clone(), changes, begin));
         (all, Box::new(|| {}))
     };
-    doors.lifecycle.deliver(AddOffer(Box::new(start))).await??;
+    doors.routes.deliver(AddOffer(Box::new(start))).await??;
     let ended = |_| CallError::new(ErrorKind::Stopping, "the node has ended");
     let begun = begun.await.map_err(ended)?;
     if let (Err(_), Some(all)) = (&begun, doors.offers.find(&name)) {
@@ -95,7 +95,7 @@ impl Instances {
             self.end(&gid).await;
         }
         // an error means that the node has ended
-        let _ = self.doors.lifecycle.deliver(RemoveOffer(all.name.clone())).await;
+        let _ = self.doors.routes.deliver(RemoveOffer(all.name.clone())).await;
     }
 
     /// Starts and ends instances, as the map of groups says.

@@ -40,7 +40,7 @@ pub(super) async fn withdraw(doors: &Arc<Doors>, service: Text) -> Result<(), Ca
     offered.iter().for_each(|offered| offered.has_stopped.store(has_stopped, Ordering::Relaxed));
     let why = if has_stopped { Down::Stopped } else { Down::Withdrawn };
     if is_unlisted(&service) {
-        doors.lifecycle.deliver(RemoveOffer(service.clone())).await?;
+        doors.routes.deliver(RemoveOffer(service.clone())).await?;
         // not before, because a monitor can ask for the actor until it is removed
         if offered.is_some_and(|offered| offered.is_monitored.load(Ordering::Relaxed)) {
             doors.tell_monitors(|endings| endings.add(&service, why));
@@ -52,7 +52,7 @@ pub(super) async fn withdraw(doors: &Arc<Doors>, service: Text) -> Result<(), Ca
     // an error means that the name is too long for such a fact
     let _ = doors.facts.set(doors.me.key(), &keyed_key(&service), None);
     let stated = doors.set_fact(&offer_key(&service), None).await;
-    doors.lifecycle.deliver(RemoveOffer(service)).await?;
+    doors.routes.deliver(RemoveOffer(service)).await?;
     stated
 }
 

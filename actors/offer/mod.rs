@@ -185,7 +185,7 @@ impl NodeHandle {
             let offered = Offered::new(name, vec![method], Box::new(move || actor.is_connected()));
             (Arc::new(offered), Box::new(|| {}))
         };
-        doors.lifecycle.deliver(AddOffer(Box::new(start))).await??;
+        doors.routes.deliver(AddOffer(Box::new(start))).await??;
         doors.watch_offers();
         Ok(RemoteRecipient::new(self.caller().clone(), doors.me.clone(), service, METHOD.into()))
     }

@@ -267,7 +267,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
             crate::runtime::task::spawn(candidate.keep(candidacy.clone()));
             (candidacy, Box::new(|| {}))
         };
-        doors.lifecycle.deliver(AddOffer(Box::new(start))).await?
+        doors.routes.deliver(AddOffer(Box::new(start))).await?
     }
 }
 
@@ -304,7 +304,7 @@ impl Candidate {
         // errors mean that the node has ended
         let _ = self.end().await;
         let _ = self.doors.set_fact(&self.key, None).await;
-        let _ = self.doors.lifecycle.deliver(RemoveOffer(candidacy.name.clone())).await;
+        let _ = self.doors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
     }
 
     /// Does what there is to do now. Returns when to look again.

@@ -37,10 +37,11 @@ use crate::{
     wiring::{
         group_changes::GroupChanges,
         messages::{
-            AddCallback, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted,
+            AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted,
             DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts,
-            Keep, Meet, Members, Merge, NameAndChance, Observed, OwnGroups, Posted, Reconcile, RemoveOffer, Save,
-            ScriptsIdle, SendCall, SetFanout, StartService, StatedHashes, Stop, Subscribe, Unreachable,
+            Keep, Meet, Members, Merge, NameAndChance, Observed, OwnGroups, Posted, Reconcile, RemoveGroup,
+            RemoveOffer, Save, ScriptsIdle, SendCall, SetFanout, StartService, StatedHashes, Stop, Subscribe,
+            Unreachable,
         },
         outboxes::Outboxes,
         stage::Stage,
@@ -59,7 +60,8 @@ macro_rules! door {
 
 door! {
     /// The route table: every call enters the node through it.
-    RoutesDoor: Dispatch, DispatchPacked, Cross, StartService, Apply, NameAndChance, AddCallback, Evaluate, InterruptScripts, ScriptsIdle
+    RoutesDoor: Dispatch, DispatchPacked, Cross, StartService, Apply, NameAndChance, AddCallback, Evaluate, InterruptScripts, ScriptsIdle,
+        Install, AddOffer, RemoveOffer, AddGroup, RemoveGroup, Close
 }
 door! {
     /// The service `comm`, which calls other nodes.
@@ -79,7 +81,7 @@ door! {
 }
 door! {
     /// The actor that starts and ends what the node runs.
-    LifecycleDoor: Reconcile, Install, AddOffer, RemoveOffer, Keep, AddPart, Advance, Stop, Save, FinishSaving, Close
+    LifecycleDoor: Reconcile, Keep, AddPart, Advance, Stop, Save, FinishSaving, Close
 }
 
 /// The pipeline, as callers on the node's own thread reach it without a message.

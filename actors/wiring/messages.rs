@@ -28,6 +28,7 @@ use crate::{
     },
     lifecycle::part::AnyPart,
     request::{Invoke, Origin, Request, Source, script::Script},
+    runtime::thread_bound::ThreadBound,
 };
 
 // For the route table.
@@ -112,6 +113,52 @@ pub(crate) struct InterruptScripts;
 #[derive(Debug, Message)]
 #[rtype(result = "Option<CallError>")]
 pub(crate) struct ScriptsIdle;
+
+/// Runs a service of the node itself, in place of a service of the same name.
+#[derive(Message)]
+#[rtype(result = "Result<(), CallError>")]
+pub(crate) struct Install {
+    pub name: String,
+    pub methods: Vec<Text>,
+    pub start: StartInstance,
+}
+
+/// Starts an instance of a service. The closure in the result ends it.
+pub(crate) type StartInstance = Box<dyn FnOnce() -> (Rc<dyn Invoke>, Box<dyn Fn()>) + Send>;
+
+/// Offers an actor of the program under its name.
+#[derive(Message)]
+#[rtype(result = "Result<(), CallError>")]
+pub(crate) struct AddOffer(pub StartOffer);
+
+/// Starts an actor that the node offers, if it is the node that creates it. The closure in the result ends the actor.
+pub(crate) type StartOffer = Box<dyn FnOnce() -> (Arc<Offered>, Box<dyn Fn()>) + Send>;
+
+/// Withdraws an actor that the node offers.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct RemoveOffer(pub Text);
+
+/// Adds the routes to the services that the supervisor of a group has started.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct AddGroup(pub Gid, pub ThreadBound<[GroupService]>);
+
+/// A service of a group that runs.
+pub(crate) struct GroupService {
+    pub name: String,
+    pub methods: Vec<Text>,
+    pub instance: Rc<dyn Invoke>,
+    /// Ends the instance.
+    pub close: Box<dyn Fn()>,
+    /// Whether a service of the application can take its name.
+    pub is_fallback: bool,
+}
+
+/// Removes the routes of a group that has been deleted.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct RemoveGroup(pub Gid);
 
 // For the actor of `comm`.
 
@@ -300,26 +347,6 @@ pub(crate) struct Farewell;
 #[rtype(result = "()")]
 pub(crate) struct Reconcile(pub Gid);
 
-/// Runs a service of the node itself, in place of a service of the same name.
-#[derive(Message)]
-#[rtype(result = "Result<(), CallError>")]
-pub(crate) struct Install {
-    pub name: String,
-    pub methods: Vec<Text>,
-    pub start: StartInstance,
-}
-
-/// Starts an instance of a service. The closure in the result ends it.
-pub(crate) type StartInstance = Box<dyn FnOnce() -> (Rc<dyn Invoke>, Box<dyn Fn()>) + Send>;
-
-/// Offers an actor of the program under its name.
-#[derive(Message)]
-#[rtype(result = "Result<(), CallError>")]
-pub(crate) struct AddOffer(pub StartOffer);
-
-/// Starts an actor that the node offers, if it is the node that creates it. The closure in the result ends the actor.
-pub(crate) type StartOffer = Box<dyn FnOnce() -> (Arc<Offered>, Box<dyn Fn()>) + Send>;
-
 /// Starts the task that sends these messages, and that withdraws offered actors when they stop.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
@@ -327,11 +354,6 @@ pub(crate) struct Keep(pub mpsc::UnboundedReceiver<Posted>);
 
 /// A message that the program sends without waiting for its result.
 pub(crate) type Posted = BoxFuture<'static, ()>;
-
-/// Withdraws an actor that the node offers.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) struct RemoveOffer(pub Text);
 
 /// Ends the node, once the calls under way are answered. From now on it performs no further call. Sending it again has no
 /// effect.

@@ -1,6 +1,6 @@
 //! The methods of `local.routes`.
 
-use std::{rc::Rc, sync::atomic::Ordering};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::atomic::Ordering};
 
 use chinwag_protocol::{
     call::{Answer, Call, CallError, ErrorKind, Reply, Rights},
@@ -11,7 +11,10 @@ use chinwag_protocol::{
 
 use super::functions::Functions;
 use crate::{
-    cluster::providers::{is_unlisted, name_in, offer_key, offered_in},
+    cluster::{
+        offered::Offers,
+        providers::{is_unlisted, name_in, offer_key, offered_in},
+    },
     dispatch::{
         pipeline::Pipeline,
         route::{Kind, Route},
@@ -26,14 +29,39 @@ use crate::{
     wiring::{caller::Caller, state::NodeState},
 };
 
-/// The service `routes`.
+/// The service `routes`, and what it owns. That is kept outside the actor, so that a panic loses none of it.
 #[derive(Clone)]
 pub(crate) struct RouteMethods {
-    pub state: Rc<NodeState>,
-    pub caller: Caller,
-    pub table: Rc<Owner<Published<Table>>>,
-    pub pipeline: Rc<Pipeline>,
-    pub functions: Rc<Functions>,
+    pub(super) state: Rc<NodeState>,
+    pub(super) caller: Caller,
+    pub(super) table: Rc<Owner<Published<Table>>>,
+    pub(super) offers: Rc<Owner<Offers>>,
+    /// What ends each service and offered actor of the program, by its name.
+    pub(super) closers: Rc<RefCell<Closers>>,
+    pub(super) pipeline: Rc<Pipeline>,
+    pub(super) functions: Rc<Functions>,
+}
+
+type Closers = BTreeMap<String, Box<dyn Fn()>>;
+
+/// Empties the route table when the task of its actor ends, also if the node was never closed. The table, its services and the script
+/// engine refer to each other, and would otherwise stay in memory.
+pub(crate) struct TableGuard(pub RouteMethods);
+
+impl TableGuard {
+    pub(crate) fn methods(&self) -> RouteMethods {
+        self.0.clone()
+    }
+}
+
+impl Drop for TableGuard {
+    fn drop(&mut self) {
+        self.0.state.scripts.close();
+        self.0.caller.doors().extensions.close();
+        if let Some(mut table) = self.0.table.try_borrow_mut() {
+            table.clear();
+        }
+    }
 }
 
 impl Invoke for RouteMethods {
@@ -52,6 +80,15 @@ impl Invoke for RouteMethods {
 }
 
 impl RouteMethods {
+    /// Takes over the table that the pipeline reads, and lets shipped code call the node.
+    pub(crate) fn new(pipeline: Rc<Pipeline>, table: Owner<Published<Table>>, offers: Owner<Offers>) -> RouteMethods {
+        let (state, caller, table) = (pipeline.state.clone(), pipeline.caller.clone(), Rc::new(table));
+        table.borrow_mut().open_group(&Gid::local());
+        let functions = Rc::new(Functions::new(state.clone(), caller.clone(), table.clone()));
+        state.scripts.interpreter.iter().for_each(|interpreter| interpreter.attach(Rc::new(functions.clone())));
+        RouteMethods { state, caller, table, offers: Rc::new(offers), closers: Rc::default(), pipeline, functions }
+    }
+
     /// Answers a call. A permanent service is answered once it is on the disk.
     fn answer(&self, call: &Call) -> Response {
         let reply = self.answer_itself(call);

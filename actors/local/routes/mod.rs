@@ -1,4 +1,4 @@
-//! `local.routes`: maps names to services. Its actor is also the mailbox of the pipeline in `dispatch/`.
+//! `local.routes`: maps names to services. Its actor alone changes the route table, and is also the mailbox of the pipeline in `dispatch/`.
 //!
 //! | method | answers | error |
 //! |---|---|---|
@@ -19,6 +19,7 @@
 mod functions;
 mod methods;
 mod published;
+mod running;
 
 use std::{rc::Rc, time::Duration};
 
@@ -32,7 +33,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use tokio::time::Instant;
 
 use self::methods::PutOptions;
-pub(crate) use self::{functions::Functions, methods::RouteMethods};
+pub(crate) use self::methods::{RouteMethods, TableGuard};
 pub use crate::dispatch::table::{MAX_CALLBACKS, MAX_SERVICES};
 use crate::{
     request::{ReplyFuture, Request, Response, Source, answer_while_awaited},
@@ -57,9 +58,9 @@ pub(crate) type Starters = Rc<[(&'static str, Rc<dyn Fn()>)]>;
 pub(crate) struct Routes {
     routes: RouteMethods,
     starters: Starters,
-    /// Whether the timer that expires callbacks is running.
     /// The services that the former process was given permanently. The first instance of the actor puts them.
     permanent: Vec<Service>,
+    /// Whether the timer that expires callbacks is running.
     expiry_scheduled: bool,
 }
 

@@ -1,0 +1,110 @@
+//! The routes to what the node itself runs: the services of the program and of groups, and offered actors.
+
+use std::rc::Rc;
+
+use actix::{Context, Handler};
+use chinwag_protocol::{call::CallError, identity::Gid};
+
+use super::{Routes, methods::RouteMethods};
+use crate::{
+    dispatch::route::Kind,
+    request::Invoke,
+    wiring::messages::{AddGroup, AddOffer, Close, Install, RemoveGroup, RemoveOffer},
+};
+
+impl RouteMethods {
+    /// Adds a service that every node has.
+    pub(crate) fn add_built_in(&self, name: &str, methods: &[&str], service: Rc<dyn Invoke>) {
+        let methods = methods.iter().map(|&method| method.into()).collect();
+        self.table.borrow_mut().insert(&Gid::local(), name, Kind::BuiltIn, methods, service);
+    }
+
+    /// Runs a service of the node itself, in place of a service of the same name.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Reserved`](chinwag_protocol::call::ErrorKind::Reserved) if a built-in service has the name.
+    pub(crate) fn install(&self, Install { name, methods, start }: Install) -> Result<(), CallError> {
+        self.table.borrow().check_free(&Gid::local(), &name)?;
+        self.end(&name);
+        // only nodes may call this service, so a tool must not replace it
+        let kind = if name == "keyring" { Kind::BuiltIn } else { Kind::Installed };
+        let (instance, close) = start();
+        self.table.borrow_mut().insert(&Gid::local(), &name, kind, methods, instance);
+        self.closers.borrow_mut().insert(name, close);
+        Ok(())
+    }
+
+    fn end(&self, name: &str) {
+        let close = self.closers.borrow_mut().remove(name);
+        close.iter().for_each(|close| close());
+    }
+}
+
+impl Handler<Install> for Routes {
+    type Result = Result<(), CallError>;
+
+    fn handle(&mut self, install: Install, _: &mut Context<Routes>) -> Self::Result {
+        self.routes.install(install)
+    }
+}
+
+impl Handler<AddOffer> for Routes {
+    type Result = Result<(), CallError>;
+
+    fn handle(&mut self, AddOffer(start): AddOffer, _: &mut Context<Routes>) -> Self::Result {
+        let (offered, close) = start();
+        let added = self.routes.table.borrow_mut().offer(offered.clone());
+        added.inspect_err(|_| close())?;
+        self.routes.closers.borrow_mut().insert(offered.name.to_string(), close);
+        self.routes.offers.add(offered);
+        Ok(())
+    }
+}
+
+impl Handler<RemoveOffer> for Routes {
+    type Result = ();
+
+    fn handle(&mut self, RemoveOffer(name): RemoveOffer, _: &mut Context<Routes>) {
+        self.routes.table.borrow_mut().withdraw(&name);
+        self.routes.offers.remove(&name);
+        self.routes.end(&name);
+    }
+}
+
+impl Handler<AddGroup> for Routes {
+    type Result = ();
+
+    fn handle(&mut self, AddGroup(gid, services): AddGroup, _: &mut Context<Routes>) {
+        // the supervisor has ended if the group was deleted meanwhile
+        let Some(services) = services.get() else { return };
+        let (state, mut table) = (&self.routes.state, self.routes.table.borrow_mut());
+        table.open_group(&gid);
+        state.groups.borrow().entry(&gid).iter().for_each(|entry| state.scripts.directory.configure(&entry.config));
+        for service in services.iter() {
+            let (methods, instance) = (service.methods.clone(), service.instance.clone());
+            match service.is_fallback {
+                true => table.insert_fallback(&gid, &service.name, methods, instance),
+                false => table.insert(&gid, &service.name, Kind::BuiltIn, methods, instance),
+            }
+        }
+    }
+}
+
+impl Handler<RemoveGroup> for Routes {
+    type Result = ();
+
+    fn handle(&mut self, RemoveGroup(gid): RemoveGroup, _: &mut Context<Routes>) {
+        self.routes.table.borrow_mut().remove_group(&gid);
+    }
+}
+
+impl Handler<Close> for Routes {
+    type Result = ();
+
+    fn handle(&mut self, _: Close, _: &mut Context<Routes>) {
+        self.routes.table.borrow_mut().clear();
+        self.routes.offers.withdraw_all();
+        let closers = self.routes.closers.take();
+        closers.values().for_each(|close| close());
+    }
+}
