@@ -48,6 +48,12 @@ pub(crate) struct NodeArgs {
     /// Enter this group at the start; may be repeated
     #[arg(long, value_name = "GID", value_parser = values::names)]
     pub(crate) group: Vec<List<String>>,
+    /// Be not ready until so many members answer, this node included [default: 1]
+    #[arg(long, value_name = "N")]
+    pub(crate) min_members: Option<NonZeroU16>,
+    /// At SIGTERM or a drain, first be not ready and serve on for this long, so that a load balancer can notice [default: 0s]
+    #[arg(long, value_name = "TIME", value_parser = drain_delay)]
+    pub(crate) drain_delay: Option<Duration>,
     /// Tag that the node has from the start, such as zone=b; the value is JSON or else text; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
     pub(crate) tag: Vec<List<(String, Value)>>,
@@ -146,6 +152,11 @@ fn host_names(text: &str) -> Result<List<String>, String> {
 
 fn memory(text: &str) -> Result<usize, String> {
     Some(values::size(text)?).filter(|bytes| *bytes >= 16 << 20).ok_or_else(|| "expected at least 16MiB".to_owned())
+}
+
+fn drain_delay(text: &str) -> Result<Duration, String> {
+    let delay = if text == "0" { Duration::ZERO } else { values::duration(text, None)? };
+    (delay <= Duration::from_secs(600)).then_some(delay).ok_or_else(|| "expected at most 10 minutes".to_owned())
 }
 
 fn probe_interval(text: &str) -> Result<Duration, String> {

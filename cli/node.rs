@@ -38,6 +38,7 @@ use crate::{
     ending::{Ended, Ending, Hangups, fail, is_detached},
     escape::Lines,
     files,
+    limits::set,
     manager::{Standing, is_managed, tell_manager},
     memory,
     outputs::Outputs,
@@ -241,6 +242,8 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     // after the interval, which scales the other times
     args.tuning.apply(&mut config);
     config.settings.membership.on = args.membership.unwrap_or(config.settings.membership.on);
+    set(&mut config.settings.membership.min_members, args.min_members.map(|members| members.get().into()));
+    set(&mut config.settings.drain_delay, args.drain_delay);
     if let Some(name) = &args.cluster {
         config.cluster(name)?;
     }

@@ -34,8 +34,8 @@ spec:
     metadata:
       labels: {app: chinwag}
     spec:
-      # SIGTERM drains the node, which takes 10 s at the most.
-      terminationGracePeriodSeconds: 15
+      # SIGTERM drains the node, which takes 10 s at the most after the delay.
+      terminationGracePeriodSeconds: 25
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
@@ -55,6 +55,8 @@ spec:
             - --allow-host=$(POD_NAME).chinwag.$(NAMESPACE).svc,$(POD_NAME).chinwag.$(NAMESPACE).svc.cluster.local
             # the kubelet has no client certificate, so its probes work on this port also if you add TLS
             - --health-port=8081
+            # three failed probes for readiness take 6 s, and the proxies need a moment more
+            - --drain-delay=8s
             - --group=town
             - --secret-file=/run/secrets/chinwag/secret
             - --reader-secret-file=/run/secrets/chinwag/readers

@@ -370,6 +370,28 @@ impl Builder {
         self
     }
 
+    /// Makes a [drain](Node::drain) begin with a time in which the node is not ready and still serves, so that a load balancer can notice
+    /// first. Default: none. Later [`settings`](Builder::settings) replace it.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().drain_delay(std::time::Duration::from_secs(5));
+    /// ```
+    pub fn drain_delay(mut self, delay: std::time::Duration) -> Builder {
+        self.config.settings.drain_delay = delay;
+        self
+    }
+
+    /// Keeps the node from becoming ready until so many members answer, itself included. Default: 1. Later
+    /// [`settings`](Builder::settings) or [`membership`](Builder::membership) replace it.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().join("seeds:8080").min_members(3);
+    /// ```
+    pub fn min_members(mut self, members: usize) -> Builder {
+        self.config.settings.membership.min_members = members;
+        self
+    }
+
     /// Sets whether the node runs functions that other nodes ship. A node that runs none can still spawn nodes, call back and
     /// gossip. Default: yes, if the crate has the feature `scripts`.
     ///

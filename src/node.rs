@@ -50,11 +50,6 @@ impl Node {
         Node { handle, server, mount }
     }
 
-    /// Notes that the node has everything with which it was built.
-    pub(crate) fn built(&self) {
-        self.mount.state().is_being_built.store(false, std::sync::atomic::Ordering::Release);
-    }
-
     /// The handle of the node's actors. It makes calls without a socket, and is what a service gets from its
     /// [`Scope`](crate::Scope).
     ///

@@ -11,7 +11,7 @@ use std::{
     io,
     net::{IpAddr, SocketAddr, TcpListener},
     path::PathBuf,
-    sync::{Arc, Mutex, OnceLock, PoisonError, atomic::Ordering, mpsc as mpsc_std},
+    sync::{Arc, Mutex, OnceLock, PoisonError, mpsc as mpsc_std},
 };
 
 use actix_web::dev::ServerHandle as HttpHandle;
@@ -184,7 +184,6 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     #[cfg(feature = "dashboard")]
     let gate = gate.with_dashboard(Dashboard::new(config.dashboard, &me, tls.is_some()));
     let state = Arc::new(ServerState::new(hosts, gate, config.limits.clone(), me.sid(), &config.settings));
-    state.is_being_built.store(true, Ordering::Release);
     let (stop, stops) = mpsc::unbounded_channel();
     let (ready, started) = oneshot::channel();
     let (closed, all_closed) = oneshot::channel();
@@ -282,6 +281,7 @@ fn serve(
         // the actors of a worker that died are gone; its successor serves their addresses, whose calls fail with `Crashed`
         if let Some(Start { plan, ready, closed }) = start.lock().unwrap_or_else(PoisonError::into_inner).take() {
             let node = running.get_or_init(|| plan.start());
+            node.set_being_built(true);
             // an error means that nobody waits for the node to start
             let _ = ready.send(node.clone());
             held = Box::new(closed);

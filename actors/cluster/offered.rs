@@ -72,6 +72,11 @@ impl Offers {
         self.offered.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
     }
 
+    /// Returns the names of all actors.
+    pub(crate) fn names(&self) -> Vec<Text> {
+        self.offered.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
+    }
+
     /// Returns the names of the actors that have stopped.
     pub(crate) fn stopped(&self) -> Vec<Text> {
         let offered = self.offered.read().unwrap_or_else(PoisonError::into_inner);

@@ -186,6 +186,8 @@ impl Pipeline {
         let (meter, began, deadline) = (self.meter(&routed, &request.call), request.began, request.deadline());
         let (invoked, context) = (Instant::now(), &request.call.context);
         let is_at_limit = context.outside && context.time_left >= self.state.settings.longest_deadline;
+        // the members' own requests take an unknown group for what it is
+        let is_early = context.outside && self.caller.doors().stage.is_being_built() && request.call.service != "comm";
         // the code that reads a message or answers it is the application's, and may panic
         let response = catch_unwind(AssertUnwindSafe(|| match routed {
             Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),
@@ -204,6 +206,9 @@ impl Pipeline {
                 && is_at_limit
             {
                 name_longest_deadline(why, &self.state);
+            }
+            if is_early {
+                reply = reply.map_err(not_yet);
             }
             meter.count(now - began, reply.as_ref().map_or(true, F::is_failure));
             if without_pause {
@@ -295,6 +300,14 @@ fn name_longest_deadline(why: &mut CallError, state: &NodeState) {
     if why.kind == ErrorKind::DeadlineExceeded {
         why.message +=
             &format!("; {} gives a call at most {:?} (--longest-deadline)", state.me, state.settings.longest_deadline);
+    }
+}
+
+/// Turns the refusal of an unknown group or service into one that is worth another try.
+fn not_yet(why: CallError) -> CallError {
+    match [ErrorKind::UnknownGroup, ErrorKind::UnknownService].iter().any(|kind| why.is_refused_as(kind)) {
+        true => CallError::new(ErrorKind::Busy, format!("{why} yet, because it is starting")),
+        false => why,
     }
 }
 

@@ -55,6 +55,13 @@ impl NodeHandle {
         self.doors().stage.borrow().kept().clone()
     }
 
+    /// Says whether the program has yet to enter the node's groups and to offer its actors. A call from outside on a group or a service
+    /// that the node lacks is refused as busy meanwhile.
+    #[doc(hidden)]
+    pub fn set_being_built(&self, is_being_built: bool) {
+        self.doors().stage.set_being_built(is_being_built);
+    }
+
     /// Waits until the node has left its cluster and has handed over.
     #[doc(hidden)]
     pub async fn until_left(&self) {

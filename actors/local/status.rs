@@ -6,10 +6,10 @@
 //! | `get("rumors"[, mid])` | how the last messages of gossip came to this node, or the one with this id | |
 //! | `get("topics"[, page])`, `get("values"[, page])` | up to 1,000 topics, or maps and counters, by group; `page` is `{gid, after, most}` | |
 //! | `get("links")` | the links that the node's thread has opened | |
-//! | `get("lifecycle")` | `{phase, waitsFor}`: the phase of the node, and what each part waits for | |
+//! | `get("lifecycle")` | `{phase, waitsFor[, drainDelay]}`: the phase of the node, what each part waits for, and the milliseconds of the delay | |
 //! | `ready()` | the node's configuration; the node stops waiting for what it has not caught up with | the node has left |
 //! | `drain()` | the node's configuration; then it gets no more messages that others can take, finishes its work, and stops | |
-//! | `drain({wait: true})` | `{notHandedOver}`, by part, when the drain has ended | |
+//! | `drain({wait: true[, strict: true]})` | `{notHandedOver}`, by part, when the drain has ended | with `strict`, something was not handed over |
 //! | `stop()` | the node's configuration; then it stops | |
 //! | `spawn(config)` | the new node's configuration, once it is up | no ip or port, port 0 from outside, too many spawned nodes run, or the new node did not start |
 //!
@@ -22,7 +22,7 @@
 //!   it dies before that  -> the launcher reports it                    -> an error with the end of its stderr
 //! ```
 
-use std::{cell::RefCell, rc::Rc, time::Duration};
+use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
 use actix::{Actor, Context, Handler};
 use chinwag_protocol::{
@@ -44,6 +44,7 @@ use crate::{
     runtime::errors::unknown_method,
     wiring::{
         caller::Caller,
+        doors::Doors,
         messages::{AddCallback, Advance, CallbackFuture, Lasting, Meet, Stop},
         state::NodeState,
     },
@@ -117,7 +118,9 @@ impl Status {
     fn lifecycle(&self) -> Object {
         let machine = self.caller.doors().stage.borrow();
         let waits_for: Object = machine.waits_for().collect();
-        Object::from_iter([("phase", Value::from(machine.phase().to_string())), ("waitsFor", waits_for.into())])
+        let delay = Some(self.state.settings.drain_delay.as_millis() as u64).filter(|delay| *delay > 0);
+        let fields = [("phase", Value::from(machine.phase().to_string())), ("waitsFor", waits_for.into())];
+        fields.into_iter().chain(delay.map(|delay| ("drainDelay", delay.into()))).collect()
     }
 
     fn spawn(&self, request: Request) -> ReplyFuture {
@@ -147,6 +150,25 @@ impl Status {
             value(booted)
         })
     }
+}
+
+/// Drains the node, and answers with what it could not hand over. That is an error if the caller `is_strict`.
+async fn drain(doors: Arc<Doors>, is_strict: bool) -> Reply {
+    doors.lifecycle.deliver(Advance(Input::Drain)).await?;
+    doors.until(Lifecycle::has_departed).await;
+    let kept = doors.stage.borrow().kept().clone();
+    let answer = Object::from_iter([(
+        "notHandedOver",
+        kept.iter().map(|(part, what)| (part.as_str(), what.as_str())).collect::<Object>(),
+    )]);
+    if is_strict && !kept.is_empty() {
+        let why = format!(
+            "the node ends without having handed over everything: {}",
+            Vec::from_iter(kept.into_values()).join("; ")
+        );
+        return Err(CallError::other(why).caused_by(answer.into()));
+    }
+    value(answer)
 }
 
 /// Starts a node, and waits until it has called back or died. Dropping the future before that kills the node. The node has its place
@@ -245,24 +267,17 @@ impl Handler<Request> for Status {
     type Result = Response;
 
     fn handle(&mut self, request: Request, _: &mut Context<Status>) -> Response {
+        let asks_for = |option| {
+            request.call.arguments.first().and_then(|options| options.get(option)) == Some(&Value::Boolean(true))
+        };
         match request.call.method.as_str() {
             "get" => {
                 let arguments = &request.call.arguments;
                 Response::Now(self.get(arguments.first().unwrap_or(&Value::Undefined), arguments.get(1)))
             }
             "spawn" => Response::Later(self.spawn(request)),
-            "drain"
-                if request.call.arguments.first().and_then(|options| options.get("wait"))
-                    == Some(&Value::Boolean(true)) =>
-            {
-                let doors = self.caller.doors().clone();
-                Response::Later(Box::pin(async move {
-                    doors.lifecycle.deliver(Advance(Input::Drain)).await?;
-                    doors.until(Lifecycle::has_departed).await;
-                    let kept: Object =
-                        doors.stage.borrow().kept().iter().map(|(part, what)| (part.as_str(), what.as_str())).collect();
-                    value(Object::from_iter([("notHandedOver", kept)]))
-                }))
+            "drain" if asks_for("wait") || asks_for("strict") => {
+                Response::Later(Box::pin(drain(self.caller.doors().clone(), asks_for("strict"))))
             }
             "ready" if self.caller.doors().phase() == Phase::Left => {
                 let why = format!("{} has left its cluster; `chinwag join HOST:PORT` brings it back", self.state.me);

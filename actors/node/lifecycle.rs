@@ -190,7 +190,7 @@ impl Handler<Close> for Lifecycle {
         if loses && self.node.is_stopping() {
             log::warn!(target: "chinwag::messages", "this node ends while rumors or one-way messages wait, which are not performed");
         }
-        self.phases.end();
+        self.phases.give(Input::End);
         let (state, doors, running) = (self.state.clone(), self.node.caller().doors().clone(), self.running.clone());
         let closing = doors.routes.deliver(Close);
         Box::pin(async move {

@@ -54,6 +54,7 @@ use crate::{
         phases::Phases,
         remembering::{Restored, keep_saving, put_again, restore},
     },
+    offer::SingletonsPart,
     outbound::{
         choice::call_one_member,
         hubs::{
@@ -239,6 +240,7 @@ pub fn start(environment: Environment) -> NodeHandle {
                 inbox: inbox.clone(),
             }),
         ),
+        (SingletonsPart::NAME.into(), Rc::new(SingletonsPart(doors.clone()))),
         ("topics".into(), Rc::new(TopicsPart(doors.clone()))),
         ("values".into(), Rc::new(ValuesPart { state: state.clone(), doors: doors.clone() })),
     ];

@@ -3,13 +3,14 @@
 use std::{
     cell::RefCell,
     collections::BTreeMap,
+    future::pending,
     panic::AssertUnwindSafe,
     rc::{Rc, Weak},
     sync::Arc,
 };
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{CallError, ErrorKind, MAX_DEADLINE},
     lifecycle::{Input, Lifecycle, Output, Phase, Task},
     value::Text,
 };
@@ -64,8 +65,10 @@ impl Phases {
         membership: Rc<dyn AnyPart>,
         parts: Rc<Parts>,
     ) -> Rc<Phases> {
-        stage
-            .change(|machine| *machine = Lifecycle::new(parts.borrow().iter().map(|(name, _)| name.clone()).collect()));
+        let names = parts.borrow().iter().map(|(name, _)| name.clone()).collect();
+        stage.change(|machine| {
+            *machine = Lifecycle::new(names).with_delay(state.settings.drain_delay.min(MAX_DEADLINE))
+        });
         let (acknowledged, tasks) = Default::default();
         Rc::new(Phases { state, doors, stage, membership, parts, acknowledged, tasks })
     }
@@ -109,12 +112,6 @@ impl Phases {
                 _ => membership.invoke(request),
             }
         })
-    }
-
-    /// Notes that the node's actors are being closed.
-    pub(crate) fn end(self: &Rc<Phases>) {
-        self.give(Input::End);
-        self.stage.end();
     }
 
     /// Gives the machine an input, and carries out what it says.
@@ -173,6 +170,10 @@ impl Phases {
         let part = |name: &Text| self.parts.borrow().iter().find(|(own, _)| own == name).map(|(_, part)| part.clone());
         match task {
             Task::Join => self.membership.catch_up(progress).await,
+            Task::Delay => {
+                progress.waits_for("load balancers to notice that it is not ready (--drain-delay)");
+                pending().await
+            }
             Task::Announce => draining::announce(&self.state, &self.doors, &self.acknowledged, progress).await,
             Task::FinishCalls => draining::finish_calls(&self.state, &self.doors, &self.acknowledged, progress).await,
             Task::CatchUp(name) => {

@@ -49,7 +49,6 @@ use chinwag_protocol::{
 };
 
 use self::definition::End;
-pub(crate) use self::keeper::keep;
 pub use self::{
     address::RemoteRecipient,
     all_members::AllMembers,
@@ -63,6 +62,7 @@ pub use self::{
     reduce::Reducible,
     singleton::{Singleton, Term},
 };
+pub(crate) use self::{keeper::keep, singleton::SingletonsPart};
 pub use crate::cluster::{
     numbers::{Attempt, Numbers, OpenCall},
     providers::Provider,

@@ -6,9 +6,10 @@
 //! this node is chosen                      starts the actor in a new term, and offers it as `scheduler@shop`
 //! another one is chosen                    ends the actor here
 //! shop.resign("scheduler")                 ends the actor here, and another member starts one
+//! the node hands over for the last time    the same
 //! ```
 //!
-//! [`chinwag_protocol::singleton`] decides.
+//! [`chinwag_protocol::singleton`] decides. A node is no candidate until it knows who the members are, however long that takes.
 
 use std::{
     collections::BTreeMap,
@@ -21,6 +22,7 @@ use actix::Actor;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::{Gid, Nid},
+    lifecycle::Phase,
     singleton::{self, Step},
     value::{Text, Value},
 };
@@ -35,9 +37,10 @@ use super::{
 use crate::{
     cluster::{offered::Offered, providers::name_in},
     handle::Group,
+    lifecycle::{Part, Progress},
     wiring::{
         doors::Doors,
-        messages::{AddOffer, OwnGroups, RemoveOffer},
+        messages::{AddOffer, Members, RemoveOffer},
     },
 };
 
@@ -61,11 +64,28 @@ use crate::{
 /// ```
 pub type Term = singleton::Term<Nid>;
 
-/// How often a node looks whether the instance still runs, and whether the node stops.
+/// How often a node looks whether the instance still runs.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// How long a node waits until it has joined the other members. A guess: as long as it waits for silent seeds.
-const JOINING: Duration = Duration::from_secs(30);
+/// The singletons of a node as a [`Part`] of its lifecycle. Their candidates follow [`is_active`](chinwag_protocol::lifecycle::Lifecycle::is_active).
+pub(crate) struct SingletonsPart(pub Arc<Doors>);
+
+impl SingletonsPart {
+    /// It has two words, so that the part of no application has it already.
+    pub(crate) const NAME: &str = "singleton actors";
+}
+
+impl Part for SingletonsPart {
+    /// Ends once no instance runs here. An instance takes the last calls of a drain, so it ends only after them.
+    async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
+        let names = if progress.is_last() { self.0.offers.names() } else { Vec::new() };
+        for instance in names.iter().filter_map(|name| self.0.offers.find(name.strip_suffix('@')?)) {
+            progress.waits_for(format!("{} to end", instance.name));
+            instance.withdrawn().await;
+        }
+        Ok(())
+    }
+}
 
 /// An actor of which a group has one instance. Returned by [`Group::singleton`].
 ///
@@ -81,6 +101,7 @@ pub struct Singleton<A: Actor<Context = actix::Context<A>>> {
     group: Group,
     term: Arc<Mutex<Option<Term>>>,
     offer: Offer<Created<A>>,
+    min_members: usize,
 }
 
 impl<A: Actor<Context = actix::Context<A>>> fmt::Debug for Singleton<A> {
@@ -145,7 +166,7 @@ impl Group {
             let term = *present.lock().unwrap_or_else(PoisonError::into_inner);
             make(term.unwrap_or(Term { number: 1, by: own }))
         };
-        Singleton { group: self.clone(), term, offer: Offer::supervised(name, make) }
+        Singleton { group: self.clone(), term, offer: Offer::supervised(name, make), min_members: 1 }
     }
 
     /// Makes this node run no instance of a singleton any more. Returns once its instance has ended. Another member that can run
@@ -223,6 +244,22 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         self
     }
 
+    /// Lets the actor run here only while this node sees at least so many members in the group, itself included. With more than half of
+    /// the members, only one side of a partition runs it, once each side has noticed that the other is gone. Until then two can run, so
+    /// the [`Term`] is still needed.
+    ///
+    /// ```
+    /// # use chinwag_actors::example::*;
+    /// # run(async |node, shop| {
+    /// // the group usually has five members
+    /// shop.singleton("scheduler", Scheduler).min_members(3).handles::<Plan>("plan").start().await?;
+    /// # Ok(()) });
+    /// ```
+    pub fn min_members(mut self, members: usize) -> Singleton<A> {
+        self.min_members = members;
+        self
+    }
+
     /// Makes this node one of those that can run the actor. It starts the actor when it is its turn.
     ///
     /// # Errors
@@ -241,7 +278,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// # Ok(()) });
     /// ```
     pub async fn start(self) -> Result<(), CallError> {
-        let Singleton { group, term, offer } = self;
+        let Singleton { group, term, offer, min_members } = self;
         let (gid, caller) = (group.gid()?.clone(), group.caller());
         let (doors, offer) = (caller.doors(), AnyOffer::from(offer.only_in(gid.clone())));
         caller.refuse_new_work()?;
@@ -261,7 +298,8 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         }
         let key = format!("singleton/{gid}/{}", offer.name());
         let machine = singleton::Singleton::new(doors.me.key());
-        let candidate = Candidate { doors: doors.clone(), gid, key, offer, term, machine, began: Instant::now() };
+        let candidate =
+            Candidate { doors: doors.clone(), gid, key, offer, term, machine, min_members, began: Instant::now() };
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::new(name, Vec::new(), Box::new(|| true)));
             crate::runtime::task::spawn(candidate.keep(candidacy.clone()));
@@ -280,6 +318,7 @@ struct Candidate {
     offer: AnyOffer,
     term: Arc<Mutex<Option<Term>>>,
     machine: singleton::Singleton<Nid>,
+    min_members: usize,
     began: Instant,
 }
 
@@ -287,7 +326,8 @@ impl Candidate {
     /// Runs until the node resigns or ends.
     async fn keep(mut self, candidacy: Arc<Offered>) {
         let (mut facts, mut groups) = (self.doors.facts.changes(), self.doors.group_changes.subscribe());
-        while !self.doors.is_stopping() {
+        let mut phases = self.doors.stage.subscribe();
+        while self.is_candidate() || !matches!(self.doors.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow().await.unwrap_or_else(|why| {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
                 LOOK
@@ -298,6 +338,7 @@ impl Candidate {
                 // the node has these as long as this task
                 _ = facts.changed() => {}
                 _ = groups.changed() => {}
+                _ = phases.changed() => {}
                 () = self.doors.clock.sleep(pause) => {}
             }
         }
@@ -307,22 +348,26 @@ impl Candidate {
         let _ = self.doors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
     }
 
+    /// Whether the lifecycle lets this node run the actor. A node that drains keeps its instance, and starts none.
+    fn is_candidate(&self) -> bool {
+        let stage = self.doors.stage.borrow();
+        stage.is_active(SingletonsPart::NAME) && (stage.phase() != Phase::Draining || self.machine.running().is_some())
+    }
+
     /// Does what there is to do now. Returns when to look again.
     async fn follow(&mut self) -> Result<Duration, CallError> {
-        let now = self.doors.clock.since(self.began);
-        if !self.doors.standing.has_joined() && now < JOINING {
-            return Ok(LOOK);
-        }
         let service = self.offer.service();
         if self.machine.running().is_some() && self.doors.offers.find(&service).is_none() {
             log::warn!(target: "chinwag::offers", "{service} has stopped; another instance is started");
             self.machine.stopped();
         }
-        if !self.doors.groups.deliver(OwnGroups).await?.contains(&self.gid) {
+        let members = self.doors.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
+        if !self.is_candidate() || !members.contains(&self.doors.nid) || members.len() < self.min_members {
             self.end().await?;
             self.doors.set_fact(&self.key, None).await?;
             return Ok(LOOK);
         }
+        let now = self.doors.clock.since(self.began);
         let step = self.machine.step(now, self.doors.facts.life(), &self.others());
         let highest = Value::from_serialize(&self.machine.highest())?;
         self.doors.set_fact(&self.key, Some(highest)).await?;
@@ -357,10 +402,11 @@ impl Candidate {
         stated.map(|(nid, value)| (nid, term(value))).collect()
     }
 
-    /// Ends the instance, if it runs here.
+    /// Gives up the claim, and ends the instance if it runs here.
     async fn end(&mut self) -> Result<(), CallError> {
-        if self.machine.running().is_some() {
-            self.machine.stopped();
+        let runs = self.machine.running().is_some();
+        self.machine.stopped();
+        if runs {
             withdraw(&self.doors, self.offer.service()).await?;
         }
         Ok(())

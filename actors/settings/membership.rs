@@ -6,6 +6,7 @@
 //! | `detection` | [`swim::SwimConfig`] | a data centre's; [`MembershipSettings::paced`] scales it |
 //! | `seeds` | `HOST:PORT`, any number | none |
 //! | `groups` | names, at most 256 | none |
+//! | `min_members` | members, from 1 | 1 |
 //! | `tags` | names and values, at most 64 KiB together | none |
 //! | `cluster` | a name | empty |
 //! | `events` | events, 1 to 65,536 | 1,024 |
@@ -42,6 +43,9 @@ pub struct MembershipSettings {
     pub seeds: Vec<Seed>,
     /// The groups that the node is in: on this node from the start, and on the other members once a seed has answered.
     pub groups: Vec<Gid>,
+    /// The least number of members that have to answer, this node included, before the node goes on from starting. A node that is ready
+    /// stays so with fewer. Default: 1.
+    pub min_members: usize,
     /// The tags that the node has from the start. A node that does not take part keeps them to itself.
     pub tags: BTreeMap<String, Value>,
     /// The name of the cluster. Nodes of clusters with different names never become members of each other, even if an operator
@@ -62,6 +66,7 @@ impl Default for MembershipSettings {
             detection: swim::SwimConfig::default(),
             seeds: Vec::new(),
             groups: Vec::new(),
+            min_members: 1,
             tags: BTreeMap::new(),
             cluster: String::new(),
             events: 1_024,

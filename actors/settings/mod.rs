@@ -59,6 +59,9 @@ pub struct Settings {
     /// fails. A call that waits for something that never happens keeps its place among the calls under way for this long. Range: up to the
     /// default of 10 minutes.
     pub longest_deadline: Duration,
+    /// How long a node that is told to drain is not ready and still serves, before the drain begins. Make it longer than your load
+    /// balancer takes to notice. Range: up to 10 minutes. Default: zero.
+    pub drain_delay: Duration,
     /// The number of nodes that this node has spawned with `status.spawn` and that run. These may spawn
     /// [fewer](Settings::grandchildren). Range: from 0, which spawns none. Default: 1,024, about as many as a small machine holds.
     pub children: usize,
@@ -157,6 +160,7 @@ impl Default for Settings {
             stall_time: defaults::STALL_TIME,
             most_direct: MOST_DIRECT,
             longest_deadline: MAX_DEADLINE,
+            drain_delay: Duration::ZERO,
             children: defaults::CHILDREN,
             connections: defaults::CONNECTIONS,
             calls_to_a_peer: defaults::CALLS_TO_A_PEER,

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use chinwag_protocol::lifecycle::Lifecycle;
+use chinwag_protocol::lifecycle::{Lifecycle, Phase};
 use tokio::sync::watch;
 
 use crate::runtime::owner::Owner;
@@ -10,7 +10,8 @@ use crate::runtime::owner::Owner;
 /// Where the node is in its life. `node/phases.rs` owns it.
 pub(crate) struct Stage {
     machine: watch::Sender<Lifecycle>,
-    /// Every call reads these two, which are never cleared, so they need no lock.
+    /// Every call reads these, so they have no lock. The last follows from the phase.
+    is_being_built: AtomicBool,
     refuses_calls: AtomicBool,
     ended: AtomicBool,
 }
@@ -18,7 +19,7 @@ pub(crate) struct Stage {
 impl Stage {
     pub(crate) fn new() -> Stage {
         let machine = watch::Sender::new(Lifecycle::new(Vec::new()));
-        Stage { machine, refuses_calls: false.into(), ended: false.into() }
+        Stage { machine, is_being_built: false.into(), refuses_calls: false.into(), ended: false.into() }
     }
 
     pub(crate) fn borrow(&self) -> watch::Ref<'_, Lifecycle> {
@@ -34,6 +35,15 @@ impl Stage {
         self.refuses_calls.store(true, Ordering::Release);
     }
 
+    /// Takes the report that the program has yet to enter the node's groups and to offer its actors, or has done so.
+    pub(crate) fn set_being_built(&self, is_being_built: bool) {
+        self.is_being_built.store(is_being_built, Ordering::Release);
+    }
+
+    pub(crate) fn is_being_built(&self) -> bool {
+        self.is_being_built.load(Ordering::Acquire)
+    }
+
     pub(crate) fn refuses_calls(&self) -> bool {
         self.refuses_calls.load(Ordering::Acquire)
     }
@@ -46,11 +56,9 @@ impl Stage {
 impl Owner<Stage> {
     /// Changes the machine, and wakes those that wait for a phase.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Lifecycle)) {
-        self.machine.send_modify(change);
-    }
-
-    /// Notes that the node's actors have been closed.
-    pub(crate) fn end(&self) {
-        self.ended.store(true, Ordering::Relaxed);
+        self.machine.send_modify(|machine| {
+            change(machine);
+            self.ended.store(machine.phase() == Phase::Ended, Ordering::Relaxed);
+        });
     }
 }

@@ -46,7 +46,7 @@ pub(super) enum Verb {
     Leave(leave::LeaveArgs),
     /// Let a node finish its work, and stop it
     #[command(after_help = stop::DRAIN)]
-    Drain(stop::StopArgs),
+    Drain(stop::DrainArgs),
     /// Stop a node
     #[command(after_help = stop::STOP)]
     Stop(stop::StopArgs),
@@ -100,7 +100,7 @@ pub(super) async fn run(verb: Verb) -> Ended {
         Verb::Members(args) => members::run(args).await,
         Verb::Join(args) => join::run(args).await,
         Verb::Leave(args) => leave::run(args).await,
-        Verb::Drain(args) => stop::run(args, stop::End::Drain).await,
+        Verb::Drain(args) => stop::run(args.node, stop::End::Drain { is_strict: args.strict }).await,
         Verb::Stop(args) => stop::run(args, stop::End::Stop).await,
         Verb::Ping(args) => ping::run(args).await,
         Verb::Events(args) => events::run(args).await,

@@ -40,10 +40,19 @@ pub(crate) struct StopArgs {
     connect: ConnectArgs,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct DrainArgs {
+    /// Fail if the node could not hand over everything; it ends in any case
+    #[arg(long)]
+    pub(super) strict: bool,
+    #[command(flatten)]
+    pub(super) node: StopArgs,
+}
+
 /// How a node ends.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum End {
-    Drain,
+    Drain { is_strict: bool },
     Stop,
 }
 
@@ -51,18 +60,18 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
     let json = args.connect.json;
     let client = Client::new(args.connect)?;
     let (method, doing) = match end {
-        End::Drain => ("drain", "drains"),
+        End::Drain { .. } => ("drain", "drains"),
         End::Stop => ("stop", "stops"),
     };
     let _shown = waiting(format!("{} {doing}", client.node));
-    let until = Instant::now() + client.timeout + WORK;
+    let work = if let End::Drain { .. } = end { WORK + delay(&client).await } else { Duration::ZERO };
+    let until = Instant::now() + client.timeout + WORK.max(work);
     let options = Value::Object(Object::from_iter([("wait", true)]));
     let call = Call::new(Gid::local(), "status", method, vec![options]);
-    let answer =
-        match client.try_call(call, client.timeout + if let End::Drain = end { WORK } else { Duration::ZERO }).await {
-            Ok(answer) => answer.into_value(),
-            Err(why) => return Err(client.failure(&why).await),
-        };
+    let answer = match client.try_call(call, client.timeout + work).await {
+        Ok(answer) => answer.into_value(),
+        Err(why) => return Err(client.failure(&why).await),
+    };
     let kept = answer.get("notHandedOver").and_then(Value::as_object).into_iter().flat_map(Object::iter);
     let kept: BTreeMap<_, _> = kept.map(|(part, what)| (part.to_string(), what.as_str().unwrap_or_default())).collect();
     let probe = || Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
@@ -80,5 +89,19 @@ pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
             let lines = kept.iter().map(|(part, what)| format!("\nnot handed over, {}: {}", plain(part), plain(what)));
             print(&format!("{} has ended{}", client.node, lines.collect::<String>()))
         }
+    }?;
+    match end {
+        End::Drain { is_strict: true } if !kept.is_empty() => {
+            Err(Failure::Refused(format!("{} has not handed over everything", client.node)))
+        }
+        _ => Ok(()),
     }
+}
+
+/// Returns for how long the node serves on before it drains. If it does not say, the drain finds out why.
+async fn delay(client: &Client) -> Duration {
+    let asked =
+        client.try_call(Call::new(Gid::local(), "status", "get", vec!["lifecycle".into()]), client.timeout).await;
+    let delay = asked.ok().and_then(|answer| answer.into_value().get("drainDelay")?.as_f64());
+    Duration::from_millis(delay.unwrap_or_default() as u64)
 }

@@ -14,7 +14,7 @@
 //! |---|---|
 //! | starting | the node joins, and so learns who holds what came before it |
 //! | catching up | each part obtains that |
-//! | draining | the node announces its end until every member has acknowledged, refuses further calls, and finishes those under way. Each part hands over beside that, and again after the last call. |
+//! | draining | the node first serves on for its [delay](Lifecycle::with_delay), if it has one. It then announces its end until every member has acknowledged, refuses further calls, and finishes those under way. Each part hands over beside that, and again after the last call. |
 //! | left | each part hands over once; so it does at a stop without a drain |
 //!
 //! The models are Pekko's `CoordinatedShutdown` and the lifecycle of a silo in Orleans.
@@ -98,6 +98,8 @@ pub enum Task {
     HandOver(Text),
     /// The part of this name hands over for the last time.
     HandOverLast(Text),
+    /// Lets load balancers notice that the node is not ready. Only the clock ends it.
+    Delay,
 }
 
 impl Task {
@@ -105,6 +107,7 @@ impl Task {
     fn name(&self) -> &str {
         match self {
             Task::Join => "membership",
+            Task::Delay => "delay",
             Task::Announce => "announcement",
             Task::FinishCalls => "calls",
             Task::CatchUp(part) | Task::HandOver(part) | Task::HandOverLast(part) => part,
@@ -165,6 +168,7 @@ pub enum Output {
 /// A drain, a stop or a leave that is under way.
 #[derive(Clone, Debug)]
 struct Departure {
+    /// When its work begins, which is after the delay.
     began: Duration,
     ends: Duration,
 }
@@ -181,8 +185,9 @@ pub struct Lifecycle {
     overrides: u64,
     knows_members: bool,
     is_outside: bool,
-    /// When the node was first told to drain or to stop.
+    /// When the time of a drain or a stop began.
     told: Option<Duration>,
+    delay: Duration,
 }
 
 impl Lifecycle {
@@ -199,7 +204,14 @@ impl Lifecycle {
             knows_members: false,
             is_outside: false,
             told: None,
+            delay: Duration::ZERO,
         }
+    }
+
+    /// Makes a node that may have been ready serve on for this long after it is told to drain. [`DRAIN_TIME`] begins afterwards.
+    #[must_use]
+    pub fn with_delay(self, delay: Duration) -> Lifecycle {
+        Lifecycle { delay, ..self }
     }
 
     /// Returns the phase.
@@ -230,6 +242,17 @@ impl Lifecycle {
     /// Returns whether the node has left and has handed over. It stays outside of its groups if it drains afterwards.
     pub fn is_outside(&self) -> bool {
         self.is_outside
+    }
+
+    /// Returns whether a part may do its work: from when the node knows the members until the part hands over for the last time.
+    pub fn is_active(&self, part: &str) -> bool {
+        let hands_over = || self.running.contains_key(&Task::HandOver(part.into()));
+        self.knows_members
+            && match self.phase {
+                Phase::CatchingUp | Phase::Ready => true,
+                Phase::Draining => !self.is_outside && (self.is_serving() || hands_over()),
+                Phase::Starting | Phase::Left | Phase::Ended => false,
+            }
     }
 
     /// Returns how much of [`DRAIN_TIME`] is left for work that outlasts the farewell.
@@ -278,10 +301,13 @@ impl Lifecycle {
                 self.depart(Left, now, LEAVE_TIME, &mut out);
                 self.run_parts(Task::HandOverLast, &mut out);
             }
+            (CatchingUp | Ready, Input::Drain) if !self.delay.is_zero() => {
+                self.depart(Draining, now + self.delay, DRAIN_TIME, &mut out);
+                self.run(Task::Delay, &mut out);
+            }
             (Starting | CatchingUp | Ready | Left, Input::Drain) => {
                 self.depart(Draining, now, DRAIN_TIME, &mut out);
-                self.run(if self.is_outside { Task::FinishCalls } else { Task::Announce }, &mut out);
-                self.run_parts(Task::HandOver, &mut out);
+                self.begin_drain(&mut out);
             }
             (phase, Input::Stop) if phase != Draining || self.is_serving() => {
                 self.depart(Draining, now, STOP_TIME, &mut out);
@@ -309,10 +335,15 @@ impl Lifecycle {
         out.extend(std::mem::take(&mut self.running).into_keys().map(Output::Cancel));
     }
 
+    fn begin_drain(&mut self, out: &mut Vec<Output>) {
+        self.run(if self.is_outside { Task::FinishCalls } else { Task::Announce }, out);
+        self.run_parts(Task::HandOver, out);
+    }
+
     fn depart(&mut self, phase: Phase, now: Duration, time: Duration, out: &mut Vec<Output>) {
         let ends =
             self.departure.as_ref().filter(|_| self.phase == phase).map_or(Duration::MAX, |under_way| under_way.ends);
-        self.told = self.told.or((phase == Phase::Draining).then_some(now));
+        self.told = self.told.into_iter().chain((phase == Phase::Draining).then_some(now)).min();
         self.enter(phase, out);
         self.kept.retain(|_, _| self.is_outside);
         self.departure = Some(Departure { began: now, ends: ends.min(now + time) });
@@ -329,7 +360,7 @@ impl Lifecycle {
 
     /// Whether a drain has yet to see its last call.
     fn is_serving(&self) -> bool {
-        self.running.contains_key(&Task::Announce) || self.running.contains_key(&Task::FinishCalls)
+        [Task::Delay, Task::Announce, Task::FinishCalls].iter().any(|task| self.running.contains_key(task))
     }
 
     fn done(&mut self, task: Task, failure: Option<String>, out: &mut Vec<Output>) {
@@ -338,7 +369,7 @@ impl Lifecycle {
             // a part that cannot catch up has not caught up
             (Task::Join | Task::CatchUp(_), Some(failure)) => return *waits_for = failure,
             // the last attempt decides
-            (Task::HandOver(_), _) | (_, None) => {}
+            (Task::HandOver(_) | Task::Delay, _) | (_, None) => {}
             (_, Some(failure)) => drop(self.kept.insert(task.name().to_owned(), failure)),
         }
         self.running.remove(&task);
@@ -347,6 +378,7 @@ impl Lifecycle {
                 (self.phase, self.knows_members) = (Phase::CatchingUp, true);
                 self.run_parts(Task::CatchUp, out);
             }
+            Task::Delay => self.begin_drain(out),
             Task::Announce => self.run(Task::FinishCalls, out),
             // a part never has two tasks at once
             Task::FinishCalls => {
@@ -365,6 +397,7 @@ impl Lifecycle {
     fn limit(&self, task: &Task) -> Option<Duration> {
         let Departure { began, ends } = *self.departure.as_ref()?;
         Some(ends.min(match task {
+            Task::Delay => began,
             Task::Announce => began + ANNOUNCING,
             Task::FinishCalls | Task::HandOver(_) => began + FINISHING,
             _ => ends,

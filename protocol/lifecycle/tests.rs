@@ -142,3 +142,26 @@ fn a_node_that_has_left_catches_up_again_when_it_returns() {
     node.give(Input::Start);
     assert_eq!((node.machine.phase(), node.running.len()), (Phase::Ended, 0));
 }
+
+#[test]
+fn a_drain_with_a_delay_begins_its_work_afterwards_and_a_stop_does_not_wait() {
+    let draining = || {
+        let mut node = Node::ready();
+        node.machine = node.machine.with_delay(ms(5_000));
+        node.give(Input::Drain);
+        assert_eq!((node.machine.phase(), &node.running), (Phase::Draining, &vec![Task::Delay]));
+        assert!(node.machine.is_active("a"));
+        node
+    };
+    let mut node = draining();
+    node.wait();
+    assert_eq!((node.now, node.machine.time_left(node.now)), (ms(5_000), DRAIN_TIME));
+    assert!(node.running.contains(&Task::Announce));
+    node.finish_all();
+    assert!(node.departures == 1 && node.machine.kept().is_empty());
+
+    let mut node = draining();
+    node.give(Input::Stop);
+    assert_eq!((node.wake, node.machine.time_left(node.now)), (Some(STOP_TIME), DRAIN_TIME));
+    assert!(!node.machine.is_active("a"));
+}

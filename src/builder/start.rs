@@ -72,7 +72,7 @@ impl Builder {
         let has_parts = !self.parts.is_empty();
         let (setup, mounted, on_start, offers) = self.setup(report)?;
         let membership = setup.config.settings.membership.clone();
-        let is_alone = membership.seeds.is_empty() && setup.config.data_dir.is_none();
+        let is_alone = membership.seeds.is_empty() && membership.min_members <= 1 && setup.config.data_dir.is_none();
         let node = match mounted {
             Some(me) => guest::start(setup, me).await?,
             None => serve::start(setup).await?,
@@ -82,7 +82,7 @@ impl Builder {
             node.stop().await;
             return Err(StartError::Offer(why));
         }
-        node.built();
+        node.handle().set_being_built(false);
         if is_alone && !has_parts {
             // it has nothing to catch up with, unless the members of its former process have found it already
             let _ = tokio::time::timeout(ENTRY, node.ready()).await;

@@ -250,12 +250,6 @@ impl Performed<'_> {
         }
         let is_unknown = |why: &CallError| matches!(why.kind, ErrorKind::UnknownGroup | ErrorKind::UnknownService);
         let is_unrouted = reply.as_ref().is_err_and(|why| is_unknown(why) && why.performed() == Ran::No);
-        let reply = match reply {
-            Err(why) if is_unrouted && served.state.is_being_built.load(Ordering::Acquire) => {
-                Err(CallError::new(ErrorKind::Busy, format!("{why} yet, because it is starting")))
-            }
-            reply => reply,
-        };
         let mut response = respond(StatusCode::OK, reply, self.form, self.large, &served.state.limits);
         if is_unrouted {
             response.extensions_mut().insert(Unrouted);

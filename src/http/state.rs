@@ -52,8 +52,6 @@ pub(crate) struct ServerState {
     pub streams: (AtomicUsize, usize),
     /// Whether they can make publishers wait.
     pub streams_slow_publishers: bool,
-    /// Set while the node listens and its builder has yet to offer its actors.
-    pub is_being_built: AtomicBool,
     /// Set when the node no longer answers even gossip and membership. It refuses all other calls earlier, from
     /// [`NodeHandle::is_stopping`] on.
     pub closed: AtomicBool,
@@ -85,7 +83,6 @@ impl ServerState {
             connections: (Arc::default(), settings.connections),
             streams: (AtomicUsize::new(0), three_quarters(settings.connections.min(three_quarters(files)))),
             streams_slow_publishers: settings.streams_slow_publishers,
-            is_being_built: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             drained: watch::Sender::new(false),
             heartbeat: settings.membership.heartbeat,

@@ -1,14 +1,21 @@
 //! Membership as the first [`Part`] of the node's lifecycle. The other parts catch up after it, and it hands nothing over.
 
-use std::{rc::Rc, sync::Arc};
+use std::{collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
 
-use chinwag_protocol::{join::Stage, lifecycle::Phase};
+use chinwag_protocol::{call::Call, group::Member, identity::Gid, join::Stage, lifecycle::Phase};
+use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
+use rand::seq::IteratorRandom as _;
+use tokio::time::timeout;
 
 use super::state::{MembershipState, SharedMembership, until};
 use crate::{
     lifecycle::{Part, Progress},
     wiring::{doors::Doors, state::NodeState},
 };
+
+/// How long a member may take to answer and when it is asked again, and how many more are asked than are needed. Both are guesses.
+const AGAIN: Duration = Duration::from_secs(1);
+const SPARE: usize = 4;
 
 /// Membership as the first part of the node's lifecycle.
 pub(crate) struct MembershipPart {
@@ -19,9 +26,17 @@ pub(crate) struct MembershipPart {
 }
 
 impl Part for MembershipPart {
-    /// Ends when the node has created its groups and is settled.
+    /// Ends when the node has created its groups and is settled, and enough members have answered.
     async fn catch_up(&self, progress: &Progress) {
-        let Some(membership) = &self.membership else { return };
+        if let Some(membership) = &self.membership {
+            self.settle(membership, progress).await;
+        }
+        self.gather(progress).await;
+    }
+}
+
+impl MembershipPart {
+    async fn settle(&self, membership: &SharedMembership, progress: &Progress) {
         let is_settled =
             |membership: &MembershipState| membership.has_attempted && membership.settling.stage() == Stage::Settled;
         let (_overridden, mut said) = (SettleIfReady(self), None);
@@ -29,6 +44,33 @@ impl Part for MembershipPart {
             progress.waits_for(said.as_deref().unwrap_or("the first answers of its seeds and members"));
             until(membership, |membership| is_settled(membership) || membership.waits_for != said).await;
             said.clone_from(&membership.borrow().waits_for);
+        }
+    }
+
+    /// Asks members until as many have answered as the settings demand. The view alone would not do: it may come from a disk.
+    async fn gather(&self, progress: &Progress) {
+        let (state, least) = (&self.state, self.state.settings.membership.min_members);
+        let (mut answered, mut changes) = (BTreeSet::from([state.nid]), self.doors.group_changes.subscribe());
+        while answered.len() < least {
+            progress.waits_for(format!("{least} members (--min-members), and has {}", answered.len()));
+            changes.mark_unchanged();
+            let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
+            answered.retain(|member| all.contains(member) || *member == state.nid);
+            let unasked = all.iter().map(|(_, member)| member).filter(|member| !answered.contains(&member.nid));
+            let asked = state.chance(|chance| unasked.sample(chance, least - answered.len() + SPARE));
+            let ask = |member: &Member| {
+                let (nid, call) = (member.nid, Call::new(Gid::local(), "status", "get", vec!["sid".into()]));
+                state.call(&member.node, call, AGAIN).map(move |reply| (nid, reply))
+            };
+            let (mut replies, had) = (FuturesUnordered::from_iter(asked.into_iter().map(ask)), answered.len());
+            while answered.len() < least
+                && let Some((member, reply)) = replies.next().await
+            {
+                answered.extend(reply.ok().map(|_| member));
+            }
+            if answered.len() == had {
+                let _ = timeout(state.clock.to_real(AGAIN), changes.changed()).await;
+            }
         }
     }
 }
