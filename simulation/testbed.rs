@@ -71,7 +71,7 @@ pub struct Testbed {
 struct State {
     /// The number of the node that each address leads to.
     routes: BTreeMap<Nid, usize>,
-    names: BTreeMap<String, Vec<NodeAddr>>,
+    names: BTreeMap<String, Result<Vec<NodeAddr>, CallError>>,
     forgeries: Vec<Forgery>,
     /// How much longer the answers of each method take.
     delays: BTreeMap<String, Duration>,
@@ -200,7 +200,12 @@ impl Testbed {
 
     /// Makes a host name resolve to these addresses. Any other name resolves to itself.
     pub fn set_name(&self, host: &str, addresses: impl IntoIterator<Item = NodeAddr>) {
-        self.state.borrow_mut().names.insert(host.to_owned(), addresses.into_iter().collect());
+        self.state.borrow_mut().names.insert(host.to_owned(), Ok(addresses.into_iter().collect()));
+    }
+
+    /// Makes the lookups of a name fail, as when the name server is down, until it is [set](Testbed::set_name) again.
+    pub fn fail_name(&self, host: &str) {
+        self.state.borrow_mut().names.insert(host.to_owned(), Err(CallError::other("the name server fails")));
     }
 
     /// Makes calls to `address` reach the node that was started at `node`.
@@ -304,6 +309,6 @@ impl Transport for TestbedTransport {
 
     fn resolve(&self, host: &str, port: u16) -> LocalBoxFuture<'static, Result<Vec<NodeAddr>, CallError>> {
         let named = self.testbed.state.borrow().names.get(host).cloned();
-        std::future::ready(Ok(named.unwrap_or_else(|| vec![NodeAddr::new(host, port)]))).boxed_local()
+        std::future::ready(named.unwrap_or_else(|| Ok(vec![NodeAddr::new(host, port)]))).boxed_local()
     }
 }

@@ -126,7 +126,7 @@ pub trait Transport {
     /// Resolves a host's name and a port to the addresses of nodes. A transport without names returns the name itself.
     ///
     /// # Errors
-    /// A [refusal](CallError::refused) if there is no such name. Any other error means that nobody knows, and a new node then waits as it does
+    /// [`ErrorKind::Unreachable`] if the name has no address. Any other error means that nobody knows, and a new node then waits as it does
     /// for a silent seed.
     fn resolve(&self, host: &str, port: u16) -> TransportFuture<Result<Vec<NodeAddr>, CallError>> {
         let node = NodeAddr::new(host, port);

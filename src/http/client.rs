@@ -28,6 +28,7 @@ use chinwag_protocol::{
     value::Text,
     wire::{self, Limits},
 };
+use dns_lookup::{LookupErrorKind, lookup_host};
 use futures_util::FutureExt as _;
 use lru::LruCache;
 use tokio::time::Instant;
@@ -318,19 +319,23 @@ impl Transport for HttpTransport {
         #[cfg(feature = "tls")]
         let tls = self.requests.tls.clone();
         async move {
-            let unknown = |why: &dyn std::fmt::Display| {
-                CallError::new(ErrorKind::Unreachable, format!("the name {host} stands for no address: {why}"))
-            };
+            let failed =
+                |why: &dyn std::fmt::Display| CallError::other(format!("the name {host} cannot be looked up: {why}"));
             // `localhost` is the node 127.0.0.1, even if a resolver prefers another address
             if host::canonical(&host).parse::<IpAddr>().is_ok() {
                 return Ok(vec![NodeAddr::new(host, port)]);
             }
             let name = host.clone();
-            let found = tokio::task::spawn_blocking(move || (name.as_str(), port).to_socket_addrs()).await;
-            let found = found.map_err(|why| unknown(&why))?.map_err(|why| unknown(&why))?;
+            let found = tokio::task::spawn_blocking(move || lookup_host(&name).map(Vec::from_iter)).await;
+            let found = found.map_err(|why| failed(&why))?.map_err(|why| match why.kind() {
+                LookupErrorKind::NoName | LookupErrorKind::NoData => {
+                    CallError::new(ErrorKind::Unreachable, format!("the name {host} stands for no address: {why}"))
+                }
+                _ => failed(&why),
+            })?;
             let mut nodes: Vec<NodeAddr> = Vec::new();
             for address in found {
-                let node = NodeAddr::new(address.ip().to_string(), port);
+                let node = NodeAddr::new(address.to_string(), port);
                 if !nodes.contains(&node) {
                     nodes.push(node);
                 }

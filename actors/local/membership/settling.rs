@@ -5,7 +5,7 @@
 use std::{collections::BTreeSet, rc::Rc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallError},
+    call::{Call, CallError, ErrorKind},
     identity::{Gid, NodeAddr},
     join::{Finding, MAX_CANDIDATES, Outcome, Reason, Report, Stage, Step},
     swim::Status,
@@ -154,6 +154,10 @@ impl Asking {
     /// Takes what has come back. Returns the node if it is settled.
     fn take(&self, round: &mut Round, found: Found) -> Option<(NodeAddr, Through)> {
         let (node, through, report) = match found {
+            Found::Addresses(seed, Err(why)) if why.kind != ErrorKind::Unreachable => {
+                round.note(Finding::Silent, format!("the seed {seed}: {why}"));
+                return None;
+            }
             Found::Addresses(seed, addresses) => {
                 let addresses = addresses.unwrap_or_default();
                 if addresses.is_empty() {
