@@ -8,15 +8,11 @@ use chinwag_protocol::{
     swim::Status,
     value::{Object, Text, Value},
 };
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::{gossip::Heard, load_sources::LoadSources};
 use crate::{
-    cluster::{
-        facts::KnownFacts,
-        hub::{ByGroup, Hubs, Machine},
-        listing::status_name,
-    },
+    cluster::{facts::KnownFacts, hub::Hubs, listing::status_name},
     dispatch::table::Table,
     request::value,
     telemetry::metrics::{Metrics, SlowInTopic},
@@ -26,8 +22,7 @@ use crate::{
 /// The most offers in one answer, so that the answer of a node of a large cluster can be written. A guess.
 const MAX_OFFERS: usize = 4_096;
 
-/// The same for the names of topics or values, and for slow subscribers.
-const MAX_NAMES: usize = 1_000;
+/// The same for slow subscribers.
 const MAX_SLOW: usize = 100;
 
 /// Writes figures as an answer.
@@ -85,54 +80,6 @@ fn slow_subscribers(hubs: &Hubs) -> Vec<SlowInTopic> {
         hub.with(|topics| all.extend(topics.slow(now).take(left).map(describe)));
     }
     all
-}
-
-/// Which names a list has.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct Page {
-    gid: Option<String>,
-    /// Names up to this one are left out.
-    after: Option<String>,
-    most: Option<usize>,
-}
-
-/// The topics of each group, in the order of their names.
-pub(super) fn topics(hubs: &Hubs, page: Option<&Value>) -> Reply {
-    listed(&hubs.topics, page, |topics, first, most| topics.list(first).take(most).collect())
-}
-
-/// The same for the maps and counters.
-pub(super) fn values(hubs: &Hubs, page: Option<&Value>) -> Reply {
-    listed(&hubs.values, page, |values, first, most| {
-        let mut all: Vec<_> = values.replica.list(first).take(most + 1).collect();
-        // a map and a counter with one name are on one page
-        if all.len() > most && all.get(most).map(|next| &next.name) != all.get(most - 1).map(|last| &last.name) {
-            all.pop();
-        }
-        all
-    })
-}
-
-fn listed<M: Machine, T: Serialize>(
-    hubs: &ByGroup<M>,
-    page: Option<&Value>,
-    list: fn(&M, &str, usize) -> Vec<T>,
-) -> Reply {
-    let page = page.cloned().unwrap_or_default().deserialize::<Option<Page>>();
-    let Page { gid, after, most } =
-        page.map_err(|why| CallError::argument("status.get", 2, "page", why))?.unwrap_or_default();
-    let (first, mut left) =
-        (after.map(|after| after + "\0").unwrap_or_default(), most.unwrap_or(MAX_NAMES).min(MAX_NAMES));
-    let mut by_group = BTreeMap::new();
-    for hub in hubs.all().iter().filter(|hub| gid.as_deref().is_none_or(|gid| gid == hub.gid.as_str())) {
-        if left > 0 {
-            let names = hub.with(|machine| list(machine, &first, left));
-            left = left.saturating_sub(names.len());
-            by_group.insert(hub.gid.to_string(), names);
-        }
-    }
-    written(&by_group)
 }
 
 /// The groups that the node knows, each with the number of its members.

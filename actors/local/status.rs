@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `get(key)` | `nid`, `sid`, `ip`, `port`, `counts`, `heapTotal`, `heapUsed`, `load`; `about` (the program), `metrics`, `calls`, `groups`, `services`, `offers` | unknown key |
 //! | `get("rumors"[, mid])` | how the last messages of gossip came to this node, or the one with this id | |
-//! | `get("topics"[, page])`, `get("values"[, page])` | up to 1,000 topics, or maps and counters, by group; `page` is `{gid, after, most}` | |
+//! | `get("topics"[, page])`, `get("values"[, page])` | up to 1,000 topics, or maps and counters, by group; `page` is `{gid, after, most}` | the node has not caught up by the deadline |
 //! | `get("links")` | the links that the node's thread has opened | |
 //! | `get("lifecycle")` | `{phase, waitsFor[, drainDelay]}`: the phase of the node, what each part waits for, and the milliseconds of the delay | |
 //! | `ready()` | the node's configuration; the node stops waiting for what it has not caught up with | the node has left |
@@ -36,7 +36,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{load_sources::LoadSources, overview};
+use super::{load_sources::LoadSources, names, overview};
 use crate::{
     limits::limiter::Permit,
     platform::launcher::{Heap, Launched},
@@ -96,8 +96,6 @@ impl Status {
             Some("rumors") => {
                 value(overview::rumors(state, &self.load_sources.gossip.heard(), argument.and_then(Value::as_str)))
             }
-            Some("topics") if is_free("topics") => overview::topics(&self.load_sources.doors.hubs, argument),
-            Some("values") if is_free("values") => overview::values(&self.load_sources.doors.hubs, argument),
             Some("links") if is_free("links") => overview::written(&self.load_sources.lanes.transport.links()),
             Some("heapTotal") => heap(|heap| heap.total),
             Some("heapUsed") => heap(|heap| heap.used.min(heap.total)),
@@ -273,7 +271,13 @@ impl Handler<Request> for Status {
         match request.call.method.as_str() {
             "get" => {
                 let arguments = &request.call.arguments;
-                Response::Now(self.get(arguments.first().unwrap_or(&Value::Undefined), arguments.get(1)))
+                let (key, argument) = (arguments.first().unwrap_or(&Value::Undefined), arguments.get(1));
+                let asked = || (self.caller.on_behalf_of(request.origin()), argument.cloned().unwrap_or_default());
+                match key.as_str().filter(|key| self.state.me.extra(key).is_none()) {
+                    Some("topics") => Response::Later(Box::pin(names::topics(asked()))),
+                    Some("values") => Response::Later(Box::pin(names::values(asked()))),
+                    _ => Response::Now(self.get(key, argument)),
+                }
             }
             "spawn" => Response::Later(self.spawn(request)),
             "drain" if asks_for("wait") || asks_for("strict") => {

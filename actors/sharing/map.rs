@@ -19,8 +19,12 @@ use chinwag_protocol::{
 use futures_util::Stream;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::place::{NameInGroup, catching_up, event};
-use crate::{cluster::hub::Values, handle::Group, outbound::hubs::values};
+use super::place::{NameInGroup, event};
+use crate::{
+    cluster::hub::Values,
+    handle::Group,
+    outbound::hubs::{catching_up, values},
+};
 
 /// How long `synced` waits for silent members.
 const SYNCING: Duration = Duration::from_secs(2);
@@ -76,18 +80,7 @@ impl NameInGroup<Values> {
     }
 
     pub(super) async fn caught_up(&self) -> Result<(), CallError> {
-        let hub = self.hub()?;
-        let end = hub.now() + self.caller.doors().clock.until(self.caller.time_limit().instant());
-        self.joined_hub().await?;
-        hub.until(|values, now| match values.schedule.has_caught_up() {
-            false if now >= end || self.caller.doors().is_stopping() => {
-                let awaited: Vec<_> = values.schedule.awaited().take(3).map(|nid| nid.sid().to_string()).collect();
-                let source = if awaited.is_empty() { "a member".to_owned() } else { awaited.join(", ") };
-                Err(catching_up(&self.caller, &format_args!("the values of {}", hub.gid), &source))
-            }
-            has_caught_up => Ok(has_caught_up.then_some(())),
-        })
-        .await
+        catching_up::values(&self.caller, self.hub()?).await
     }
 
     /// Makes a write, as [`values::write`] does.

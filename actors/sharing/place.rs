@@ -104,15 +104,6 @@ impl Drop for InTopic {
     }
 }
 
-/// Returns the error for a read whose answer the node does not know yet.
-pub(super) fn catching_up(caller: &Caller, what: &dyn fmt::Display, awaited: &str) -> CallError {
-    let me = &caller.doors().me;
-    let why = format!(
-        "{me} does not know {what} yet, because it is catching up and waits for {awaited}; try again. `chinwag doctor` names silent members, and `chinwag call local status ready` goes on without them"
-    );
-    CallError::new(ErrorKind::Busy, why)
-}
-
 /// Returns an event as JavaScript and server-sent events have it.
 pub(super) fn event<const N: usize>(name: &str, fields: [(&str, Value); N]) -> Value {
     Value::Object([("event", Value::from(name))].into_iter().chain(fields).collect::<Object>())

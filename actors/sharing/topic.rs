@@ -14,11 +14,14 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::task::coop::consume_budget;
 
 use super::{
-    place::{NameInGroup, catching_up},
+    place::NameInGroup,
     presence::{PresenceChanges, Present, Tracked},
     subscription::{Gap, Messages, Subscriber, Subscription},
 };
-use crate::{handle::Group, outbound::hubs};
+use crate::{
+    handle::Group,
+    outbound::hubs::{self, catching_up},
+};
 
 /// A topic of a group, with messages of the type `M`. Returned by [`Group::topic`].
 ///
@@ -197,14 +200,7 @@ impl<M> Topic<M> {
     /// # Errors
     /// [`ErrorKind::Busy`] if the node is still starting by then, and those of `synced`.
     pub async fn caught_up(&self) -> Result<(), CallError> {
-        let (caller, hub) = (&self.0.caller, self.0.hub()?);
-        let end = hub.now() + caller.doors().clock.until(caller.time_limit().instant());
-        hub.until(|_, now| match caller.doors().stage.borrow().knows_members() {
-            false if now >= end => Err(catching_up(caller, &format_args!("who is in {}", self.0), "the members")),
-            knows_members => Ok(knows_members.then_some(())),
-        })
-        .await?;
-        self.synced().await
+        catching_up::topics(&self.0.caller, self.0.hub()?, &self.0).await
     }
 
     /// Waits until this node has the entries of every member that answers. Only a node that has just started may lack some.

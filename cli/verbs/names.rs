@@ -27,7 +27,12 @@ pub(super) async fn of(client: &Client, gid: &Gid, key: &str) -> Result<Vec<Valu
 
 /// Returns the maps and the counters.
 pub(super) async fn values(client: &Client, gid: &Gid) -> Result<(Vec<Value>, Vec<Value>), Failure> {
-    Ok(of(client, gid, "values").await?.into_iter().partition(|entry| entry.get("sum").is_none_or(Value::is_nullish)))
+    // a reader gets no sums, and a node of an earlier release states no kinds
+    let is_map = |entry: &Value| match entry.get("kind") {
+        Some(kind) => kind.as_str() == Some("map"),
+        None => entry.get("sum").is_none_or(Value::is_nullish),
+    };
+    Ok(of(client, gid, "values").await?.into_iter().partition(is_map))
 }
 
 /// Prints entries as a table, whose columns have a title and a key.

@@ -234,7 +234,9 @@ async function names() {
   if (node !== state.node) return;
   rows("#topics", 3, each(topics, ({ subscribers, members, present }) => [subscribers, members, present].map(whole)));
   await frame();
-  rows("#maps", 2, each(values, (of) => [of.sum === null ? `${whole(of.entries)} ${of.entries === 1 ? "key" : "keys"}` : `sum ${whole(of.sum)}`, bytes(of.bytes)]));
+  // a page that only reads gets no sums
+  const size = ({ kind, entries }) => (kind === "counter" ? "a counter" : `${whole(entries)} ${entries === 1 ? "key" : "keys"}`);
+  rows("#maps", 2, each(values, (of) => [of.sum === null ? size(of) : `sum ${whole(of.sum)}`, bytes(of.bytes)]));
   await frame();
   const weight = ({ state, calls, unsent }) => (state === "open" ? calls + unsent : Infinity);
   const busiest = (Array.isArray(links) ? links : []).sort((a, b) => weight(b) - weight(a) || a.to.localeCompare(b.to)).slice(0, 100);

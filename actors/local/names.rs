@@ -1,0 +1,123 @@
+//! The lists of `status.get`: the topics, maps and counters of each group, by name and in pages.
+//!
+//! Like every read from outside, a list waits until the node has caught up. A reader gets names and sizes, and no sums.
+
+use std::collections::BTreeMap;
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind, Reply, Rights},
+    identity::Gid,
+    lifecycle::Phase,
+    value::Value,
+    values::{Listed, Saved},
+};
+use serde::{Deserialize, Serialize};
+
+use super::overview::written;
+use crate::{
+    cluster::hub::{ByGroup, Hub, Machine},
+    limits::limiter::Permit,
+    outbound::hubs::{self, catching_up},
+    runtime::time_limit::in_time,
+    settings::defaults::TASK_BYTES,
+    wiring::caller::Caller,
+};
+
+/// The most names in one answer. A guess.
+const MAX_NAMES: usize = 1_000;
+
+/// Which names a list has.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct Page {
+    gid: Option<String>,
+    /// Names up to this one are left out.
+    after: Option<String>,
+    most: Option<usize>,
+}
+
+/// A map or a counter in a list.
+#[derive(Serialize)]
+struct Named {
+    name: String,
+    kind: &'static str,
+    sum: Option<i64>,
+    entries: u64,
+    bytes: u64,
+}
+
+/// Lists the topics.
+pub(super) async fn topics((caller, page): (Caller, Value)) -> Reply {
+    let ((page, _place), doors) = (Page::read(&caller, page).await?, caller.doors());
+    if let Some(gid) = page.own_group(&caller).await {
+        catching_up::topics(&caller, &hubs::topics::hub(doors, &gid), &format!("the topics of {gid}")).await?;
+    }
+    page.list(&doors.hubs.topics, |topics, first, most| topics.list(first).take(most).collect())
+}
+
+/// Lists the maps and counters.
+pub(super) async fn values((caller, page): (Caller, Value)) -> Reply {
+    let ((page, _place), doors) = (Page::read(&caller, page).await?, caller.doors());
+    let asked = page.own_group(&caller).await.map(|gid| hubs::values::hub(doors, &gid, Saved::default()));
+    let is_member = |hub: &Hub<_>| hub.with(|values| Machine::is_member(values));
+    let others = doors.hubs.values.all().into_iter().filter(|hub| page.gid.is_none() && is_member(hub));
+    for hub in asked.into_iter().chain(others) {
+        catching_up::values(&caller, &hub).await?;
+    }
+    let may_read = caller.rights().has(Rights::CALL);
+    page.list(&doors.hubs.values, |values, first, most| {
+        let mut all: Vec<_> = values.replica.list(first).take(most + 1).collect();
+        // a map and a counter with one name are on one page
+        if all.len() > most && all.get(most).map(|next| &next.name) != all.get(most - 1).map(|last| &last.name) {
+            all.pop();
+        }
+        let named = |Listed { name, sum, entries, bytes, .. }| Named {
+            name,
+            kind: if sum.is_some() { "counter" } else { "map" },
+            sum: sum.filter(|_| may_read),
+            entries,
+            bytes,
+        };
+        all.into_iter().map(named).collect()
+    })
+}
+
+impl Page {
+    /// Reads the argument, and waits until the node knows which groups it is in. `status.get` bypasses admission, so the call also gets a
+    /// place among those that wait.
+    async fn read(caller: &Caller, page: Value) -> Result<(Page, Permit), CallError> {
+        let page =
+            page.deserialize::<Option<Page>>().map_err(|why| CallError::argument("status.get", 2, "page", why))?;
+        let (page, doors) = (page.unwrap_or_default(), caller.doors());
+        let full = |why| CallError::new(ErrorKind::Busy, format!("too many calls wait for lists: {why}"));
+        let place = doors.budgets.timers.take(caller.client(), TASK_BYTES).map_err(full)?;
+        // the list of one group need not wait for the others
+        let is_early = |phase| phase == Phase::Starting || phase == Phase::CatchingUp && page.gid.is_none();
+        if in_time(caller.time_limit(), doors.until(|machine| !is_early(machine.phase()))).await.is_none() {
+            let awaited = doors.stage.borrow().waits_for().next().map(|(_, what)| what.to_owned()).unwrap_or_default();
+            return Err(catching_up::not_known(caller, &"what its groups share", &awaited));
+        }
+        Ok((page, place))
+    }
+
+    /// Returns the group that is asked for, if this node is a member.
+    async fn own_group(&self, caller: &Caller) -> Option<Gid> {
+        let gid = Gid::new(self.gid.as_deref()?).ok().filter(|_| caller.doors().phase() != Phase::Left)?;
+        caller.members(&gid).await.ok()?.contains(&caller.doors().nid).then_some(gid)
+    }
+
+    fn list<M: Machine, T: Serialize>(self, hubs: &ByGroup<M>, list: impl Fn(&M, &str, usize) -> Vec<T>) -> Reply {
+        let Page { gid, after, most } = self;
+        let (first, mut left) =
+            (after.map(|after| after + "\0").unwrap_or_default(), most.unwrap_or(MAX_NAMES).min(MAX_NAMES));
+        let mut by_group = BTreeMap::new();
+        for hub in hubs.all().iter().filter(|hub| gid.as_deref().is_none_or(|gid| gid == hub.gid.as_str())) {
+            if left > 0 {
+                let names = hub.with(|machine| list(machine, &first, left));
+                left = left.saturating_sub(names.len());
+                by_group.insert(hub.gid.to_string(), names);
+            }
+        }
+        written(&by_group)
+    }
+}

@@ -1,0 +1,64 @@
+//! Makes a read wait until this node knows the answer, so that it never says "absent" for "unknown".
+
+use std::{fmt, time::Duration};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    topics::Topics,
+};
+
+use super::view::require_member;
+use crate::{
+    cluster::hub::{Hub, Machine, Values},
+    wiring::caller::Caller,
+};
+
+/// Waits until this node has the values that the members of a group have.
+///
+/// # Errors
+/// [`ErrorKind::Busy`] at the caller's deadline, and those of [`require_member`].
+pub(crate) async fn values(caller: &Caller, hub: &Hub<Values>) -> Result<(), CallError> {
+    let end = deadline(caller, hub);
+    require_member(caller, hub).await?;
+    hub.until(|values, now| match values.schedule.has_caught_up() {
+        false if now >= end || caller.doors().is_stopping() => {
+            let awaited: Vec<_> = values.schedule.awaited().take(3).map(|nid| nid.sid().to_string()).collect();
+            let source = if awaited.is_empty() { "a member".to_owned() } else { awaited.join(", ") };
+            Err(not_known(caller, &format_args!("the values of {}", hub.gid), &source))
+        }
+        has_caught_up => Ok(has_caught_up.then_some(())),
+    })
+    .await
+}
+
+/// Waits until this node knows the members of a group, and has the subscriptions and entries of each that answers. `what` is read.
+///
+/// # Errors
+/// The same.
+pub(crate) async fn topics(
+    caller: &Caller,
+    hub: &Hub<Topics>,
+    what: &(dyn fmt::Display + Sync),
+) -> Result<(), CallError> {
+    let end = deadline(caller, hub);
+    hub.until(|_, now| match caller.doors().stage.borrow().knows_members() {
+        false if now >= end => Err(not_known(caller, &format_args!("who is in {what}"), "the members")),
+        knows_members => Ok(knows_members.then_some(())),
+    })
+    .await?;
+    require_member(caller, hub).await?;
+    hub.until(|topics, now| Ok(topics.knows_members(now).then_some(()))).await
+}
+
+fn deadline<M: Machine>(caller: &Caller, hub: &Hub<M>) -> Duration {
+    hub.now() + caller.doors().clock.until(caller.time_limit().instant())
+}
+
+/// Returns the error for a read whose answer the node does not know yet.
+pub(crate) fn not_known(caller: &Caller, what: &dyn fmt::Display, awaited: &str) -> CallError {
+    let me = &caller.doors().me;
+    let why = format!(
+        "{me} does not know {what} yet, because it is catching up and waits for {awaited}; try again. `chinwag doctor` names silent members, and `chinwag call local status ready` goes on without them"
+    );
+    CallError::new(ErrorKind::Busy, why)
+}
