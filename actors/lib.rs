@@ -100,6 +100,6 @@ pub use self::{
     node::environment,
     platform::{durable, launcher, transport},
     request::{script, stub},
-    runtime::{clock, time_limit},
+    runtime::{backoff, clock, time_limit},
     telemetry::{meters, metrics},
 };

@@ -9,7 +9,10 @@ use std::{
 
 use chinwag::{
     CallError, ErrorKind, Gid, Group, NodeHandle, Performed, Phase,
-    actors::offer::{Attempt, Numbers, OpenCall},
+    actors::{
+        backoff::Backoff,
+        offer::{Attempt, Numbers, OpenCall},
+    },
 };
 use tokio::{
     runtime::Handle,
@@ -133,7 +136,8 @@ impl Sender {
         call.check()?;
         let end = Instant::now() + time;
         let mut open = if given.is_none() { Some(self.open(&call.key, 0, end).await?) } else { None };
-        let (mut may_have_run, mut pause, mut stated) = (given.is_some_and(|given| given.is_repeat), PAUSES[0], None);
+        let (mut may_have_run, mut stated) = (given.is_some_and(|given| given.is_repeat), None);
+        let mut pauses = Backoff::new(PAUSES[0], PAUSES[1]);
         let why = loop {
             let mut changes = self.hosts.subscribe();
             let hosts = changes.borrow_and_update().clone();
@@ -188,12 +192,11 @@ impl Sender {
                 break CallError::stopping("this node has ended");
             }
             // a one-way message has longer pauses in its row
-            if call.post.is_some() && pause == PAUSES[1] {
+            if call.post.is_some() && pauses.is_longest() {
                 break why;
             }
             if why.kind == ErrorKind::Busy || self.hosts().choose(&call.key).is_none_or(|next| next.is_avoided()) {
-                let _ = timeout_at(end.min(Instant::now() + pause), changes.changed()).await;
-                pause = (2 * pause).min(PAUSES[1]);
+                let _ = timeout_at(end.min(Instant::now() + pauses.pause()), changes.changed()).await;
             }
             // an attempt without time could only turn a clear reason into an unknown outcome
             if Instant::now() + PAUSES[0] >= end {

@@ -131,7 +131,7 @@ mod tls;
 /// The types of the actors that applications meet. The actors themselves are in the crate `chinwag-actors`.
 pub mod actors {
     pub use chinwag_actors::{
-        handle, lifecycle, load, meters, metrics, offer, service, settings, sharing, stub, transport,
+        backoff, handle, lifecycle, load, meters, metrics, offer, service, settings, sharing, stub, transport,
     };
 
     /// Shipped functions: their settings, and what a program needs that runs them itself.

@@ -105,8 +105,11 @@ fn read_send(request: &Request, longest: Duration) -> Result<(NodeAddr, Call), C
     let missing = || CallError::argument("comm.send", 2, "remote", "the remote has no node");
     let node = remote.node.ok_or_else(missing)?;
     let mut context = request.origin().nested()?;
-    let stated = request.call.arguments.get(2).and_then(|options| options.get("deadline")?.as_f64());
-    if let Some(time) = stated.and_then(|milliseconds| Duration::try_from_secs_f64(milliseconds / 1e3).ok()) {
+    let stated = request.call.arguments.get(2).and_then(|options| options.get("deadline"));
+    if let Some(stated) = stated.filter(|stated| !stated.is_nullish()) {
+        let time = stated.as_f64().filter(|time| *time > 0.0).map(|time| Duration::from_secs_f64(time.min(1e9) / 1e3));
+        let why = "deadline: expected a number of milliseconds above 0";
+        let time = time.ok_or_else(|| CallError::argument("comm.send", 3, "options", why))?;
         context.time_left = time.min(if request.origin().has_deadline() { context.time_left } else { longest });
     }
     Ok((node, Call::new(remote.gid, remote.service, remote.method, arguments).within(context)))

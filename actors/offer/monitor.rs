@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     cluster::{
-        facts::endings,
+        facts::{MemberFacts, endings},
         offered::Offered,
         providers::{is_unlisted, offer_key},
     },
@@ -51,15 +51,8 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
             Some(local) if local.offered.is_withdrawn() => self.anew().connected(),
             Some(local) => local.offered.is_connected(),
             None if is_unlisted(self.to.service()) => !self.to.gone.load(Ordering::Relaxed),
-            None => self.is_listed(caller),
+            None => self.to.stated(caller, |_| ()).0,
         }
-    }
-
-    /// Returns whether the node of the actor is a member and says that it offers the actor.
-    fn is_listed(&self, caller: &Caller) -> bool {
-        let known = caller.doors().facts.known();
-        let member = known.members.get(&self.node().key());
-        member.is_some_and(|member| member.entries.contains_key(offer_key(self.to.service()).as_str()))
     }
 
     /// Monitors the actor from now on. The future returns why it is gone: it has stopped, was restarted or withdrawn, or its node is gone.
@@ -123,6 +116,16 @@ struct Watch {
     was_listed: bool,
 }
 
+impl Destination {
+    /// Returns whether the node of the actor is a member and says that it offers the actor, and what `read` finds in its other facts.
+    fn stated<T>(&self, caller: &Caller, read: impl FnOnce(&MemberFacts) -> T) -> (bool, Option<T>) {
+        let known = caller.doors().facts.known();
+        let member = known.members.get(&self.node().key());
+        let is_listed = member.is_some_and(|member| member.entries.contains_key(offer_key(self.service()).as_str()));
+        (is_listed, member.map(|member| read(member)))
+    }
+}
+
 impl Watch {
     fn new(caller: Caller, to: Arc<Destination>) -> Watch {
         let doors = caller.doors();
@@ -136,9 +139,8 @@ impl Watch {
 
     /// Returns whether the node of the actor says that it offers it, and its endings.
     fn read_facts(&self) -> (bool, Option<Endings>) {
-        let known = self.caller.doors().facts.known();
-        let Some(member) = known.members.get(&self.to.node().key()) else { return (false, None) };
-        (member.entries.contains_key(offer_key(self.to.service()).as_str()), endings(member))
+        let (is_listed, endings) = self.to.stated(&self.caller, endings);
+        (is_listed, endings.flatten())
     }
 
     async fn until_down(mut self) -> Down {

@@ -4,18 +4,24 @@ use std::time::Duration;
 
 /// Pauses that double, up to a bound.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Backoff {
+pub struct Backoff {
     next: Duration,
     longest: Duration,
 }
 
 impl Backoff {
-    pub(crate) const fn new(first: Duration, longest: Duration) -> Backoff {
+    /// Begins with the first pause.
+    pub const fn new(first: Duration, longest: Duration) -> Backoff {
         Backoff { next: first, longest }
     }
 
+    /// Returns whether the pauses no longer grow.
+    pub fn is_longest(&self) -> bool {
+        self.next == self.longest
+    }
+
     /// Returns the next pause.
-    pub(crate) fn pause(&mut self) -> Duration {
+    pub fn pause(&mut self) -> Duration {
         let after = self.next.saturating_mul(2).min(self.longest);
         std::mem::replace(&mut self.next, after)
     }

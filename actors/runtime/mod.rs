@@ -1,6 +1,6 @@
 //! What actors need of their runtime: a clock, random numbers, time limits, tasks and supervision.
 
-pub(crate) mod backoff;
+pub mod backoff;
 pub mod clock;
 pub(crate) mod errors;
 pub(crate) mod extensions;

@@ -79,10 +79,9 @@ impl Keys {
 
     /// Sets the row of a busy key.
     pub(super) fn set_stored(&mut self, key: &str, stored: Stored) {
-        self.slots
-            .get_mut(key)
-            .into_iter()
-            .for_each(|slot| (slot.stored, slot.is_doubted) = (Some(stored.clone()), false));
+        if let Some(slot) = self.slots.get_mut(key) {
+            (slot.stored, slot.is_doubted) = (Some(stored), false);
+        }
     }
 
     pub(super) fn take_ledger(&mut self, key: &str) -> Option<Box<Ledger>> {

@@ -8,7 +8,7 @@ use std::{
 
 use tokio::time::{Instant, timeout};
 
-use super::status::{STORE, Status, count};
+use super::status::{COMMITS, PURGES, STORE, Status, count};
 use crate::{
     method::Method,
     sender::Sender,
@@ -66,6 +66,7 @@ impl Setup {
         let outcome =
             outcome.map_err(|why| StoreError::new(format!("the store of {} fails: {}", self.sender.kind, brief(why))));
         match &outcome {
+            Ok(_) if subject == COMMITS => [COMMITS, PURGES].into_iter().for_each(|subject| self.status.clear(subject)),
             Ok(_) => self.status.clear(subject),
             Err(why) => {
                 count(&self.status.counts.store_failures);

@@ -22,6 +22,8 @@ const TROUBLE_TIME: Duration = Duration::from_secs(60);
 /// The subjects of the troubles of a store. One that is full or locked can be read, and takes no commits.
 pub(super) const STORE: &str = "store";
 pub(super) const COMMITS: &str = "commits";
+/// A purge that finds nothing to remove says nothing of commits.
+pub(super) const PURGES: &str = "purges";
 
 #[derive(Default)]
 pub(crate) struct Status {

@@ -7,7 +7,7 @@ use std::{cell::RefCell, collections::BTreeSet, rc::Rc, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use super::{state::Host, status::COMMITS};
+use super::{state::Host, status::PURGES};
 use crate::{
     store::DueRow,
     wire::{Envelope, WAKE},
@@ -64,7 +64,7 @@ pub(super) async fn run(host: Rc<Host>) {
         // the pages go round, so that rows which stay due do not hide the later ones
         last = last.filter(|_| !is_through);
         if Instant::now() >= next_purge {
-            let purged = setup.ask(COMMITS, setup.store.backend().purge(&sender.kind, MOST_PURGED)).await;
+            let purged = setup.ask(PURGES, setup.store.backend().purge(&sender.kind, MOST_PURGED)).await;
             next_purge =
                 Instant::now() + if purged.is_ok_and(|count| count >= MOST_PURGED) { PERIOD } else { PURGE_PERIOD };
         }
