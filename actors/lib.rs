@@ -94,6 +94,8 @@ pub mod sharing;
 mod telemetry;
 mod wiring;
 
+#[doc(hidden)]
+pub use self::group::backup::check_record;
 pub use self::{
     handle::crossing,
     limits::load,

@@ -1,16 +1,21 @@
-//! Shows on a terminal that a command waits, and how far it is.
+//! Shows that a command waits, and how far it is.
 
 use std::{
     io::{self, IsTerminal as _},
     pin::pin,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::timeout;
 
+use crate::ending::note;
+
 /// How long a person waits without wondering.
 const SHORT: Duration = Duration::from_secs(1);
+
+/// The time between two notes on the progress, where there is no terminal.
+const NOTES: Duration = Duration::from_secs(2);
 
 /// How often what is shown moves.
 const TICK: Duration = Duration::from_millis(100);
@@ -43,6 +48,33 @@ pub(crate) async fn patiently<T>(what: impl FnOnce() -> String, work: impl Futur
 /// Shows how many of `count` steps are done. Call `inc` on the bar after each step.
 pub(crate) fn progress(count: u64, what: &'static str) -> ProgressBar {
     shown(Some(count), "{wide_bar} {pos}/{len} {msg}, {eta} left", what.to_owned())
+}
+
+/// Shows how far a long piece of work is: as a bar on a terminal, and otherwise as a note every few seconds, for a log.
+pub(crate) struct Steps {
+    bar: ProgressBar,
+    noted: Instant,
+}
+
+impl Steps {
+    pub(crate) fn new(count: u64, what: &'static str) -> Steps {
+        Steps { bar: progress(count, what), noted: Instant::now() }
+    }
+
+    pub(crate) fn advance(&mut self, steps: u64) {
+        self.bar.inc(steps);
+        if self.bar.is_hidden() && self.noted.elapsed() >= NOTES {
+            self.noted = Instant::now();
+            let (done, count) = (self.bar.position(), self.bar.length().unwrap_or_default());
+            note(&format!("{done} of {count} {}", self.bar.message()));
+        }
+    }
+}
+
+impl Drop for Steps {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
 }
 
 fn shown(count: Option<u64>, template: &str, what: String) -> ProgressBar {

@@ -16,7 +16,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind, FromArguments as _, Reply},
     packed::Packed,
     value::{Object, Value},
-    values::{Key, MOST_KEY_BYTES, MOST_VALUE_BYTES, Slot},
+    values::{Key, MOST_VALUE_BYTES, Slot},
     wire::{self, Limits},
 };
 use futures_util::future::join_all;
@@ -57,6 +57,20 @@ impl Record {
         }
     }
 
+    /// Returns the key, with the value of a map as it is stored or with the sum of a counter.
+    fn read(self) -> Result<(Key, Result<Packed, i64>), CallError> {
+        let key = self.key()?;
+        let stored = match &key.1 {
+            Slot::Key(_) => Ok(self.packed()?),
+            Slot::Writer(_) if self.cbor.is_some() => return Err(bad("a counter has no `cbor`")),
+            Slot::Writer(_) => {
+                Err(self.value.deserialize::<i64>().map_err(|_| bad("the `value` of a counter is a whole number"))?)
+            }
+        };
+        key.check_sizes(stored.as_ref().map_or(0, |packed| packed.bytes().len()))?;
+        Ok((key, stored))
+    }
+
     /// Returns the value of a map as it is stored.
     fn packed(self) -> Result<Packed, CallError> {
         let Some(cbor) = self.cbor else { return Packed::new(&data(self.value)?).map_err(bad) };
@@ -70,6 +84,14 @@ impl Record {
         }
         Ok(packed)
     }
+}
+
+/// Checks a record as `maps.import` does, so that a program can check a whole file before it writes a part.
+///
+/// # Errors
+/// [`ErrorKind::BadArgument`], which says what is wrong.
+pub fn check_record(record: Value) -> Result<(), CallError> {
+    record.deserialize::<Record>().map_err(bad)?.read().map(drop)
 }
 
 fn bad(why: impl ToString) -> CallError {
@@ -133,22 +155,7 @@ pub(super) async fn export(scope: Scope, arguments: Vec<Value>) -> Reply {
 pub(super) async fn import(scope: Scope, records: Vec<Record>, is_replicated: bool) -> Result<usize, CallError> {
     let (count, mut writes) = (records.len(), BTreeMap::new());
     for (record, number) in records.into_iter().zip(1..) {
-        let read = || {
-            let key = record.key()?;
-            let stored = match &key.1 {
-                Slot::Key(_) => Ok(record.packed()?),
-                Slot::Writer(_) => Err(record.value.deserialize::<i64>().map_err(bad)?),
-            };
-            let is_long =
-                key.0.len() > MOST_KEY_BYTES || matches!(&key.1, Slot::Key(key) if key.len() > MOST_KEY_BYTES);
-            if is_long || stored.as_ref().is_ok_and(|packed| packed.bytes().len() > MOST_VALUE_BYTES) {
-                return Err(bad(format_args!(
-                    "a name and a key may have {MOST_KEY_BYTES} bytes, and a value {MOST_VALUE_BYTES}"
-                )));
-            }
-            Ok((key, stored))
-        };
-        writes.extend([read().map_err(|why| bad(format_args!("record {number}: {why}")))?]);
+        writes.extend([record.read().map_err(|why| bad(format_args!("record {number}: {why}")))?]);
     }
     let all = scope.group().map::<String, Value>("");
     all.caught_up().await?;

@@ -2,7 +2,7 @@
 //!
 //! Each is a [`Service`](crate::service::Service) definition. The supervisor of each group starts its own instances.
 
-mod backup;
+pub(crate) mod backup;
 pub(crate) mod comm;
 pub(crate) mod gossip;
 pub(crate) mod groups;

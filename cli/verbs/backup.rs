@@ -6,22 +6,20 @@ use std::{
     path::PathBuf,
 };
 
-use chinwag::{
-    Call, CallError, Gid, Limits, Value,
-    protocol::{value::Object, wire},
-};
-use chinwag_protocol::{
-    packed::Packed,
-    values::{MOST_KEY_BYTES, MOST_VALUE_BYTES},
-};
+use chinwag::{Call, CallError, Gid, Value, protocol::value::Object};
 use clap::Args;
 
-use super::{plural::counted, writing::Write};
+use super::{
+    plural::counted,
+    records::{self, END, SEALED},
+    writing::Write,
+};
 use crate::{
     call::written,
     client::{Client, ConnectArgs, Failure},
     ending::note,
     values,
+    waiting::Steps,
 };
 
 /// The longest file. The values of a group take up to eight times their 64 MiB as JSON.
@@ -32,11 +30,14 @@ const BATCH_BYTES: usize = 128 << 10;
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  chinwag export shop\n\nRedirect the output into a file. Writes that are made meanwhile may be missing."
+    after_help = "Examples:\n  chinwag export shop --sealed\n\nRedirect the output into a file. Writes that are made meanwhile may be missing."
 )]
 pub(crate) struct ExportArgs {
     /// Group
     gid: Gid,
+    /// Add a first and a last line, by which `chinwag import` notices a file that is cut off
+    #[arg(long)]
+    sealed: bool,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -78,53 +79,31 @@ pub(super) async fn page(
     records.ok_or_else(|| CallError::other("maps.export has answered with no records"))
 }
 
-pub(super) async fn export(ExportArgs { gid, connect }: ExportArgs) -> Result<(), Failure> {
+pub(super) async fn export(ExportArgs { gid, sealed, connect }: ExportArgs) -> Result<(), Failure> {
+    let seal = |key, value: Value| sealed.then(|| Value::from(Object::from_iter([(key, value)])));
+    // this comes first, so that an export that fails leaves a file that is refused
+    print_lines(seal(SEALED, gid.as_str().into()).as_slice())?;
     let (client, mut last, mut count) = (Client::new(connect)?, None, 0);
     loop {
         let mut records = match page(&client, &gid, None, last.as_ref()).await {
             Ok(records) => records,
             Err(why) => return Err(client.failure(&why).await),
         };
-        let lines =
-            records.iter().map(|record| Ok(written(record, true)? + "\n")).collect::<Result<String, Failure>>()?;
-        // unlike other output, a backup is worthless if its reader has gone
-        io::stdout().write_all(lines.as_bytes()).map_err(|why| format!("the export is incomplete: {why}"))?;
+        print_lines(&records)?;
         count += records.len();
         last = records.pop();
         if last.is_none() {
+            print_lines(seal(END, (count as u64).into()).as_slice())?;
             note(&format!("exported {} of {gid}", counted(count as u64, "record")));
             return Ok(());
         }
     }
 }
 
-/// Reads a line that is not empty.
-fn record(line: &str) -> Result<Value, String> {
-    let record = wire::decode_plain(line.as_bytes(), &Limits::default()).map_err(|why| why.to_string())?;
-    let mut keys: Vec<&str> = record.as_object().into_iter().flat_map(Object::keys).collect();
-    keys.sort_unstable();
-    let is_text = |key| record.get(key).and_then(Value::as_str).is_some();
-    let is_record = match keys[..] {
-        ["key", "map", "value"] | ["cbor", "key", "map"] | ["cbor", "key", "map", "value"] => {
-            is_text("map") && is_text("key")
-        }
-        ["counter", "value"] => {
-            is_text("counter") && record.get("value").is_some_and(|sum| sum.clone().deserialize::<i64>().is_ok())
-        }
-        _ => false,
-    };
-    let expected = r#"expected {"map": TEXT, "key": TEXT, "value": JSON} or {"counter": TEXT, "value": INTEGER}"#;
-    if !is_record {
-        return Err(expected.to_owned());
-    }
-    let packed = record.get("value").filter(|_| !is_text("cbor")).and_then(|value| Packed::new(value).ok());
-    let names = ["map", "key", "counter"]
-        .map(|key| (key, record.get(key).and_then(Value::as_str).map_or(0, str::len), MOST_KEY_BYTES));
-    let sizes = names.into_iter().chain(packed.map(|packed| ("value", packed.bytes().len(), MOST_VALUE_BYTES)));
-    match sizes.into_iter().find(|(_, bytes, most)| bytes > most) {
-        Some((what, bytes, most)) => Err(format!("`{what}` has {bytes} bytes, and may have {most}")),
-        None => Ok(record),
-    }
+fn print_lines(records: &[Value]) -> Result<(), Failure> {
+    let lines = records.iter().map(|record| Ok(written(record, true)? + "\n")).collect::<Result<String, Failure>>()?;
+    // unlike other output, a backup is worthless if its reader has gone
+    Ok(io::stdout().write_all(lines.as_bytes()).map_err(|why| format!("the export is incomplete: {why}"))?)
 }
 
 pub(super) async fn import(ImportArgs { gid, file, write, connect }: ImportArgs) -> Result<(), Failure> {
@@ -135,26 +114,41 @@ pub(super) async fn import(ImportArgs { gid, file, write, connect }: ImportArgs)
         }
     };
     let text = text.map_err(|why| format!("cannot read {name}: {why}"))?;
-    let lines = || text.lines().zip(1_usize..).filter(|(line, _)| !line.trim().is_empty());
-    let read =
-        |(line, number)| record(line).map_err(|why| format!("line {number} of {name}: {why}; nothing is imported"));
-    lines().try_for_each(|line| read(line).map(drop))?;
-    let (client, mut left, mut count) = (Client::new(connect)?, lines().peekable(), 0);
-    while let Some(&(_, first)) = left.peek() {
-        let (mut records, mut bytes) = (Vec::new(), 0);
-        while let Some(line) = left.next_if(|(line, _)| bytes == 0 || bytes + line.len() <= BATCH_BYTES) {
-            bytes += line.0.len();
-            records.push(read(line)?);
-        }
-        count += records.len();
-        let call = Call::new(gid.clone(), "maps", "import", [vec![records.into()], write.options()].concat());
-        let failed = |_: &Failure| {
+    let refused = |(line, why)| format!("line {line} of {name}: {why}; nothing is imported");
+    let records = records::check(&text).map_err(refused)?;
+    let (client, mut left, mut steps) =
+        (Client::new(connect)?, &records[..], Steps::new(records.len() as u64, "records"));
+    // an empty file makes a call, too, which fails if the node or the group is not there
+    loop {
+        let mut sizes = left
+            .iter()
+            .scan(0, |bytes, record| Some(std::mem::replace(bytes, *bytes + record.text.len()) + record.text.len()));
+        let count = sizes.position(|bytes| bytes > BATCH_BYTES).map_or(left.len(), |count| count.max(1));
+        let (batch, rest) = left.split_at(count);
+        let values = batch.iter().map(records::Record::read).collect::<Result<Vec<_>, _>>().map_err(refused)?;
+        let call = Call::new(gid.clone(), "maps", "import", [vec![values.into()], write.options()].concat());
+        let imported =
+            client.call(call).await.and_then(|answer| match answer.into_value().as_f64() == Some(count as f64) {
+                true => Ok(()),
+                false => Err(Failure::Refused(format!(
+                    "{} has not confirmed the records; is `maps` a service of your own?",
+                    client.node
+                ))),
+            });
+        if let (Err(_), [first, .., last] | [first @ last]) = (&imported, batch) {
+            let (first, last) = (first.line, last.line);
             note(&format!(
-                "the lines before line {first} are imported, and perhaps some after it, which is record 1 of the failed call"
-            ))
-        };
-        client.call(call).await.inspect_err(failed)?;
+                "the records before line {first} are imported, and perhaps some up to line {last}; the import can be repeated"
+            ));
+        }
+        imported?;
+        steps.advance(count as u64);
+        left = rest;
+        if left.is_empty() {
+            break;
+        }
     }
-    note(&format!("imported {} into {gid}", counted(count as u64, "record")));
+    drop(steps);
+    note(&format!("imported {} into {gid}", counted(records.len() as u64, "record")));
     Ok(())
 }

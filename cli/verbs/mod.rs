@@ -21,6 +21,7 @@ mod offers;
 mod ping;
 mod plural;
 mod query;
+mod records;
 mod routes;
 mod stop;
 mod tags;

@@ -50,6 +50,18 @@ pub enum Slot {
 pub struct Key(pub Text, pub Slot);
 
 impl Key {
+    /// Checks that the key and a value of so many bytes are not too long to be written.
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`], which says what is too long.
+    pub fn check_sizes(&self, value_bytes: usize) -> Result<(), CallError> {
+        if let Slot::Key(key) = &self.1 {
+            check_length("the key", key.len(), MOST_KEY_BYTES)?;
+        }
+        check_length("the name", self.0.len(), MOST_KEY_BYTES)?;
+        check_length("the value", value_bytes, MOST_VALUE_BYTES)
+    }
+
     /// The entries of a counter share a bucket, so that it is read in one place.
     fn bucket(&self) -> u16 {
         let slot = if let Slot::Key(key) = &self.1 { hash_bytes(key.as_bytes()) } else { 0 };
@@ -299,7 +311,6 @@ impl Replica {
         key: Text,
         value: Option<Packed>,
     ) -> Result<(Key, Entry), CallError> {
-        check_length("the key", key.len(), MOST_KEY_BYTES)?;
         self.write(
             now,
             time_of_day,
@@ -328,8 +339,7 @@ impl Replica {
     }
 
     fn write(&mut self, now: Duration, time_of_day: u64, key: Key, value: Packed) -> Result<(Key, Entry), CallError> {
-        check_length("the name", key.0.len(), MOST_KEY_BYTES)?;
-        check_length("the value", value.bytes().len(), MOST_VALUE_BYTES)?;
+        key.check_sizes(value.bytes().len())?;
         let dot = Dot { writer: self.writer, number: self.written + 1 };
         let entry = Entry { dot, stamp: time_of_day.max(self.earliest_stamp(now, &key)), value };
         self.check_room(&key, &entry, 0)?;

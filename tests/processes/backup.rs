@@ -81,3 +81,24 @@ fn an_export_at_the_limit_is_imported_exactly() {
     );
     assert_eq!(call(&to, "chat/counters/get", json!(["m"]))[1], -7);
 }
+
+#[test]
+fn an_import_writes_nothing_of_a_file_with_a_late_fault_and_takes_a_sealed_one_in_any_form() {
+    let [from, to] = [(); 2].map(|()| Process::start(&["--port", "0", "--group", "chat"]));
+    for key in 0..200 {
+        call(&from, "chat/maps/set", json!(["m", key, "v".repeat(1_000)]));
+    }
+    let (plain, sealed) = (piped(&from, "export chat", "").unwrap(), piped(&from, "export chat --sealed", "").unwrap());
+    assert_eq!(sealed, format!("{{\"sealed\":\"chat\"}}\n{plain}{{\"end\":200}}\n"));
+    let edited = format!(r#"{plain}{{"map": "z", "key": "b", "value": [9], "cbor": "QwECAw=="}}"#);
+    let cut = &sealed[..=sealed.trim_end().rfind('\n').unwrap()];
+    for (file, says) in [(edited.as_str(), "line 201"), (cut, "cut off")] {
+        let refused = piped(&to, "import chat", file).unwrap_err();
+        assert!(refused.contains(says), "{refused}");
+    }
+    assert_eq!(piped(&to, "export chat", ""), Ok(String::new()));
+    assert!(piped(&to, "import nowhere", "").is_err());
+    let array: Value = sealed.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()).collect();
+    piped(&to, "import chat", &format!("{array:#}")).unwrap();
+    assert!(piped(&to, "export chat", "").unwrap() == plain);
+}
