@@ -15,6 +15,9 @@ use super::{
 /// When the first episode begins. The first writes have spread by then.
 const MORNING: u64 = 5_000;
 
+/// The bytes that a slow link carries each second.
+pub(super) const MEGABIT: u64 = 125_000;
+
 const HOUR: i64 = 3_600_000;
 
 /// Adds events that begin at [`Day::now`], and returns how long they last.
@@ -48,13 +51,14 @@ pub(super) fn draw(seed: u64, episodes: &[Episode], mut rng: ChaCha8Rng) -> Scen
         // some episodes overlap
         day.now += day.pick(&[lasts / 2, lasts + 200, lasts + 3_000, lasts + 8_000, lasts + 18_000]);
     }
-    let Day { mut scenario, now, .. } = day;
+    let Day { mut scenario, now, mut rng, .. } = day;
     for event in &mut scenario.events {
         if let Action::Client { what: Operation::Subscribe, lasts, .. } = &mut event.what {
             *lasts = now.saturating_sub(event.at);
         }
     }
     scenario.events.sort_by_key(|event| event.at);
+    scenario.bandwidth = rng.random_ratio(1, 4).then_some(MEGABIT);
     scenario
 }
 

@@ -499,8 +499,8 @@ fn applications(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         scenario.events.push(ScenarioEvent { at: moment(rng), what: Action::Work { node, send, handler } });
     }
     if rng.random() {
-        // a large message takes 150 ms then, and some links break meanwhile
-        scenario.bandwidth = Some(1_000_000);
+        // a large message takes 150 ms or over a second then, and some links break meanwhile
+        scenario.bandwidth = Some(if scenario.seed.is_multiple_of(3) { crate::day::MEGABIT } else { 1_000_000 });
         let post = |event: &ScenarioEvent| match event.what {
             Action::Work { node, send: Sending::Post, .. } => Some((event.at, node)),
             _ => None,

@@ -6,7 +6,7 @@
 
 use std::{
     cell::{OnceCell, RefCell},
-    net::{IpAddr, ToSocketAddrs},
+    net::IpAddr,
     rc::Rc,
     sync::Arc,
     time::Duration,

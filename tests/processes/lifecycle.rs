@@ -99,6 +99,16 @@ async fn the_last_holder_of_values_refuses_a_replicated_write_and_its_drain_says
 }
 
 #[tokio::test]
+async fn a_strict_drain_fails_only_if_it_leaves_something_behind() {
+    let nodes = town(2).await;
+    nodes[0].group("town").counter("visits").add(1).await.unwrap();
+    assert!(command(nodes[0].addr(), "drain --strict").await.0);
+    until("it is alone", async || nodes[1].group("town").members().await.unwrap().len() == 1).await;
+    let (is_clean, said) = command(nodes[1].addr(), "drain --strict").await;
+    assert!(!is_clean && said.contains("has ended") && said.contains("has not handed over everything"), "{said}");
+}
+
+#[tokio::test]
 async fn the_streams_of_a_node_that_leaves_end_after_a_gap() {
     let nodes = town(2).await;
     let address = nodes[1].server().address();

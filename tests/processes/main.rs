@@ -25,6 +25,8 @@ mod prompt;
 mod reducing;
 mod reload;
 mod restarts;
+#[cfg(unix)]
+mod rights;
 mod screens;
 mod sharing;
 mod shop;

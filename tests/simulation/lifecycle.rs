@@ -458,3 +458,98 @@ fn a_part_of_an_application_delays_readiness_and_has_a_say_in_the_drain() {
         assert_eq!(*calls.lock().unwrap(), ["caught up", "early", "last"]);
     });
 }
+
+/// Lists the values or the topics of `web` as a tool does.
+async fn listed(node: &NodeHandle, key: &str) -> Result<Value, CallError> {
+    Ok(node.call(Gid::local(), "status", "get", (key, object([("gid", "web".into())]))).await?.into_value())
+}
+
+#[test]
+fn a_node_whose_resolver_fails_waits_and_one_whose_seed_has_no_address_starts_alone() {
+    in_virtual_time(async |testbed| {
+        let _nodes = cluster(&testbed, 2).await;
+        let start = |port, seed: &str| {
+            let mut membership = Settings::default();
+            (membership.seeds, membership.groups) = (vec![seed.parse().unwrap()], vec![Gid::new("web").unwrap()]);
+            testbed.start_life(&at(port), 1, membership)
+        };
+        testbed.fail_name("seeds");
+        testbed.set_name("nobody", []);
+        let (node, alone) = (start(8, "seeds:1"), start(9, "nobody:1"));
+        sleep(2 * MINUTE).await;
+        assert_eq!((node.phase(), alone.phase()), (Phase::Starting, Phase::Ready));
+        assert!(node.waits_for()["membership"].contains("the name server fails"));
+        let kinds = [kind(read(&node).await), kind(listed(&node, "values").await), kind(listed(&node, "topics").await)];
+        assert_eq!(kinds, [ErrorKind::Busy, ErrorKind::Busy, ErrorKind::Busy]);
+        testbed.set_name("seeds", [at(1)]);
+        let values = listed(&node.with_deadline(MINUTE), "values").await.unwrap();
+        assert_eq!(values.get("web").and_then(Value::as_array).map(|names| names.len()), Some(2));
+    });
+}
+
+#[test]
+fn a_starting_node_waits_for_its_least_number_of_members_also_if_it_remembers_them() {
+    let mut settings = chinwag::Settings::from(Settings::default());
+    settings.membership.min_members = 3;
+    let simulation = Simulation::realistic(1).nodes(3).settings(settings).disk(Disk::new(0, Latency::Constant(1)));
+    let run = simulation.run(async |net| {
+        assert!(net.until_ready(0, MINUTE).await && net.until_ready(1, MINUTE).await);
+        net.advance(Duration::from_secs(5)).await;
+        net.vanish(2);
+        net.restart(0);
+        net.advance(MINUTE).await;
+        assert_eq!([0, 1].map(|node| net.node(node).phase()), [Phase::Starting, Phase::Ready]);
+        assert!(net.node(0).waits_for()["membership"].contains("3 members (--min-members), and has 2"));
+        net.restart(2);
+        assert!(net.until_ready(0, Duration::from_secs(5)).await);
+    });
+    run.unwrap();
+}
+
+#[test]
+fn a_node_that_drains_with_a_delay_is_not_ready_and_serves_until_that_is_over() {
+    let mut settings = chinwag::Settings::from(Settings::default());
+    settings.drain_delay = Duration::from_secs(20);
+    let run = Simulation::realistic(1).nodes(2).settings(settings).run(async |net| {
+        assert!(net.until_ready(1, MINUTE).await);
+        net.advance(Duration::from_secs(5)).await;
+        net.drain(1);
+        for sum in 1..20 {
+            net.advance(Duration::from_secs(1)).await;
+            assert!(!net.node(1).health().await.is_ready());
+            let added = net.node(1).call(Gid::new(GROUP).unwrap(), "counters", "add", ("visits",)).await;
+            assert_eq!(added.unwrap().into_value(), sum.into());
+        }
+        assert!(net.until_ended(1, Duration::from_secs(3)).await);
+        assert_eq!(net.node(0).group(GROUP).counter("visits").get(), 19);
+    });
+    run.unwrap();
+}
+
+#[test]
+fn a_node_that_has_left_sends_no_rumor_until_it_is_back() {
+    in_virtual_time(async |testbed| {
+        let nodes = cluster(&testbed, 3).await;
+        let send = async || nodes[2].group("web").gossip().send(("sid",), &chinwag::Remote::new("status", "get")).await;
+        nodes[2].call(Gid::local(), "membership", "leave", ()).await.unwrap();
+        assert_eq!(kind(send().await), ErrorKind::UnknownGroup);
+        nodes[2].call(Gid::local(), "membership", "rejoin", ()).await.unwrap();
+        nodes[2].ready().await.unwrap();
+        assert!(send().await.is_ok());
+    });
+}
+
+#[test]
+fn a_deadline_of_comm_send_that_is_no_time_is_refused() {
+    in_virtual_time(async |testbed| {
+        let node = start(&testbed, 1, 1, &[]);
+        let send = async |deadline: Value| {
+            let remote = chinwag::Remote::new("status", "get").on(at(1)).to_value();
+            node.call(Gid::local(), "comm", "send", (["sid"], remote, object([("deadline", deadline)]))).await
+        };
+        for bad in [Value::from("5s"), Value::from(-1), Value::from(0), Value::from(f64::NAN)] {
+            assert_eq!(kind(send(bad).await), ErrorKind::BadArgument);
+        }
+        assert!(send(1_000.into()).await.is_ok() && send(Value::Null).await.is_ok());
+    });
+}

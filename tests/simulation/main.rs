@@ -37,6 +37,7 @@ mod singleton;
 #[path = "../support/sink.rs"]
 #[allow(dead_code, unreachable_pub, reason = "each suite uses a part")]
 mod sink;
+mod slow_links;
 #[path = "../support/mod.rs"]
 mod support;
 mod testbed;

@@ -161,3 +161,59 @@ fn a_singleton_that_nobody_can_run_is_an_error_at_once() {
     });
     run.unwrap();
 }
+
+#[test]
+fn a_node_that_does_not_know_its_members_starts_no_instance_however_long_that_lasts() {
+    let run = Simulation::realistic(1).nodes(2).seeds([0]).run(async |net| {
+        net.advance(Duration::from_secs(5)).await;
+        net.pause(0);
+        net.restart(1);
+        net.advance(Duration::from_secs(5)).await;
+        let instances = Instances::default();
+        begin(&net, 1, &instances).await;
+        net.advance(Duration::from_secs(300)).await;
+        assert_eq!(instances.all(), []);
+        net.resume(0);
+        until(&net, "it runs one", || instances.running().len() == 1).await;
+        net.leave(1);
+        until(&net, "a node that has left runs none", || instances.running().is_empty()).await;
+        net.rejoin(1);
+        until(&net, "it runs one again", || instances.running().len() == 1).await;
+    });
+    run.unwrap();
+}
+
+/// The manual states the longest overlap.
+#[test]
+fn with_more_than_half_as_the_least_number_only_the_larger_side_keeps_an_instance() {
+    let mut longest = Duration::ZERO;
+    for seed in 0..crate::support::number("CHINWAG_SEEDS", 6) {
+        let run = Simulation::realistic(seed).nodes(5).run(async |net| {
+            net.advance(Duration::from_secs(30)).await;
+            let instances = Instances::default();
+            for node in 0..5 {
+                let of = instances.clone();
+                let scheduler =
+                    net.node(node).group(GROUP).singleton("scheduler", move |term| Scheduler::new(term, of.clone()));
+                scheduler.min_members(3).start().await.unwrap();
+            }
+            net.advance(Duration::from_secs(5)).await;
+            let mut order = Vec::from_iter(0..5);
+            order.sort_by_key(|node| net.addr(*node).key());
+            let (few, many) = order.split_at(1 + seed as usize % 2);
+            let runs_on = |node: usize| instances.running().iter().any(|term| term.by == net.addr(node).key());
+            assert!(runs_on(few[0]));
+            net.partition([few.to_vec(), many.to_vec()]);
+            until(&net, "the larger side runs one", || runs_on(many[0])).await;
+            let began = net.now();
+            until(&net, "the smaller side runs none", || instances.running().len() == 1).await;
+            let overlap = net.now() - began;
+            net.advance(Duration::from_secs(60)).await;
+            assert!(instances.running().len() == 1 && runs_on(many[0]));
+            overlap
+        });
+        longest = longest.max(run.unwrap());
+    }
+    println!("two instances ran for at most {longest:?}");
+    assert!(longest < Duration::from_secs(60));
+}

@@ -8,7 +8,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     member_list::Known,
     peer::{self, Entry, Pong},
-    swim::{Claim, Outcome, Statement, Status, Update},
+    swim::{Claim, Outcome, Statement, Update},
     value::{Object, Value},
 };
 
