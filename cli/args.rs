@@ -155,7 +155,7 @@ fn memory(text: &str) -> Result<usize, String> {
 }
 
 fn drain_delay(text: &str) -> Result<Duration, String> {
-    let delay = if text == "0" { Duration::ZERO } else { values::duration(text, None)? };
+    let delay = values::duration(text, Some(Duration::from_secs(1)))?;
     (delay <= Duration::from_secs(600)).then_some(delay).ok_or_else(|| "expected at most 10 minutes".to_owned())
 }
 

@@ -22,7 +22,7 @@ use std::{env, error::Error, process::Command};
 use actix::Actor;
 use actix_web::{App, HttpServer, web::Data};
 use chinwag::{Node, Offer};
-use chinwag_entities::{Entities, Store};
+use chinwag_entities::{BuilderExt, Entities, Store};
 
 use self::{
     api::Shop,
@@ -58,14 +58,14 @@ pub fn run(address: &str, city: &str, seed: Option<&String>) -> Result<(), Box<d
         if let Some(seed) = seed {
             builder = builder.join(seed);
         }
+        let store = Store::open(env::var("SHOP_STORE").as_deref().unwrap_or("sqlite:shop.db")).await?;
+        builder = builder.host("shop", Entities::<Cart>::new(store).takes::<Put>())?;
         let node = builder.start().await?;
         node.handle().tags().set("city", city).await?;
 
         let inventory = Inventory::stocked().start();
         let inventory = Offer::new("inventory", inventory).takes::<Reserve>().takes::<Count>();
         node.offer(inventory).await?;
-        let store = Store::open(env::var("SHOP_STORE").as_deref().unwrap_or("sqlite:shop.db")).await?;
-        Entities::<Cart>::new(store).takes::<Put>().host(&node.group("shop")).await?;
         node.group("shop").singleton("invoices", Invoices::new).takes::<Next>().start().await?;
 
         let (shop, mount) = (Shop::new(node.handle()), node.mount());
