@@ -33,7 +33,7 @@ fn a_newcomer_gets_a_large_map() {
         net.stop(2);
         assert!(net.until_ended(2, Duration::from_secs(20)).await);
         let map = |node: usize| net.node(node).group(GROUP).map::<u32, String>("large");
-        for key in 0..30 {
+        for key in 0..30_u32 {
             map(0).set(key, "x".repeat(100_000)).await.unwrap();
         }
         assert!(net.until(time_for(3_000_000, 2.0), |_| map(1).get(29_u32).unwrap().is_some()).await);
