@@ -1,6 +1,6 @@
 //! Reads the call that a request makes: from its path, its headers and its body.
 
-use std::{borrow::Cow, future::poll_fn, pin::pin, task::Poll, time::Duration};
+use std::{borrow::Cow, future::poll_fn, task::Poll, time::Duration};
 
 use actix_web::{
     HttpResponse,
@@ -34,7 +34,7 @@ use super::{
     stated::{Header, Stated},
 };
 
-/// How long a client may take to send more of a body. The whole body has until the deadline of its call. This is a guess.
+/// How long a client may take to send more of a body. From its first piece on, it has the time of its call. This is a guess.
 pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Why a request is not a call, and the form of the response. The form is that of the body, or `None` if it is not known.
@@ -124,13 +124,8 @@ pub(super) async fn read(
     body: Payload,
     state: &ServerState,
 ) -> Result<Asked, Box<Refusal>> {
-    let client = call.context.client();
-    let limit = TimeLimit::After(call.context.time_left);
     let mut hasher = admitted.is_signed().then(Box::<BodyHasher>::default);
-    let arrived = {
-        let arriving = pin!(whole(body, state, client, &mut hasher));
-        in_time(limit, arriving).await
-    };
+    let arrived = whole(body, state, &call.context, &mut hasher).await;
     // the rest is another function, because what a function keeps while it waits takes room in the future of each call
     match take(call, admitted, arrived, hasher, state)? {
         Taken::Now(asked) => Ok(asked),
@@ -148,19 +143,19 @@ enum Taken<'a> {
 fn take<'a>(
     call: &'a mut Call,
     admitted: &Admitted,
-    arrived: Option<Result<(Bytes, Option<Charge>), Unread>>,
+    arrived: Result<(Bytes, Option<Charge>), Unread>,
     hasher: Option<Box<BodyHasher>>,
     state: &'a ServerState,
 ) -> Result<Taken<'a>, Box<Refusal>> {
     let bad = |message: String| Refusal::new(StatusCode::BAD_REQUEST, message);
     let (body, charge) = match arrived {
-        None | Some(Err(Unread::Stalled)) => {
+        Err(Unread::Late) => {
             return Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time").into());
         }
-        Some(Err(Unread::TooLarge)) => return Err(too_large(state, &"more").into()),
-        Some(Err(Unread::Busy)) => return Err(no_room(None).into()),
-        Some(Err(Unread::BrokeOff(why))) => return Err(bad(format!("the body broke off: {why}")).into()),
-        Some(Ok(body)) => body,
+        Err(Unread::TooLarge) => return Err(too_large(state, &"more").into()),
+        Err(Unread::Busy) => return Err(no_room(None).into()),
+        Err(Unread::BrokeOff(why)) => return Err(bad(format!("the body broke off: {why}")).into()),
+        Ok(body) => body,
     };
     if let Some(hasher) = hasher {
         state.gate.admit(admitted, hasher.finish()).map_err(Refusal::from)?;
@@ -232,7 +227,7 @@ async fn decode_elsewhere(body: Bytes, charge: Charge, limits: Limits) -> Result
 enum Unread {
     TooLarge,
     Busy,
-    Stalled,
+    Late,
     BrokeOff(PayloadError),
 }
 
@@ -241,11 +236,12 @@ enum Unread {
 async fn whole(
     mut body: Payload,
     state: &ServerState,
-    client: Client,
+    context: &CallContext,
     hasher: &mut Option<Box<BodyHasher>>,
 ) -> Result<(Bytes, Option<Charge>), Unread> {
     let most = state.limits.bytes;
-    let first = in_time(TimeLimit::After(BODY_TIMEOUT), body.next()).await.ok_or(Unread::Stalled)?;
+    let first =
+        in_time(TimeLimit::After(context.time_left.min(BODY_TIMEOUT)), body.next()).await.ok_or(Unread::Late)?;
     let Some(first) = taken(first, hasher)? else { return Ok((Bytes::new(), None)) };
     within(first.len(), most)?;
     // in most cases the body is complete
@@ -256,7 +252,8 @@ async fn whole(
         return Ok((first, None));
     }
     // in a box, because most bodies do not need the memory
-    Box::pin(gather(first, second, body, state, client, hasher)).await
+    let rest = gather(first, second, body, state, context.client(), hasher);
+    Box::pin(in_time(TimeLimit::After(context.time_left), rest)).await.unwrap_or(Err(Unread::Late))
 }
 
 /// Takes a piece of a body.
@@ -294,7 +291,7 @@ async fn gather(
             Poll::Ready(()) => Poll::Ready(Err(Unread::Busy)),
             Poll::Pending => body.poll_next_unpin(task).map(|piece| taken(piece, hasher)),
         });
-        in_time(TimeLimit::After(BODY_TIMEOUT), piece).await.unwrap_or(Err(Unread::Stalled))
+        in_time(TimeLimit::After(BODY_TIMEOUT), piece).await.unwrap_or(Err(Unread::Late))
     };
     let mut piece = match second {
         Some(piece) => piece,
