@@ -38,8 +38,8 @@ fn a_newcomer_gets_a_large_map() {
         }
         assert!(net.until(time_for(3_000_000, 2.0), |_| map(1).get(29_u32).unwrap().is_some()).await);
         net.restart(2);
-        // the values travel as Base64
-        assert!(net.until(time_for(3_000_000, 1.8), |net| net.node(2).phase() == Phase::Ready).await);
+        // the values travel as Base64, and the same link carries the rumors of their writes
+        assert!(net.until(time_for(3_000_000, 1.4 + 1.0), |net| net.node(2).phase() == Phase::Ready).await);
         assert_eq!(map(2).entries().unwrap().len(), 30);
     });
 }
