@@ -12,6 +12,8 @@
 //! outlives the node that ran in it. A term begins at the life of the node, which is the time of its start, so terms also rise
 //! when all candidates restart.
 //!
+//! A chosen candidate can also ask for a least number of members that answer it, see [`RollCall`].
+//!
 //! There is no agreement here. Two nodes with the same view never both run the actor, but each side of a partition runs one.
 //! A resource that the actors write to can refuse the older one: it remembers the highest [`Term`] that it has seen, and
 //! refuses lower ones (a *fencing token*). When the partition heals, the instance that remains is started again if the other
@@ -109,6 +111,58 @@ impl<P: PeerId> Singleton<P> {
                 Step::Stay
             }
         }
+    }
+}
+
+/// How long an answer to a [`RollCall`] counts, from when it was asked for. A guess: two answers in a row may be lost, and it is little
+/// more than the others need to remove a member.
+pub const PRESENT: Duration = Duration::from_secs(5);
+
+/// Which members have lately answered the candidate that is chosen.
+///
+/// The view of the members cannot tell that in time. A node that nobody answers takes itself for slow, and keeps its members for minutes.
+#[derive(Clone, Debug)]
+pub struct RollCall<P> {
+    /// The least number of members, this node included.
+    least: usize,
+    /// When the members were first asked, and when last.
+    asked: Option<(Duration, Duration)>,
+    /// When each member was asked for its latest answer.
+    answered: BTreeMap<P, Duration>,
+}
+
+impl<P: PeerId> RollCall<P> {
+    /// Creates a roll call that needs so many members, this node included.
+    pub fn new(least: usize) -> Self {
+        Self { least, asked: None, answered: BTreeMap::new() }
+    }
+
+    /// Returns the least number of members.
+    pub fn least(&self) -> usize {
+        self.least
+    }
+
+    /// Returns whether all other members are to be asked now.
+    pub fn begin_round(&mut self, now: Duration) -> bool {
+        let is_due = self.least > 1 && self.asked.is_none_or(|(_, last)| now >= last + PRESENT / 4);
+        if is_due {
+            self.asked = Some((self.asked.map_or(now, |(first, _)| first), now));
+            self.answered.retain(|_, asked| now < *asked + PRESENT);
+        }
+        is_due
+    }
+
+    /// Notes that a member has answered the round that began at `asked`.
+    pub fn answered(&mut self, member: P, asked: Duration) {
+        let latest = self.answered.entry(member).or_default();
+        *latest = asked.max(*latest);
+    }
+
+    /// Returns whether enough members are present, or `None` while the first answers may still come.
+    pub fn is_complete(&self, now: Duration) -> Option<bool> {
+        let present = 1 + self.answered.values().filter(|asked| now < **asked + PRESENT).count();
+        let has_waited = self.asked.is_some_and(|(first, _)| now >= first + PRESENT);
+        (present >= self.least || has_waited).then_some(present >= self.least)
     }
 }
 

@@ -20,12 +20,13 @@ use std::{
 
 use actix::Actor;
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{Call, CallContext, CallError, ErrorKind},
     identity::{Gid, Nid},
     lifecycle::Phase,
-    singleton::{self, Step},
+    singleton::{self, PRESENT, RollCall, Step},
     value::{Text, Value},
 };
+use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use tokio::time::Instant;
 
 use super::{
@@ -39,6 +40,7 @@ use crate::{
     handle::Group,
     lifecycle::{Part, Progress},
     wiring::{
+        caller::Caller,
         doors::Doors,
         messages::{AddOffer, Members, RemoveOffer},
     },
@@ -244,9 +246,9 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         self
     }
 
-    /// Lets the actor run here only while this node sees at least so many members in the group, itself included. With more than half of
-    /// the members, only one side of a partition runs it, once each side has noticed that the other is gone. Until then two can run, so
-    /// the [`Term`] is still needed.
+    /// Lets the actor run here only while at least so many members of the group, this node included, have answered it within the last
+    /// five seconds. With more than half of the members, only one side of a partition runs it. Two can still overlap for a moment, so the
+    /// [`Term`] is needed all the same.
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -298,8 +300,8 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         }
         let key = format!("singleton/{gid}/{}", offer.name());
         let machine = singleton::Singleton::new(doors.me.key());
-        let candidate =
-            Candidate { doors: doors.clone(), gid, key, offer, term, machine, min_members, began: Instant::now() };
+        let (roll_call, began) = (RollCall::new(min_members), Instant::now());
+        let candidate = Candidate { doors: doors.clone(), gid, key, offer, term, machine, roll_call, began };
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::new(name, Vec::new(), Box::new(|| true)));
             crate::runtime::task::spawn(candidate.keep(candidacy.clone()));
@@ -318,17 +320,20 @@ struct Candidate {
     offer: AnyOffer,
     term: Arc<Mutex<Option<Term>>>,
     machine: singleton::Singleton<Nid>,
-    min_members: usize,
+    roll_call: RollCall<Nid>,
     began: Instant,
 }
+
+/// The questions of the roll call that are under way. An answer gives the member, and when it was asked.
+type Questions = FuturesUnordered<BoxFuture<'static, Option<(Nid, Duration)>>>;
 
 impl Candidate {
     /// Runs until the node resigns or ends.
     async fn keep(mut self, candidacy: Arc<Offered>) {
         let (mut facts, mut groups) = (self.doors.facts.changes(), self.doors.group_changes.subscribe());
-        let mut phases = self.doors.stage.subscribe();
+        let (mut phases, mut questions) = (self.doors.stage.subscribe(), Questions::new());
         while self.is_candidate() || !matches!(self.doors.phase(), Phase::Draining | Phase::Ended) {
-            let pause = self.follow().await.unwrap_or_else(|why| {
+            let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
                 LOOK
             });
@@ -340,6 +345,7 @@ impl Candidate {
                 _ = groups.changed() => {}
                 _ = phases.changed() => {}
                 () = self.doors.clock.sleep(pause) => {}
+                () = take_answers(&mut questions, &mut self.roll_call) => {}
             }
         }
         // errors mean that the node has ended
@@ -355,20 +361,37 @@ impl Candidate {
     }
 
     /// Does what there is to do now. Returns when to look again.
-    async fn follow(&mut self) -> Result<Duration, CallError> {
+    async fn follow(&mut self, questions: &mut Questions) -> Result<Duration, CallError> {
         let service = self.offer.service();
         if self.machine.running().is_some() && self.doors.offers.find(&service).is_none() {
             log::warn!(target: "chinwag::offers", "{service} has stopped; another instance is started");
             self.machine.stopped();
         }
         let members = self.doors.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
-        if !self.is_candidate() || !members.contains(&self.doors.nid) || members.len() < self.min_members {
-            self.end().await?;
-            self.doors.set_fact(&self.key, None).await?;
-            return Ok(LOOK);
+        let (now, others, least) = (self.doors.clock.since(self.began), self.others(), self.roll_call.least());
+        let may_run = self.is_candidate() && members.contains(&self.doors.nid) && members.len() >= least;
+        let is_chosen = may_run && others.keys().all(|other| *other > self.doors.nid);
+        if !is_chosen {
+            self.roll_call = RollCall::new(least);
+        } else if self.roll_call.begin_round(now) {
+            let asked = members.iter().map(|(_, member)| member).filter(|member| member.nid != self.doors.nid);
+            questions.extend(asked.map(|member| {
+                let (caller, node, nid) = (Caller::new(self.doors.clone()), member.node.clone(), member.nid);
+                let call =
+                    Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(CallContext::new(PRESENT));
+                async move { caller.send(&node, call).await.ok().map(|_| (nid, now)) }.boxed()
+            }));
         }
-        let now = self.doors.clock.since(self.began);
-        let step = self.machine.step(now, self.doors.facts.life(), &self.others());
+        match if is_chosen { self.roll_call.is_complete(now) } else { Some(may_run) } {
+            Some(true) => {}
+            None => return Ok(LOOK),
+            Some(false) => {
+                self.end().await?;
+                self.doors.set_fact(&self.key, None).await?;
+                return Ok(LOOK);
+            }
+        }
+        let step = self.machine.step(now, self.doors.facts.life(), &others);
         let highest = Value::from_serialize(&self.machine.highest())?;
         self.doors.set_fact(&self.key, Some(highest)).await?;
         match step {
@@ -411,4 +434,12 @@ impl Candidate {
         }
         Ok(())
     }
+}
+
+/// Notes the answers to the roll call as they come. Never ends.
+async fn take_answers(questions: &mut Questions, roll_call: &mut RollCall<Nid>) {
+    while let Some(answer) = questions.next().await {
+        answer.into_iter().for_each(|(member, asked)| roll_call.answered(member, asked));
+    }
+    std::future::pending().await
 }

@@ -215,5 +215,5 @@ fn with_more_than_half_as_the_least_number_only_the_larger_side_keeps_an_instanc
         longest = longest.max(run.unwrap());
     }
     println!("two instances ran for at most {longest:?}");
-    assert!(longest < Duration::from_secs(60));
+    assert!(longest <= Duration::from_millis(1_500));
 }
