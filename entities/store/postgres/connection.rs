@@ -28,6 +28,9 @@ const SESSION: &str = "
 
 const SYSTEM: &str = "SELECT system_identifier FROM pg_control_system()";
 
+/// The name of a file of the log begins with the timeline, which each promotion raises.
+const LOG_FILE: &str = "SELECT pg_walfile_name(pg_current_wal_lsn())";
+
 /// After how long the next address of a name is tried beside the first.
 const HEAD_START: Duration = Duration::from_millis(750);
 
@@ -87,6 +90,8 @@ pub(super) struct Connection {
     pub is_idle: bool,
     /// The system identifier and the OID of its database, unless the role may not read the first.
     pub place: Option<[u64; 2]>,
+    /// The timeline of its server, or 0 if that does not state one.
+    pub timeline: u32,
     /// The id of its process in the server, and when that began.
     pub process: [String; 2],
 }
@@ -149,7 +154,7 @@ impl Connection {
         }
         let (client, socket) = connected?;
         let (task, statements, process) = (tokio::spawn(socket).abort_handle(), BTreeMap::new(), Default::default());
-        let mut connection = Connection { client, statements, task, is_idle: false, place: None, process };
+        let mut connection = Connection { client, statements, task, is_idle: false, place: None, timeline: 0, process };
         connection.prepare().await.map(|()| connection)
     }
 
@@ -162,15 +167,21 @@ impl Connection {
         if !["UTF8", "SQL_ASCII"].contains(&column(1)) {
             return Err(StoreError::new(format!("the database has the encoding {}, and needs UTF8", column(1))).into());
         }
-        let system = match self.client.simple_query(SYSTEM).await.map_err(Fault::from) {
-            Ok(messages) => last_row(messages).and_then(|row| row.try_get(0).ok()??.parse::<i64>().ok()),
-            // the role may not call the function, or the server is only compatible with PostgreSQL
-            Err(fault) if ["42", "0A"].iter().any(|class| fault.code().starts_with(class)) => None,
-            Err(fault) => return Err(fault),
-        };
+        let system = self.ask_if_able(SYSTEM).await?.and_then(|system| system.parse::<i64>().ok());
+        let file = self.ask_if_able(LOG_FILE).await?;
+        self.timeline = file.and_then(|name| u32::from_str_radix(name.get(..8)?, 16).ok()).unwrap_or(0);
         self.place = system.zip(column(2).parse().ok()).map(|(system, database)| [system as u64, database]);
         (self.process, self.is_idle) = ([3, 4].map(|index| column(index).to_owned()), true);
         Ok(())
+    }
+
+    /// Returns the one value of a query, or `None` if the role may not call its function, or the server is only compatible with PostgreSQL.
+    async fn ask_if_able(&self, query: &str) -> Result<Option<String>, Fault> {
+        match self.client.simple_query(query).await.map_err(Fault::from) {
+            Ok(messages) => Ok(last_row(messages).and_then(|row| Some(row.try_get(0).ok()??.to_owned()))),
+            Err(fault) if ["42", "0A", "55"].iter().any(|class| fault.code().starts_with(class)) => Ok(None),
+            Err(fault) => Err(fault),
+        }
     }
 
     pub(super) fn is_closed(&self) -> bool {

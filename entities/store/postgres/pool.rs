@@ -76,8 +76,23 @@ struct Shared {
     listings: Semaphore,
     /// The server that is tried first.
     current: watch::Sender<usize>,
-    /// The place of the database, and the servers that have had it.
-    home: Mutex<(Option<[u64; 2]>, BTreeSet<usize>)>,
+    home: Mutex<Home>,
+}
+
+/// The database that the store uses.
+#[derive(Default)]
+struct Home {
+    place: Option<[u64; 2]>,
+    /// The servers that have had it.
+    servers: BTreeSet<usize>,
+    /// The latest timeline on which one of them was.
+    timeline: u32,
+}
+
+impl Home {
+    fn is_outdated(&self, connection: &Connection) -> bool {
+        (1..self.timeline).contains(&connection.timeline)
+    }
 }
 
 struct Server {
@@ -139,7 +154,7 @@ impl Pool {
     }
 
     pub(super) fn place(&self) -> Option<[u64; 2]> {
-        lock(&self.shared.home).0
+        lock(&self.shared.home).place
     }
 
     pub(super) fn close_idle(&self) {
@@ -224,8 +239,9 @@ impl Shared {
     }
 
     fn take_idle(&self, server: usize) -> Option<Connection> {
-        let (place, mut idle) = (lock(&self.home).0, lock(&self.servers[server].idle));
-        std::iter::from_fn(|| idle.pop()).map(|(idle, _)| idle).find(|idle| !idle.is_closed() && idle.place == place)
+        let (home, mut idle) = (lock(&self.home), lock(&self.servers[server].idle));
+        let is_fit = |idle: &Connection| !idle.is_closed() && idle.place == home.place && !home.is_outdated(idle);
+        std::iter::from_fn(|| idle.pop()).map(|(idle, _)| idle).find(is_fit)
     }
 
     async fn connect(&self, server: usize) -> Result<Connection, StoreError> {
@@ -256,18 +272,25 @@ impl Shared {
     }
 
     /// Takes another database only where it has replaced the known one. On another server of the URL it is a copy, which lacks writes.
+    /// So does a former primary that runs again.
     fn check_place(&self, server: usize, connection: Connection) -> Result<Connection, StoreError> {
-        let (place, servers) = &mut *lock(&self.home);
-        if *place != connection.place {
-            if !servers.is_empty() && !servers.contains(&server) {
+        let mut home = lock(&self.home);
+        if home.place != connection.place {
+            if !home.servers.is_empty() && !home.servers.contains(&server) {
                 return Err(StoreError::new(
                     "it has another database than the other servers, and is no standby of them",
                 ));
             }
-            *place = connection.place;
-            servers.clear();
+            *home = Home { place: connection.place, ..Home::default() };
         }
-        servers.insert(server);
+        if home.is_outdated(&connection) {
+            return Err(StoreError::new(format!(
+                "it is a former primary on timeline {}, and lacks the writes of timeline {}; make it a standby",
+                connection.timeline, home.timeline
+            )));
+        }
+        home.servers.insert(server);
+        home.timeline = home.timeline.max(connection.timeline);
         Ok(connection)
     }
 

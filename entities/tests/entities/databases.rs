@@ -96,6 +96,24 @@ async fn a_host_goes_on_at_the_promoted_standby_and_after_its_only_server_was_si
     node.stop().await;
 }
 
+#[tokio::test]
+async fn a_store_does_not_return_to_a_former_primary() {
+    let Some(mut primary) = Postgres::start().await else { return };
+    drop(Store::open(&primary.url()).await.unwrap());
+    let mut standby = primary.standby().await;
+    let url = format!("postgres://test@127.0.0.1:{},127.0.0.1:{}/postgres", primary.port(), standby.port());
+    let store = Store::open(&url).await.unwrap();
+    let write = async |key| store.backend().commit("k", &[insert(key)]).await.map_err(|why| why.to_string());
+    primary.crash();
+    standby.client().await.batch_execute("SELECT pg_promote()").await.unwrap();
+    until("the promoted server is used", async || write("after").await.is_ok()).await;
+    primary.run().await;
+    standby.crash();
+    until("the former one is named", async || write("stale").await.unwrap_err().contains("former primary")).await;
+    standby.run().await;
+    until("the promoted server is used again", async || write("again").await.is_ok()).await;
+}
+
 /// An entity whose handler keeps its thread until the test lets it go.
 #[derive(Default, Serialize, Deserialize)]
 struct Sum(u8);
