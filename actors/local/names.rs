@@ -1,8 +1,9 @@
 //! The lists of `status.get`: the topics, maps and counters of each group, by name and in pages.
 //!
-//! Like every read from outside, a list waits until the node has caught up. A reader gets names and sizes, and no sums.
+//! Like every read from outside, a list waits until the node has caught up. A reader gets names and sizes, and no sums. If the time
+//! is over while values arrive, the list of all groups shows the progress: its entries are marked, and have no sums.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Reply, Rights},
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::overview::written;
 use crate::{
-    cluster::hub::{ByGroup, Hub, Machine},
+    cluster::hub::{ByGroup, Hub, Machine, Values},
     limits::limiter::Permit,
     outbound::hubs::{self, catching_up},
     runtime::time_limit::in_time,
@@ -44,11 +45,15 @@ struct Named {
     sum: Option<i64>,
     entries: u64,
     bytes: u64,
+    /// Whether the node is still catching up, so that there may be more entries and more names.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    partial: bool,
 }
 
 /// Lists the topics.
 pub(super) async fn topics((caller, page): (Caller, Value)) -> Reply {
-    let ((page, _place), doors) = (Page::read(&caller, page).await?, caller.doors());
+    let ((page, _place), doors) = (Page::read(&caller, page)?, caller.doors());
+    page.known(&caller).await?;
     if let Some(gid) = page.own_group(&caller).await {
         catching_up::topics(&caller, &hubs::topics::hub(doors, &gid), &format!("the topics of {gid}")).await?;
     }
@@ -57,13 +62,26 @@ pub(super) async fn topics((caller, page): (Caller, Value)) -> Reply {
 
 /// Lists the maps and counters.
 pub(super) async fn values((caller, page): (Caller, Value)) -> Reply {
-    let ((page, _place), doors) = (Page::read(&caller, page).await?, caller.doors());
-    let asked = page.own_group(&caller).await.map(|gid| hubs::values::hub(doors, &gid, Saved::default()));
-    let is_member = |hub: &Hub<_>| hub.with(|values| Machine::is_member(values));
-    let others = doors.hubs.values.all().into_iter().filter(|hub| page.gid.is_none() && is_member(hub));
-    for hub in asked.into_iter().chain(others) {
-        catching_up::values(&caller, &hub).await?;
-    }
+    let ((page, _place), doors) = (Page::read(&caller, page)?, caller.doors());
+    let caught_up = async {
+        page.known(&caller).await?;
+        let asked = page.own_group(&caller).await.map(|gid| hubs::values::hub(doors, &gid, Saved::default()));
+        let is_member = |hub: &Hub<_>| hub.with(|values| Machine::is_member(values));
+        let others = doors.hubs.values.all().into_iter().filter(|hub| page.gid.is_none() && is_member(hub));
+        for hub in asked.into_iter().chain(others) {
+            catching_up::values(&caller, &hub).await?;
+        }
+        Ok::<(), CallError>(())
+    };
+    let has_some = |hub: &Arc<Hub<Values>>| hub.with(|values| values.replica.list("").next().is_some());
+    let partial = match caught_up.await {
+        Err(why)
+            if why.kind == ErrorKind::Busy && page.gid.is_none() && doors.hubs.values.all().iter().any(has_some) =>
+        {
+            true
+        }
+        outcome => outcome.map(|()| false)?,
+    };
     let may_read = caller.rights().has(Rights::CALL);
     page.list(&doors.hubs.values, |values, first, most| {
         let mut all: Vec<_> = values.replica.list(first).take(most + 1).collect();
@@ -74,35 +92,40 @@ pub(super) async fn values((caller, page): (Caller, Value)) -> Reply {
         let named = |Listed { name, sum, entries, bytes, .. }| Named {
             name,
             kind: if sum.is_some() { "counter" } else { "map" },
-            sum: sum.filter(|_| may_read),
+            sum: sum.filter(|_| may_read && !partial),
             entries,
             bytes,
+            partial,
         };
         all.into_iter().map(named).collect()
     })
 }
 
 impl Page {
-    /// Reads the argument, and waits until the node knows which groups it is in. `status.get` bypasses admission, so the call also gets a
-    /// place among those that wait.
-    async fn read(caller: &Caller, page: Value) -> Result<(Page, Permit), CallError> {
+    /// Reads the argument. `status.get` bypasses admission, so the call also gets a place among those that wait.
+    fn read(caller: &Caller, page: Value) -> Result<(Page, Permit), CallError> {
         let page =
             page.deserialize::<Option<Page>>().map_err(|why| CallError::argument("status.get", 2, "page", why))?;
         let (page, doors) = (page.unwrap_or_default(), caller.doors());
         let full = |why| CallError::new(ErrorKind::Busy, format!("too many calls wait for lists: {why}"));
-        let place = doors.budgets.timers.take(caller.client(), TASK_BYTES).map_err(full)?;
+        Ok((page, doors.budgets.timers.take(caller.client(), TASK_BYTES).map_err(full)?))
+    }
+
+    /// Waits until the node knows which groups it is in.
+    async fn known(&self, caller: &Caller) -> Result<(), CallError> {
+        let doors = caller.doors();
         // the list of one group need not wait for the others
-        let is_early = |phase| phase == Phase::Starting || phase == Phase::CatchingUp && page.gid.is_none();
+        let is_early = |phase| phase == Phase::Starting || phase == Phase::CatchingUp && self.gid.is_none();
         if in_time(caller.time_limit(), doors.until(|machine| !is_early(machine.phase()))).await.is_none() {
             let awaited = doors.stage.borrow().waits_for().next().map(|(_, what)| what.to_owned()).unwrap_or_default();
             return Err(catching_up::not_known(caller, &"what its groups share", &awaited));
         }
-        Ok((page, place))
+        hubs::view::refuse_after_leaving(doors, &self.gid.as_deref().unwrap_or("its groups"))
     }
 
     /// Returns the group that is asked for, if this node is a member.
     async fn own_group(&self, caller: &Caller) -> Option<Gid> {
-        let gid = Gid::new(self.gid.as_deref()?).ok().filter(|_| caller.doors().phase() != Phase::Left)?;
+        let gid = Gid::new(self.gid.as_deref()?).ok()?;
         caller.members(&gid).await.ok()?.contains(&caller.doors().nid).then_some(gid)
     }
 

@@ -265,9 +265,8 @@ impl Handler<Request> for Status {
     type Result = Response;
 
     fn handle(&mut self, request: Request, _: &mut Context<Status>) -> Response {
-        let asks_for = |option| {
-            request.call.arguments.first().and_then(|options| options.get(option)) == Some(&Value::Boolean(true))
-        };
+        let option = |name| request.call.arguments.first().and_then(|options| options.get(name));
+        let asks_for = |name| option(name) == Some(&Value::Boolean(true));
         match request.call.method.as_str() {
             "get" => {
                 let arguments = &request.call.arguments;
@@ -280,6 +279,9 @@ impl Handler<Request> for Status {
                 }
             }
             "spawn" => Response::Later(self.spawn(request)),
+            "drain" if option("strict").is_some_and(|strict| !matches!(strict, Value::Boolean(_))) => {
+                Response::Now(Err(CallError::argument("status.drain", 1, "options", "`strict` is true or false")))
+            }
             "drain" if asks_for("wait") || asks_for("strict") => {
                 Response::Later(Box::pin(drain(self.caller.doors().clone(), asks_for("strict"))))
             }

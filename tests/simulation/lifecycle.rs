@@ -363,6 +363,9 @@ fn a_node_that_has_left_tells_its_subscribers_refuses_writes_and_catches_up_when
             (kind(room(1).publish(2).await), kind(visits(1).add(1).await)),
             (ErrorKind::UnknownGroup, ErrorKind::UnknownGroup)
         );
+        for key in ["topics", "values"] {
+            assert_eq!(kind(net.node(1).call(Gid::local(), "status", "get", (key,)).await), ErrorKind::UnknownGroup);
+        }
         net.advance(Duration::from_secs(5)).await;
         assert!(staying.next().now_or_never().is_none(), "a clean end leaves no gap");
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chinwag::Phase;
+use chinwag::{Gid, Phase, Value};
 use chinwag_simulation::{GROUP, Net, Simulation};
 use tokio::time::timeout;
 
@@ -38,8 +38,17 @@ fn a_newcomer_gets_a_large_map() {
         }
         assert!(net.until(time_for(3_000_000, 2.0), |_| map(1).get(29_u32).unwrap().is_some()).await);
         net.restart(2);
+        let restarted = net.now();
+        net.advance(Duration::from_secs(15)).await;
+        let listed = net.node(2).call(Gid::local(), "status", "get", ("values",)).await.unwrap().into_value();
+        let names = listed.get(GROUP).and_then(Value::as_array).unwrap();
+        assert!(names.len() == 1 && names.iter().all(|name| name.get("partial") == Some(&true.into())), "{listed:?}");
         // the values travel as Base64, and the same link carries the rumors of their writes
-        assert!(net.until(time_for(3_000_000, 1.4 + 1.0), |net| net.node(2).phase() == Phase::Ready).await);
+        assert!(
+            net.until(time_for(3_000_000, 1.4 + 1.0) - (net.now() - restarted), |net| net.node(2).phase()
+                == Phase::Ready)
+                .await
+        );
         assert_eq!(map(2).entries().unwrap().len(), 30);
     });
 }

@@ -196,12 +196,8 @@ pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) ->
     caller.refuse_new_work()?;
     let (gid, me) = (&hub.gid, &caller.doors().me);
     loop {
-        if caller.doors().phase() == Phase::Left {
-            let why = format!(
-                "{me} has left its cluster, and only members have the topics and values of {gid}; `chinwag join` brings it back"
-            );
-            return Err(CallError::new(ErrorKind::UnknownGroup, why));
-        } else if hub.with(|machine| machine.is_member()) {
+        refuse_after_leaving(caller.doors(), gid)?;
+        if hub.with(|machine| machine.is_member()) {
             return Ok(());
         }
         if !caller.members(gid).await?.contains(&me.key()) {
@@ -215,4 +211,16 @@ pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) ->
         hub.until(|machine, _| Ok((machine.is_member() || std::mem::replace(&mut has_waited, true)).then_some(())))
             .await?;
     }
+}
+
+/// Refuses the topics and values of `groups` on a node that has left its cluster.
+pub(crate) fn refuse_after_leaving(doors: &Doors, groups: &dyn std::fmt::Display) -> Result<(), CallError> {
+    if doors.phase() != Phase::Left {
+        return Ok(());
+    }
+    let me = &doors.me;
+    let why = format!(
+        "{me} has left its cluster, and only members have the topics and values of {groups}; `chinwag join` brings it back"
+    );
+    Err(CallError::new(ErrorKind::UnknownGroup, why))
 }
