@@ -52,6 +52,9 @@ pub(crate) struct ImportArgs {
     /// What `chinwag export` has printed; - is standard input
     #[arg(default_value = "-", value_parser = values::path())]
     file: PathBuf,
+    /// Refuse a file that `chinwag export --sealed` has not written, such as an empty one
+    #[arg(long)]
+    sealed: bool,
     #[command(flatten)]
     write: Write,
     #[command(flatten)]
@@ -106,7 +109,7 @@ fn print_lines(records: &[Value]) -> Result<(), Failure> {
     Ok(io::stdout().write_all(lines.as_bytes()).map_err(|why| format!("the export is incomplete: {why}"))?)
 }
 
-pub(super) async fn import(ImportArgs { gid, file, write, connect }: ImportArgs) -> Result<(), Failure> {
+pub(super) async fn import(ImportArgs { gid, file, sealed, write, connect }: ImportArgs) -> Result<(), Failure> {
     let (name, text) = match file.as_os_str() == "-" {
         true => ("standard input".to_owned(), chinwag::tools::read_text(io::stdin().lock(), MOST_BYTES)),
         false => {
@@ -115,7 +118,7 @@ pub(super) async fn import(ImportArgs { gid, file, write, connect }: ImportArgs)
     };
     let text = text.map_err(|why| format!("cannot read {name}: {why}"))?;
     let refused = |(line, why)| format!("line {line} of {name}: {why}; nothing is imported");
-    let records = records::check(&text).map_err(refused)?;
+    let records = records::check(&text, sealed).map_err(refused)?;
     let (client, mut left, mut steps) =
         (Client::new(connect)?, &records[..], Steps::new(records.len() as u64, "records"));
     // an empty file makes a call, too, which fails if the node or the group is not there

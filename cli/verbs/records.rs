@@ -28,12 +28,16 @@ pub(super) type Fault = (usize, String);
 
 impl Record<'_> {
     pub(super) fn read(&self) -> Result<Value, Fault> {
-        wire::decode_plain(self.text.as_bytes(), &Limits::default()).map_err(|why| (self.line, why.to_string()))
+        // a call has the record in an array, and that in the array of its arguments
+        let mut limits = Limits::default();
+        limits.depth -= 2;
+        wire::decode_plain(self.text.as_bytes(), &limits).map_err(|why| (self.line, why.to_string()))
     }
 }
 
-/// Returns the records of a file, once all of them are valid and no sealed export in it is incomplete.
-pub(super) fn check(text: &str) -> Result<Vec<Record<'_>>, Fault> {
+/// Returns the records of a file, once all of them are valid and no sealed export in it is incomplete. `needs_seal` refuses a file
+/// that has none.
+pub(super) fn check(text: &str, mut needs_seal: bool) -> Result<Vec<Record<'_>>, Fault> {
     // the line of the open seal, and the number of records before it
     let (mut records, mut seal) = (Vec::new(), None::<(usize, usize)>);
     let cut_off =
@@ -43,6 +47,7 @@ pub(super) fn check(text: &str) -> Result<Vec<Record<'_>>, Fault> {
         let object = value.as_object().ok_or_else(|| (line, FORMS.to_owned()))?;
         let only = |key| value.get(key).filter(|_| object.len() == 1);
         if only(SEALED).is_some() {
+            needs_seal = false;
             seal.replace((line, records.len())).map_or(Ok(()), |open| Err(cut_off(open)))?;
         } else if let Some(stated) = only(END) {
             let (_, before) = seal
@@ -61,6 +66,9 @@ pub(super) fn check(text: &str) -> Result<Vec<Record<'_>>, Fault> {
             check_record(value).map_err(|why| (line, why.message))?;
             records.push(record);
         }
+    }
+    if needs_seal {
+        return Err((1, "no sealed export begins here".to_owned()));
     }
     seal.map_or(Ok(records), |open| Err(cut_off(open)))
 }
@@ -117,7 +125,7 @@ mod tests {
             (sealed.repeat(2), vec![2, 3, 9, 10]),
             ("[]".to_owned(), vec![]),
         ] {
-            assert_eq!(Vec::from_iter(check(&text).unwrap().iter().map(|record| record.line)), lines, "{text}");
+            assert_eq!(Vec::from_iter(check(&text, false).unwrap().iter().map(|record| record.line)), lines, "{text}");
         }
     }
 
@@ -125,14 +133,17 @@ mod tests {
     fn a_sealed_export_that_is_cut_anywhere_is_refused() {
         let sealed = format!("{{\"sealed\": \"g\"}}\n{KEY}\n{SUM}\n{{\"end\": 2}}");
         for end in 1..sealed.len() {
-            let (_, why) = check(&sealed[..end]).unwrap_err();
+            let (_, why) = check(&sealed[..end], false).unwrap_err();
             assert!(why.contains("cut off"), "{end}: {why}");
         }
+        assert_eq!(["", KEY, &sealed].map(|text| check(text, true).is_ok()), [false, false, true]);
     }
 
     #[test]
     fn a_fault_is_named_with_its_line() {
+        let deep = format!(r#"{{"map": "m", "key": "k", "value": {}{}}}"#, "[".repeat(126), "]".repeat(126));
         for (last, says) in [
+            (deep.as_str(), "deep"),
             (r#"{"map": "z", "key": "b", "value": [9], "cbor": "QwECAw=="}"#, "differs from `cbor`"),
             (r#"{"map": "z", "key": "b", "cbor": "?"}"#, "no Base64"),
             (r#"{"map": "z", "key": "b"}"#, "value is missing"),
@@ -143,7 +154,7 @@ mod tests {
             ("[7]", "expected {"),
             ("[", "cut off"),
         ] {
-            let (line, why) = check(&format!("{SUM}\n{last}")).unwrap_err();
+            let (line, why) = check(&format!("{SUM}\n{last}"), false).unwrap_err();
             assert!(line == 5 && why.contains(says), "{last}: {line}: {why}");
         }
     }
