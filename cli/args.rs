@@ -49,8 +49,8 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "GID", value_parser = values::names)]
     pub(crate) group: Vec<List<String>>,
     /// Be not ready until so many members answer, this node included [default: 1]
-    #[arg(long, value_name = "N")]
-    pub(crate) min_members: Option<NonZeroU16>,
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub(crate) min_members: Option<u32>,
     /// At SIGTERM or a drain, first be not ready and serve on for this long, so that a load balancer can notice [default: 0s]
     #[arg(long, value_name = "TIME", value_parser = drain_delay)]
     pub(crate) drain_delay: Option<Duration>,

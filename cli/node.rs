@@ -242,7 +242,12 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     // after the interval, which scales the other times
     args.tuning.apply(&mut config);
     config.settings.membership.on = args.membership.unwrap_or(config.settings.membership.on);
-    set(&mut config.settings.membership.min_members, args.min_members.map(|members| members.get().into()));
+    set(&mut config.settings.membership.min_members, args.min_members.map(|members| members as usize));
+    // the most members are the others
+    let most = config.settings.membership.detection.members.saturating_add(1);
+    if let Some(least) = args.min_members.filter(|least| *least > most) {
+        return Err(format!("--min-members is {least}, and --max-members allows only {most} with this node").into());
+    }
     set(&mut config.settings.drain_delay, args.drain_delay);
     if let Some(name) = &args.cluster {
         config.cluster(name)?;

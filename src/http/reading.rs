@@ -150,7 +150,11 @@ fn take<'a>(
     let bad = |message: String| Refusal::new(StatusCode::BAD_REQUEST, message);
     let (body, charge) = match arrived {
         Err(Unread::Late) => {
-            return Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time").into());
+            return Err(Refusal::new(
+                StatusCode::REQUEST_TIMEOUT,
+                "the body did not arrive in time; the header Chinwag-Deadline gives it longer",
+            )
+            .into());
         }
         Err(Unread::TooLarge) => return Err(too_large(state, &"more").into()),
         Err(Unread::Busy) => return Err(no_room(None).into()),
