@@ -8,6 +8,6 @@ mod holding;
 pub(crate) mod parts;
 pub(crate) mod topics;
 pub(crate) mod values;
-mod view;
+pub(crate) mod view;
 
 pub(crate) use self::view::require_member;
