@@ -30,14 +30,32 @@ pub(super) struct Posts(RefCell<BTreeMap<String, OfKey>>);
 
 #[derive(Default)]
 struct OfKey {
-    /// Each sender, with the answer that it has missed once there is one, and until when that is kept.
-    senders: BTreeMap<String, Option<(First, Reply, Instant)>>,
+    /// Each sender, with the answer that it has missed once there is one.
+    senders: BTreeMap<String, Option<Missed>>,
     /// Whether the last sender has waited in vain.
     is_busy: bool,
 }
 
-/// The id and the number of the first message.
-type First = (Option<String>, Option<Number>);
+/// The id and the number of a message.
+type Name = (Option<String>, Option<Number>);
+
+/// An answer that came too late for its sender.
+struct Missed {
+    about: Vec<Name>,
+    reply: Reply,
+    kept_until: Instant,
+}
+
+impl Missed {
+    /// Returns what it says of these messages. The row of the sender may have changed since, also behind its first message.
+    fn reply_to(self, names: &[Name]) -> Option<Reply> {
+        let same = self.about.iter().zip(names).take_while(|(earlier, name)| earlier == name).count();
+        (same > 0).then(|| match self.reply {
+            Reply::Posted(Posted::Arrived(count)) => Reply::Posted(Posted::Arrived(count.min(same))),
+            of_first => of_first,
+        })
+    }
+}
 
 type Enqueue<'a> = &'a dyn Fn(Envelope) -> Result<LocalBoxFuture<'static, Reply>, CallError>;
 
@@ -61,12 +79,12 @@ impl Posts {
         enqueue: Enqueue<'_>,
     ) -> Result<LocalBoxFuture<'static, Reply>, CallError> {
         let later = || Reply::Posted(Posted::Later);
-        let (key, from, id) = (first.key.clone(), post.from.clone(), (first.id.clone(), post.number));
+        let (key, from) = (first.key.clone(), post.from.clone());
+        let others = post.more.iter().map(|next| (next.id.clone(), next.post.as_ref().and_then(|post| post.number)));
+        let names: Vec<Name> = std::iter::once((first.id.clone(), post.number)).chain(others).collect();
         let (at_once, is_busy) = self.change(&key, |of_key| {
             let at_once = match of_key.senders.get(&from) {
-                Some(Some(_)) => {
-                    of_key.senders.remove(&from).flatten().filter(|(of, ..)| *of == id).map(|(_, missed, _)| missed)
-                }
+                Some(Some(_)) => of_key.senders.remove(&from).flatten().and_then(|missed| missed.reply_to(&names)),
                 Some(None) => Some(later()),
                 None => (of_key.senders.len() >= MOST_SENDERS).then(later),
             };
@@ -88,20 +106,21 @@ impl Posts {
 
         let ((answer, answered), posts, own) = (oneshot::channel(), self.clone(), key.clone());
         host.spawn(async move {
-            let Err(missed) = answer.send(sum_up(replies).await) else {
+            let Err(reply) = answer.send(sum_up(replies).await) else {
                 return posts.change(&own, |of_key| {
                     of_key.is_busy = false;
                     of_key.senders.remove(&from);
                 });
             };
             let end = Instant::now() + ANSWER_TIME;
-            posts.change(&own, |of_key| of_key.senders.insert(from.clone(), Some((id, missed, end))));
+            let missed = Missed { about: names, reply, kept_until: end };
+            posts.change(&own, |of_key| of_key.senders.insert(from.clone(), Some(missed)));
             sleep_until(end).await;
             posts.change(&own, |of_key| {
                 if of_key
                     .senders
                     .get(&from)
-                    .is_some_and(|missed| missed.as_ref().is_some_and(|(.., kept)| *kept <= end))
+                    .is_some_and(|missed| missed.as_ref().is_some_and(|missed| missed.kept_until <= end))
                 {
                     of_key.senders.remove(&from);
                 }

@@ -42,7 +42,10 @@ fn a_newcomer_gets_a_large_map() {
         net.advance(Duration::from_secs(15)).await;
         let listed = net.node(2).call(Gid::local(), "status", "get", ("values",)).await.unwrap().into_value();
         let names = listed.get(GROUP).and_then(Value::as_array).unwrap();
-        assert!(names.len() == 1 && names.iter().flatten().all(|name| name.get("partial") == Some(&true.into())), "{listed:?}");
+        assert!(
+            names.len() == 1 && names.iter().flatten().all(|name| name.get("partial") == Some(&true.into())),
+            "{listed:?}"
+        );
         // the values travel as Base64, and the same link carries the rumors of their writes
         assert!(
             net.until(time_for(3_000_000, 1.4 + 1.0) - (net.now() - restarted), |net| net.node(2).phase()

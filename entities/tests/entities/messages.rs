@@ -163,6 +163,22 @@ fn a_message_that_fails_is_tried_ever_more_rarely_and_the_next_one_arrives_once_
     }
 }
 
+/// A row also loses a message behind its first one if a commit fails between two that say what has arrived.
+#[test]
+fn a_late_answer_counts_only_for_the_messages_that_it_was_about() {
+    in_bank(as_it_is, async |bank| {
+        bank.occupy("bob", 2).await;
+        bank.perform("ada", [tell("bob", 1), tell("bob", 2)]).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        let row = bank.row("ada").await;
+        let waiting: Vec<serde_json::Value> = serde_json::from_str(row.outbox.as_ref().unwrap()).unwrap();
+        bank.put("ada", Row { outbox: serde_json::to_string(&waiting[..1]).ok(), ..row }).await;
+        bank.perform("ada", [tell("bob", 3)]).await.unwrap();
+        bank.until_sent("ada").await;
+        assert_eq!(bank.show("bob").await.deposits, [1, 2, 3]);
+    });
+}
+
 #[test]
 fn a_message_that_could_never_arrive_is_refused_when_it_is_told() {
     in_bank(as_it_is, async |bank| {
