@@ -181,8 +181,7 @@ impl link::Network for NodeTransport {
                 return Dialled::Failed(CallError::refused(format!("nobody listens at {address}")));
             };
             let pipes: [Rc<RefCell<Pipe>>; 2] = Default::default();
-            network.pipes.borrow_mut().retain(|(_, pipe)| pipe.strong_count() > 0);
-            network.pipes.borrow_mut().extend(pipes.iter().map(|pipe| ([from, to], Rc::downgrade(pipe))));
+            network.note_pipes([from, to], &pipes);
             let end = |me, peer, sending: usize| End {
                 network: network.clone(),
                 me,
@@ -223,6 +222,17 @@ impl Network {
         } else {
             RETRANSMISSION
         }
+    }
+
+    /// Notes a connection. Those that have ended are dropped only when the list is full, so that each costs the same among any number.
+    fn note_pipes(&self, nodes: [usize; 2], pipes: &[Rc<RefCell<Pipe>>]) {
+        let mut all = self.pipes.borrow_mut();
+        if all.len() + pipes.len() > all.capacity() {
+            all.retain(|(_, pipe)| pipe.strong_count() > 0);
+            let living = all.len();
+            all.reserve(living);
+        }
+        all.extend(pipes.iter().map(|pipe| (nodes, Rc::downgrade(pipe))));
     }
 
     /// Ends the connections of a node at once. What is under way on them is lost.
