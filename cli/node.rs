@@ -246,7 +246,7 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     // the most members are the others
     let most = config.settings.membership.detection.members.saturating_add(1);
     if let Some(least) = args.min_members.filter(|least| *least > most) {
-        return Err(format!("--min-members is {least}, and --max-members allows only {most} with this node").into());
+        return Err(chinwag::ConfigError::MinMembers { least, most }.into());
     }
     set(&mut config.settings.drain_delay, args.drain_delay);
     if let Some(name) = &args.cluster {

@@ -484,6 +484,14 @@ pub enum ConfigError {
     /// The text is not the origin of a page.
     #[error("not an origin, such as https://app.example or http://localhost:3000, without a path or a wildcard: {0:?}")]
     Origin(String),
+    /// The node would wait for more members than it can know.
+    #[error("the node needs {least} members to be ready, and can know only {most}, itself included")]
+    MinMembers {
+        /// The least number of members.
+        least: u32,
+        /// The most members.
+        most: u32,
+    },
 }
 
 #[cfg(test)]
