@@ -137,6 +137,7 @@ fn ctrl_c_discards_the_line_and_on_an_empty_line_says_how_to_leave() {
     terminal.is_ready();
     terminal.presses(CTRL_C);
     terminal.shows_line("(To exit, press Ctrl+C again or Ctrl+D or type .exit)");
+    terminal.is_ready();
     terminal.presses(CTRL_C);
     assert_eq!(terminal.ended().code(), Some(0));
 }
