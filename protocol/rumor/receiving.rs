@@ -222,7 +222,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         else {
             return;
         };
-        if known < life || !self.has_room(size) {
+        // an offer is rejected as a whole, although only its rumors of earlier lives are stale
+        if known <= life || !self.has_room(size) {
             return;
         }
         self.make_room_above(turn, known, true);
