@@ -277,7 +277,10 @@ impl GroupGossip {
     /// Returns the place of the next rumor of this node, unless the group limits how far rumors travel, so that members miss some.
     pub(super) fn next_place(&mut self, now: Duration) -> Option<Place> {
         let (config, window) = (&self.options.config, &self.flow.own.get_or_insert_default().window);
-        config.hop_limit.is_none().then(|| window.place(now, self.machine.incarnation(), config))
+        let life = self.machine.incarnation();
+        // the first rumor of a later life stands behind the last one of the earlier life
+        let behind = window.mark(now, config).filter(|mark| mark.life < life);
+        config.hop_limit.is_none().then(|| behind.unwrap_or_else(|| window.place(now, life, config)))
     }
 
     /// Returns the next step for the rumors of an origin that wait for their order.
@@ -503,6 +506,8 @@ impl GroupGossip {
             self.broadcasts.insert((incarnation, sequence), broadcast);
             if let Some((own, place)) = self.flow.own.as_mut().zip(place) {
                 own.is_answered = false;
+                let place =
+                    if place.life == incarnation { place } else { Place { life: incarnation, ..Place::default() } };
                 own.window.started(state.now(), (place, sequence), count, size.memory);
             }
         }

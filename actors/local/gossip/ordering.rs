@@ -33,8 +33,9 @@ impl Gossip {
             own.window.received(bytes);
         }
         match (&rumor.id, rumor.message.place()) {
-            // a rumor that its origin had to start again in a later life has lost its place
-            (&Id::Numbered { origin, incarnation, sequence }, Some(place)) if place.life == incarnation => {
+            (&Id::Numbered { origin, incarnation, sequence }, Some(place)) if place.life <= incarnation => {
+                // an origin that has had to take a later life gives one more rumor a place in the earlier one
+                let sequence = if place.life == incarnation { sequence } else { place.previous + 1 };
                 let is_awaited = || group.flow.order.missing(origin).is_some_and(|(missing, _)| rumor.id <= missing);
                 if self.state.saving.is_some() {
                     group.postpone(&rumor.id);
