@@ -199,6 +199,8 @@ impl NodeState {
 
 /// What a restarted node knew of the other members.
 pub(crate) struct Returning {
+    /// The last life of the former process, by which they may still know this node.
+    pub former_life: u64,
     /// The lives of those that somebody had heard from.
     pub lives: BTreeMap<Nid, u64>,
     /// The id of the cluster, and its former ids.

@@ -71,7 +71,7 @@ impl Membership {
                 return Err(wire::address_taken(why));
             }
         }
-        let merge = wire::asks_to_merge(merge, self.state.standing.life());
+        let merge = self.is_asked_to_merge(merge);
         // A seed dials back before it answers, so its members may contact this node before it has the answer.
         let mut membership = self.membership.borrow_mut();
         let merge = merge || membership.swim.expects_to_join() && membership.seed == Some(member.nid);
@@ -82,6 +82,12 @@ impl Membership {
             self.handle.caller.doors().facts.note_load(member.nid, *calls);
         }
         Ok(Some(Sender { member, stated, facts: *facts }))
+    }
+
+    /// Returns whether the `merge` of a request is meant for this node: for any life, for its present one, or for the one that it continues.
+    fn is_asked_to_merge(&self, merge: Option<u64>) -> bool {
+        let continued = self.state.returning.as_ref().map(|returning| returning.former_life);
+        merge.is_some_and(|life| life == 0 || life == self.state.standing.life() || Some(life) == continued)
     }
 
     /// Reports that another process states this node's address.
@@ -257,9 +263,7 @@ impl Membership {
             return Err(CallError::new(ErrorKind::Unreachable, why));
         }
         // A node that returns to its own cluster finds this one at the address of a former member.
-        if membership.swim.relation(stated, wire::asks_to_merge(merge, self.state.standing.life()))
-            == Relation::Stranger
-        {
+        if membership.swim.relation(stated, self.is_asked_to_merge(merge)) == Relation::Stranger {
             return Err(wire::other_cluster(&self.state.me));
         }
         let limits = membership.swim.life_limits(self.state.now());

@@ -80,11 +80,6 @@ pub(crate) fn is_named(error: &CallError, name: &str) -> bool {
     matches!(&error.kind, ErrorKind::Other(kind) if kind == name)
 }
 
-/// Whether a request's `merge` field asks a node in this life to merge the clusters.
-pub(crate) fn asks_to_merge(merge: Option<u64>, life: u64) -> bool {
-    merge.is_some_and(|of| of == 0 || of == life)
-}
-
 /// The outcome of a ping. Any answer is a sign of life, even an error, unless a node of another cluster returned it, or the
 /// node has ended and the application's server answers for it.
 pub(crate) fn ping_outcome(reply: &peer::Reply) -> Outcome {
