@@ -187,13 +187,14 @@ pub(crate) struct OwnGroups;
 #[rtype(result = "Result<Entry, CallError>")]
 pub(crate) struct Configuration(pub Gid);
 
-/// Puts a group, together with the members that it already has here. The result is all of its members and the configuration
-/// that the group now has, which changes if an operator puts the group later.
+/// Puts a group, together with the members that it already has here. The result is its members before and afterwards.
 #[derive(Debug, Message)]
-#[rtype(result = "Result<(Arc<Group>, Entry), CallError>")]
+#[rtype(result = "Result<[Arc<Group>; 2], CallError>")]
 pub(crate) struct Merge {
     pub config: GroupConfig,
     pub members: Group,
+    /// The members that a verdict has removed from the group, and those that have left it.
+    pub removed: [Group; 2],
     /// The member that told this node of the group: it is alive, and is in the group or at least knows it.
     pub through: Option<NodeAddr>,
 }
@@ -304,6 +305,8 @@ pub(crate) enum Change {
     Put(Arc<Group>),
     /// A node was added. Holds whether the node was new in the group.
     Added(bool),
+    /// A member has told this node of the group, which has this configuration here, and of those that were taken out of it.
+    Merged(Arc<GroupConfig>, Box<[Group; 2]>),
     /// This node has spawned a node, which is in the group now.
     Spawned(Nid),
     /// The node under this key was removed. Holds whether there was one.

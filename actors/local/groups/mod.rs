@@ -24,6 +24,7 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     value::Value,
 };
+use futures_util::future::join;
 
 use self::map::GroupMap;
 use super::gossip::Options;
@@ -164,7 +165,7 @@ impl Handler<Request> for Groups {
                 let (caller, is_brief) = (self.caller.clone(), BRIEF.contains(&request.call.method.as_str()));
                 let changed = changed(&request, &set, before);
                 let entered = changed.as_ref().filter(|changed| match &changed.change {
-                    Change::Put(_) | Change::Added(_) => set.contains(&self.state.nid),
+                    Change::Put(_) | Change::Added(_) | Change::Merged(..) => set.contains(&self.state.nid),
                     Change::Spawned(_) | Change::Removed(..) | Change::Deleted => false,
                 });
                 let entered = entered.map(|changed| changed.gid.clone());
@@ -208,9 +209,13 @@ impl Handler<OwnGroups> for Groups {
 }
 
 impl Handler<Merge> for Groups {
-    type Result = ResponseFuture<Result<(Arc<Group>, Entry), CallError>>;
+    type Result = ResponseFuture<Result<[Arc<Group>; 2], CallError>>;
 
-    fn handle(&mut self, Merge { mut config, mut members, through }: Merge, _: &mut Context<Groups>) -> Self::Result {
+    fn handle(
+        &mut self,
+        Merge { mut config, mut members, removed, through }: Merge,
+        _: &mut Context<Groups>,
+    ) -> Self::Result {
         if !self.state.settings.rumors.has(Rights::CODE) {
             remove_code(&mut config);
         }
@@ -226,12 +231,14 @@ impl Handler<Merge> for Groups {
         Box::pin(async move {
             let (put, config) = (put?, config?);
             let member = put.contains(&caller.doors().nid);
-            caller.doors().lifecycle.deliver(Reconcile(gid.clone())).await?;
-            notify_membership(&caller, Some(GroupChanged { gid: gid.clone(), change: Change::Added(true) })).await;
+            // at once, because this node would otherwise tell another newcomer of the group without its removed members
+            let change = Change::Merged(config, Box::new(removed));
+            let notified = notify_membership(&caller, Some(GroupChanged { gid: gid.clone(), change }));
+            join(caller.doors().lifecycle.deliver(Reconcile(gid.clone())), notified).await.0?;
             if member {
                 enter_gossip(&caller, gid, through).await;
             }
-            Ok((before, Entry { members: put, config }))
+            Ok([before, put])
         })
     }
 }

@@ -588,6 +588,10 @@ impl Handler<GroupChanged> for Membership {
             Change::Deleted => (membership.list.operator_put(&gid, None), true),
             Change::Removed(sid, there) => (membership.list.operator_removed(&gid, &sid), there),
             Change::Added(new) => (Vec::new(), new),
+            Change::Merged(config, removed) => {
+                membership.expect(&config, &removed);
+                (Vec::new(), true)
+            }
             Change::Spawned(child) => {
                 // The children take this id, as they would from a seed, and draw none of their own.
                 self.state.chance(|chance| membership.swim.found_cluster(chance));

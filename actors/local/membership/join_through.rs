@@ -1,11 +1,11 @@
 //! Joins through one node: compares views with it, takes what members say of themselves, and the groups that list this node.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use actix::{Context, Handler, Message, MessageResult};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
-    group::{Entry, Group, GroupConfig},
+    group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
     join::{MAX_CANDIDATES, Reason, Stage},
     peer::{Answer, Body, Listed, Listing, Outgoing, Part, Place},
@@ -185,11 +185,9 @@ fn other_node_count(state: &NodeState) -> usize {
 async fn merge_group(state: &NodeState, handle: &ActorHandle, part: Part, seed: &NodeAddr) -> Result<(), CallError> {
     let Part { config, members: seed_members, gone, left } = handle.ask(SortOut(part)).await?;
     let gid = config.gid.clone();
-    let (of_seed, message) = (seed_members.len(), Merge { config, members: seed_members, through: Some(seed.clone()) });
-    let (own_members, Entry { members, config }) = handle.caller.doors().groups.deliver(message).await??;
-    if !gone.is_empty() || !left.is_empty() {
-        handle.ask(NoteRemoved { config, removed: [gone, left] }).await?;
-    }
+    let of_seed = seed_members.len();
+    let message = Merge { config, members: seed_members, removed: [gone, left], through: Some(seed.clone()) };
+    let [own_members, members] = handle.caller.doors().groups.deliver(message).await??;
     // the members of the seed come first
     let others = || members.iter().map(|(_, member)| member).enumerate().filter(|(_, member)| member.nid != state.nid);
     let only_here: Vec<NodeAddr> =
@@ -339,24 +337,5 @@ impl Handler<SortOut> for Membership {
             }
         }
         MessageResult(part)
-    }
-}
-
-/// Notes members that were removed from a group, as the member that named the group reports.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-struct NoteRemoved {
-    /// The configuration under which the group was put on this node.
-    config: Arc<GroupConfig>,
-    /// The members that a verdict removed, and those that left.
-    removed: [Group; 2],
-}
-
-impl Handler<NoteRemoved> for Membership {
-    type Result = ();
-
-    fn handle(&mut self, NoteRemoved { config, removed }: NoteRemoved, context: &mut Context<Membership>) {
-        self.membership.borrow_mut().expect(&config, &removed);
-        self.drive([], context);
     }
 }
