@@ -6,13 +6,14 @@ use chinwag_protocol::{
     call::{Call, Performed, Remote},
     group::Group,
     identity::Gid,
+    rumor::GossipConfig,
 };
 use futures_util::FutureExt as _;
 use serde::Serialize;
 use tokio::task::JoinHandle;
 
 use super::{
-    Net, SimulationError, Tracing,
+    Net, Overlay, SimulationError, Tracing,
     application::Application,
     checks::{
         ACCEPTED, CHECKS, CLIENTS, CheckResults, NO_PANICS, ORDER_CHECKS, PADDING, Property, SEEDED, SEEDED_WITHIN,
@@ -192,7 +193,7 @@ impl Scenario {
             if results.holds(&checks, &net, &history).await {
                 break;
             }
-            let late = net.now() - healed >= self.time_limit(&history);
+            let late = net.now() - healed >= self.time_limit(&history) + self.waiting_time(&net, &history);
             if late || results.failed_finally {
                 results.all(checks.iter(), &net, &history).await;
             } else {
@@ -232,6 +233,16 @@ impl Scenario {
         Duration::from_millis(TICK * (TICKS + TICKS_PER_NODE * self.total() as u64) + watched + slow as u64)
             + self.handling_time(history)
             + if self.has_shares() { SHARING } else { Duration::ZERO }
+    }
+
+    /// The time for which rumors may wait for one that was lost with its origin. On an overlay, most nodes lack the address of the origin.
+    /// They cannot tell that it has ended, and wait for as long as rumors are retained.
+    fn waiting_time(&self, net: &Net, history: &History) -> Duration {
+        let is_held =
+            |told: &Told, node| net.lives(node) && net.heard(node).iter().any(|heard| *heard.message == *told.message);
+        let is_lost = |told: &Told| !net.lives(told.node) && !(0..net.len()).any(|node| is_held(told, node));
+        let waits = self.overlay != Overlay::Clique && history.told.iter().any(is_lost);
+        if waits { GossipConfig::default().retained_age } else { Duration::ZERO }
     }
 
     /// The time that the built-in handlers may take: for their bursts, or until a rumor for a missing method is reported.
