@@ -80,7 +80,10 @@ impl End {
         let (first, transit) = (pipe.free_at.unwrap_or(now).max(now), self.network.transit(self.me, self.peer));
         let free_at = first + Duration::from_secs_f64(seconds);
         pipe.free_at = Some(free_at);
-        self.network.recorder.count(|counts| counts.frames += u64::from(batch.is_some()));
+        self.network.recorder.count(|counts| {
+            counts.frames += u64::from(batch.is_some());
+            counts.bytes += batch.as_ref().map_or(0, Bytes::len) as u64;
+        });
         for part in (1..).map(|count| first + PART * count).take_while(|part| *part < free_at) {
             pipe.push(part + transit, Some(Bytes::new()));
         }

@@ -589,13 +589,16 @@ impl Network {
         if info.has_payload {
             self.hop(info.from, info.to);
         }
+        let recorder = self.recorder.clone();
         let perform = async move |outbound: Outbound| match server {
             None => outbound.performed(&node).await,
-            Some((process, server)) => match OptionFuture::from(process.spawn(outbound.served(server, node))).await {
-                Some(Ok(reply)) => reply,
-                // the node has ended
-                _ => std::future::pending().await,
-            },
+            Some((process, server)) => {
+                match OptionFuture::from(process.spawn(outbound.served(server, node, recorder))).await {
+                    Some(Ok(reply)) => reply,
+                    // the node has ended
+                    _ => std::future::pending().await,
+                }
+            }
         };
         if self.is_duplicated() {
             self.note(key, Direction::Request, Outcome::Again);

@@ -1,6 +1,6 @@
 //! What nodes send each other: a call, or a request of gossip or membership.
 
-use std::{rc::Rc, time::Duration};
+use std::{rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_actors::handle::NodeHandle;
 use chinwag_protocol::{
@@ -12,6 +12,7 @@ use chinwag_protocol::{
 
 use super::{
     encoding::{read_reply, write_call},
+    recorder::Recorder,
     server::Server,
 };
 
@@ -82,8 +83,14 @@ impl Outbound {
     }
 
     /// Makes a node answer the message as it would over HTTP: both the message and the reply are bytes on their way.
-    pub(super) async fn served(self, server: Rc<Server>, node: NodeHandle) -> Reply {
-        let serve = async |call: &Call| read_reply(server.perform(&node, write_call(call)?).reply().await?.bytes());
+    pub(super) async fn served(self, server: Rc<Server>, node: NodeHandle, recorder: Arc<Recorder>) -> Reply {
+        let serve = async |call: &Call| {
+            let parcel = write_call(call)?;
+            recorder.count(|counts| counts.bytes += parcel.body.len() as u64);
+            let reply = server.perform(&node, parcel).reply().await?;
+            recorder.count(|counts| counts.bytes += reply.bytes().len() as u64);
+            read_reply(reply.bytes())
+        };
         match self {
             Outbound::Call(call) => serve(&call).await.map(Answer::Performed),
             Outbound::Request(request, time_left) => {

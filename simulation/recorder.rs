@@ -24,6 +24,8 @@ pub struct Counts {
     pub requests: u64,
     /// What has left a node in one piece: a plain request, its answer, or a batch on a link in either direction. Opening a link takes two.
     pub frames: u64,
+    /// The bytes of these among [realistic](crate::Simulation::realistic) nodes, without the headers of HTTP and TCP.
+    pub bytes: u64,
     /// The comparisons among the requests. Nodes make them at every tick.
     pub comparisons: u64,
     /// The comparisons that found a difference, whether or not the answer arrived.
@@ -60,6 +62,7 @@ impl Counts {
         Counts {
             requests: self.requests - before.requests,
             frames: self.frames - before.frames,
+            bytes: self.bytes - before.bytes,
             comparisons: self.comparisons - before.comparisons,
             differences: self.differences - before.differences,
             payloads: self.payloads - before.payloads,

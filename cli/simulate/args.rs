@@ -6,9 +6,9 @@ use chinwag::protocol::fanout::Fanout;
 use chinwag_simulation::{
     Latency, Overlay, SimulationError, Tracing,
     kinds::{Kind, usual},
-    membership::{Death, Experiment, Pauses},
+    membership::{Death, Experiment, Incident, Pauses},
 };
-use clap::Args;
+use clap::{Args, builder::ArgPredicate};
 
 use super::{
     output::{OutputFile, SimulateError},
@@ -33,6 +33,7 @@ const FORMATS: [&str; 13] =
   chinwag simulate --nodes 1000 --loss 0.1 --runs 20
   chinwag simulate --protocol chinwag,push --sweep fanout=1..10 --runs 20
   chinwag simulate --membership --nodes 100
+  chinwag simulate --incident half --nodes 300 --plot half.svg
   chinwag simulate --swarm 100")]
 pub(crate) struct SimulateArgs {
     /// Number of nodes
@@ -49,6 +50,7 @@ pub(crate) struct SimulateArgs {
     pub(super) loss: f64,
     /// Latency of a message in ms: constant:MS, uniform:MS..MS, lognormal:MEDIAN,SIGMA
     #[arg(long, default_value = "constant:1", value_parser = values::word::<Latency>)]
+    #[arg(default_value_if("incident", ArgPredicate::IsPresent, "uniform:1..5"))]
     pub(super) latency: Latency,
     /// Which nodes know each other: clique, ring, line, star, torus, hypercube, regular:K
     #[arg(long, default_value = "clique", value_parser = values::word::<Overlay>)]
@@ -71,7 +73,7 @@ pub(crate) struct SimulateArgs {
     /// Print figures as JSON
     #[arg(long)]
     pub(super) json: bool,
-    /// Plot how the rumor spread, or how soon dead nodes were removed, as SVG or PNG by the extension
+    /// Plot how the rumor spread, how soon dead nodes were removed, or how the views recovered, as SVG or PNG by the extension
     #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(super) plot: Option<PathBuf>,
     /// Write a line for every message of the first run
@@ -82,6 +84,11 @@ pub(crate) struct SimulateArgs {
     pub(super) html: Option<PathBuf>,
     #[command(flatten)]
     pub(super) membership: MembershipArgs,
+    /// Measure how realistic nodes recover, instead of spreading a rumor: start (all at once), half or stretch (half vanish,
+    /// at random or as neighbours), partition (a third is cut off), loss (1% lose most messages) or churn (1% restart)
+    #[arg(long, value_name = "KIND", value_parser = values::word::<Incident>, conflicts_with_all = SINGLE)]
+    #[arg(conflicts_with_all = ["fanout", "payload_bytes", "loss", "overlay", "runs", "protocol", "sweep", "csv", "swarm", "scenario"])]
+    pub(super) incident: Option<Incident>,
     /// Draw this many networks with failures from seeds, and check each after it has healed, instead of spreading a rumor
     #[arg(long, value_name = "SEEDS", allow_negative_numbers = true, conflicts_with_all = MEASURED)]
     #[arg(conflicts_with = "scenario")]

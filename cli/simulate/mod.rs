@@ -6,6 +6,7 @@
 mod args;
 mod bands;
 mod compare;
+mod drill;
 mod frame;
 mod membership;
 mod output;
@@ -30,11 +31,12 @@ use crate::ending::fail;
 
 /// Runs the command. The exit code is 2 for invalid arguments, and 1 for failures.
 pub(super) fn run(args: &SimulateArgs) -> ExitCode {
-    let done = match (&args.scenario, args.swarm) {
+    let done = match (&args.scenario, args.swarm, args.incident) {
         _ if args.membership.membership => membership::measure(args),
-        (Some(file), _) => scenarios::replay(args, file),
-        (None, Some(seeds)) => scenarios::swarm(args, seeds),
-        (None, None) => rumor::measure(args),
+        (Some(file), ..) => scenarios::replay(args, file),
+        (None, Some(seeds), _) => scenarios::swarm(args, seeds),
+        (None, None, Some(incident)) => drill::measure(args, incident),
+        (None, None, None) => rumor::measure(args),
     };
     done.unwrap_or_else(|refusal| match refusal {
         SimulateError::Invalid(why) => {

@@ -14,9 +14,13 @@
 //! The figures count the events that the nodes' subscribers receive ([`Event`](chinwag_actors::local::membership::Event)). After each kill, the views are
 //! compared too: a node that has reported the removal of the victim and still lists it counts as one that has not
 //! removed it.
+//!
+//! A [`Drill`] measures what happens if many nodes start, fail or are cut off at once.
 
 mod death;
+mod drill;
 mod figures;
+mod incident;
 mod observer;
 
 use std::{rc::Rc, time::Duration};
@@ -28,7 +32,9 @@ use rand::{SeedableRng as _, rngs::ChaCha8Rng};
 use tokio::time::timeout;
 
 pub use death::Death;
+pub use drill::{Drill, Recovery, Views};
 pub use figures::{Figures, IdleFigures, PausesFigures, Removal, Report, Run, Times};
+pub use incident::Incident;
 
 use crate::{Latency, Net, SCENARIO, Simulation, SimulationError, check_share, net::seed_of, percentiles::Percentiles};
 use observer::{Observations, Observer};
