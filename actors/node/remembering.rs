@@ -46,7 +46,7 @@ pub(super) fn restore(
     Durable { memory, values, epoch, storage }: Durable,
     known: &mut Groups,
 ) -> Restored {
-    let recorder = Recorder::new(&memory, epoch);
+    let (recorder, former_lives) = (Recorder::new(&memory, epoch), memory.former_lives());
     if memory.performing > 0 {
         log::warn!(
             target: "chinwag::data",
@@ -66,13 +66,13 @@ pub(super) fn restore(
     let members = all.iter().map(|(_, member)| member.node.clone()).filter(|node| !node.is_same_node(me)).collect();
     let groups = own_groups.iter().filter_map(|gid| Some(known.entry(gid).ok()?.config.clone())).collect();
     let saving = Saving::new(storage, clock, recorder, memory.performing);
-    let (former_life, lives, cluster, left) = (memory.former_life, memory.lives, memory.cluster, memory.left);
-    let returning = Returning { former_life, lives, cluster, members, groups, left };
+    let returning =
+        Returning { former_lives, lives: memory.lives, cluster: memory.cluster, members, groups, left: memory.left };
     Restored {
         saving: Some(Rc::new(saving)),
         // a node that starts for the first time does not join members again
         returning: memory.node.is_some().then_some(returning),
-        former: FormerGossip { life: former_life, groups: memory.gossip },
+        former: FormerGossip { life: memory.former_life, groups: memory.gossip },
         epoch,
         tags: memory.tags,
         permanent: memory.services,

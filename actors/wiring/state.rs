@@ -1,6 +1,6 @@
 //! [`NodeState`]: what the actors on the thread of a node have in common.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, ops::RangeInclusive, rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     Chance,
@@ -199,8 +199,8 @@ impl NodeState {
 
 /// What a restarted node knew of the other members.
 pub(crate) struct Returning {
-    /// The last life of the former process, by which they may still know this node.
-    pub former_life: u64,
+    /// The lives of the former process, by which they may still know this node.
+    pub former_lives: RangeInclusive<u64>,
     /// The lives of those that somebody had heard from.
     pub lives: BTreeMap<Nid, u64>,
     /// The id of the cluster, and its former ids.

@@ -1,6 +1,6 @@
 //! [`Memory`]: what the former process of a node has left to the next one.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use super::{
     entry::{self, Change, Entries, Entry},
@@ -137,6 +137,11 @@ impl Memory {
             }
         }
         life
+    }
+
+    /// Returns the lives that the last process may have stated.
+    pub fn former_lives(&self) -> RangeInclusive<u64> {
+        self.former_life.saturating_sub(RESERVED_LIVES)..=self.former_life
     }
 
     /// Returns the groups that the node with this [`key`](NodeAddr::key) was in, except `all`.

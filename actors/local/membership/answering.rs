@@ -86,8 +86,9 @@ impl Membership {
 
     /// Returns whether the `merge` of a request is meant for this node: for any life, for its present one, or for the one that it continues.
     fn is_asked_to_merge(&self, merge: Option<u64>) -> bool {
-        let continued = self.state.returning.as_ref().map(|returning| returning.former_life);
-        merge.is_some_and(|life| life == 0 || life == self.state.standing.life() || Some(life) == continued)
+        let continues =
+            |life| self.state.returning.as_ref().is_some_and(|returning| returning.former_lives.contains(&life));
+        merge.is_some_and(|life| life == 0 || life == self.state.standing.life() || continues(life))
     }
 
     /// Reports that another process states this node's address.
