@@ -222,8 +222,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         else {
             return;
         };
-        // an offer is rejected as a whole, although only its rumors of earlier lives are stale
-        if known <= life || !self.has_room(size) {
+        if known < life || !self.has_room(size) {
             return;
         }
         self.make_room_above(turn, known, true);
@@ -337,7 +336,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Handles the answer to a push or an offer that is no receipt.
     fn taken(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], sent: Sent<P>, answer: &Answer<P, M>) {
         if let Answer::Stale { incarnation } = *answer {
-            ids.iter().for_each(|id| self.refused_as_stale(turn, id, incarnation));
+            // an offer is rejected as a whole, although only its rumors of earlier lives are stale
+            let is_fresh = |id: &Id<P>| matches!(*id, Id::Numbered { incarnation: life, .. } if life == incarnation);
+            let stale = ids.iter().filter(|id| ids.len() == 1 || !is_fresh(id));
+            stale.for_each(|id| self.refused_as_stale(turn, id, incarnation));
         }
         // A first peer that has the rumor has its arc, too, or starts an epidemic. One without a link may be a reference node.
         let is_linked = self.ring(turn).is_some_and(|ring| ring.linked.is_none_or(|linked| linked.contains(sent.to)));
