@@ -198,7 +198,8 @@ impl Net {
         let (told, shown) = (server.clone(), clock.clone());
         environment.on_stop = Box::new(move || told.told_to_stop.notify_one());
         environment.time_of_day = Some(Arc::new(move || shown.microseconds()));
-        environment.sharing = Some(self.0.sharing.clone());
+        // nodes with seeds have no set in common, and sharing would copy theirs at each change
+        environment.sharing = (self.0.seeded == 0).then(|| self.0.sharing.clone());
         environment.durable = found.map(|found| found.durable);
         let (process, node) = Process::run(|| {
             let node = node::start(environment);
