@@ -30,7 +30,7 @@ pub(crate) struct TuningArgs {
     /// How many others must have failed to reach a node before it counts as failed [default: 3]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     confirmations: Option<u32>,
-    /// How many members, on average, check for themselves when they hear of a suspicion [default: 5]
+    /// How many members are asked to confirm a suspicion [default: 5]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     witnesses: Option<u32>,
     /// Least time between a suspicion and the verdict [default: 2200ms]

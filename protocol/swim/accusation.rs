@@ -1,4 +1,8 @@
 //! Accusations, and how they lead to a verdict or are withdrawn.
+//!
+//! The first node that fails to reach a member *leads* the case. It alone tells all members, asks witnesses, tries again, and gives the
+//! verdict. The witnesses report to it. A death thus costs every member two pieces of news, however many nodes have checked it. Any other
+//! accuser takes the lead if the case is still open after the longest suspicion time, because the leader may have failed, too.
 
 use std::time::Duration;
 
@@ -13,7 +17,7 @@ use crate::peer_id::PeerId;
 
 impl<P: PeerId> Swim<P> {
     /// Accuses a member that this node could not reach, directly or through others.
-    pub(super) fn accuse(&mut self, now: Duration, peer: P) {
+    pub(super) fn accuse(&mut self, now: Duration, peer: P, chance: &mut Chance) {
         let Some(member) = self.find(&peer) else {
             return;
         };
@@ -22,25 +26,57 @@ impl<P: PeerId> Swim<P> {
         }
         let update = Update { peer, incarnation: member.incarnation, claim: Claim::Suspect, by: self.me };
         self.merge(now, update);
-        let enough = self.accusers_enough();
-        let known = self.suspicions.get(&peer).map_or(0, |suspicion| suspicion.accusers.len());
-        let first = self.count_accuser(now, update);
-        if let Some(suspicion) = self.suspicions.get_mut(&peer) {
-            if std::mem::replace(&mut suspicion.mine, true) {
-                suspicion.failures += 1;
-            } else {
-                for accuser in suspicion.unverified.clone() {
-                    self.verify(now, accuser);
-                }
+        let is_new = self.count_accuser(now, update);
+        let longest = self.config.suspicion_time(1 + self.known, 0, usize::MAX);
+        let Some(suspicion) = self.suspicions.get_mut(&peer) else { return };
+        let others: Vec<P> = suspicion.sources().filter(|accuser| *accuser != update.by).collect();
+        let takeover = suspicion.since + longest;
+        suspicion.leads |= others.is_empty() || now >= takeover;
+        let leads = suspicion.leads;
+        if std::mem::replace(&mut suspicion.mine, true) {
+            suspicion.failures += 1;
+        } else {
+            for accuser in suspicion.unverified.clone() {
+                self.verify(now, accuser);
             }
         }
-        // Lifeguard, IV-B: only as many accusations are sent as can matter.
-        if first && known < enough {
+        if is_new && others.is_empty() {
+            self.sweeping.found += 1;
             self.broadcast(update);
         }
         self.tell(peer, update);
-        self.arm_retry(now, peer);
+        if leads {
+            self.call_witnesses(update, &others, chance);
+            self.arm_retry(now, peer);
+        } else {
+            others.into_iter().for_each(|leader| self.tell(leader, update));
+            self.retry_at(takeover, peer);
+        }
         self.judge(now, peer);
+    }
+
+    /// Asks members to probe an accused peer, unless enough of them have confirmed the accusation.
+    fn call_witnesses(&mut self, accusation: Update<P>, confirmed: &[P], chance: &mut Chance) {
+        let votes = self.suspicions.get(&accusation.peer).map_or(0, |suspicion| suspicion.accusers.len());
+        if votes >= self.accusers_needed(&accusation.peer) {
+            return;
+        }
+        let can_confirm = |member: &Member<P>| {
+            !member.incarnation.is_passive() && member.peer != accusation.peer && !confirmed.contains(&member.peer)
+        };
+        // during a sweep, many of them have failed, too
+        let wanted = self.config.witnesses as usize * if self.sweeping.periods > 0 { 2 } else { 1 };
+        // those that have answered this node have a vote at once
+        let mut witnesses = self.draw(wanted, chance, |member| can_confirm(member) && member.answered);
+        witnesses.extend(self.draw(wanted - witnesses.len(), chance, |member| can_confirm(member) && !member.answered));
+        witnesses.into_iter().for_each(|witness| self.tell(witness, accusation));
+    }
+
+    /// Probes a peer that another node accuses, unless this node leads a case of its own, to which the other node has just contributed.
+    pub(super) fn bear_witness(&mut self, now: Duration, peer: P) {
+        if self.is_member(&peer) && !self.suspicions.get(&peer).is_some_and(|suspicion| suspicion.leads) {
+            self.probe(now, peer, false);
+        }
     }
 
     /// Handles a refused connection to a peer that no relay reached either. Unlike silence, a refusal is evidence, so
@@ -64,22 +100,28 @@ impl<P: PeerId> Swim<P> {
         }
         // Nodes that notice at the same time should not all decide at the same time.
         let at = since + self.config.restart_time + self.config.probe_interval.mul_f64(chance.random_range(0.0..0.2));
-        suspicion.retry_due = Some(at);
-        self.set_timer(at, Timer::Retry { peer });
+        suspicion.retry_due = None;
+        self.retry_at(at, peer);
     }
 
     pub(super) fn arm_retry(&mut self, now: Duration, peer: P) {
-        let at = now + self.config.probe_interval / 2 * (1 + self.probing.health);
+        self.retry_at(now + self.config.probe_interval / 2 * (1 + self.probing.health), peer);
+    }
+
+    /// Sets the timer for the next retry, unless there is an earlier one.
+    fn retry_at(&mut self, at: Duration, peer: P) {
         if let Some(suspicion) = self.suspicions.get_mut(&peer)
-            && suspicion.retry_due.is_none()
+            && suspicion.retry_due.is_none_or(|due| at < due)
         {
             suspicion.retry_due = Some(at);
+            self.probing.retries.insert(at);
             self.set_timer(at, Timer::Retry { peer });
         }
     }
 
-    /// Sets the timer for the next retry. Each failure is further evidence, and one success ends the accusation.
+    /// Probes an accused peer again. Each failure is further evidence, and one success ends the accusation.
     pub(super) fn retry(&mut self, now: Duration, peer: P) {
+        self.probing.retries.retain(|due| *due > now);
         let Some(suspicion) = self.suspicions.get_mut(&peer) else {
             return;
         };
@@ -171,23 +213,6 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Lets a few of the nodes that hear of a suspicion probe the peer, unless it is confirmed already.
-    pub(super) fn bear_witness(&mut self, now: Duration, peer: P, chance: &mut Chance) {
-        let Some(suspicion) = self.suspicions.get(&peer) else {
-            return;
-        };
-        if !self.running || !self.is_member(&peer) || suspicion.mine {
-            return;
-        }
-        // Most nodes draw that they need not probe, and need not count the accusers.
-        let drawn = chance.random_range(0..self.known.max(1) as u64);
-        if drawn < u64::from(self.config.witnesses)
-            && suspicion.accusers.len() < self.accusers_needed(self.voices(&peer))
-        {
-            self.probe(now, peer, false);
-        }
-    }
-
     /// Handles a timer for the verdict, which can be an earlier one.
     pub(super) fn verdict_due(&mut self, now: Duration, peer: P) {
         if let Some(suspicion) = self.suspicions.get_mut(&peer) {
@@ -198,15 +223,11 @@ impl<P: PeerId> Swim<P> {
 
     /// Gives the verdict if this node may and it is time. Otherwise makes sure that it checks again.
     pub(super) fn judge(&mut self, now: Duration, peer: P) {
-        let voices = self.voices(&peer);
-        let needed = self.accusers_needed(voices);
-        let group = 1 + self.known;
-        let Some(suspicion) = self.suspicions.get_mut(&peer) else {
-            return;
-        };
-        if !suspicion.mine {
+        if !self.suspicions.get(&peer).is_some_and(|suspicion| suspicion.mine) {
             return;
         }
+        let (needed, group) = (self.accusers_needed(&peer), 1 + self.known);
+        let Some(suspicion) = self.suspicions.get_mut(&peer) else { return };
         let confirmed = suspicion.accusers.len().saturating_sub(1);
         let due = suspicion.since + self.config.suspicion_time(group, confirmed, needed - 1);
         if now < due {
@@ -235,19 +256,14 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Returns how many nodes could confirm a suspicion of `peer`: this node, and all others that are not passive, have
-    /// answered this node, and are not under suspicion themselves.
-    fn voices(&self, peer: &P) -> usize {
+    /// Returns how many accusers a verdict on `peer` needs: as many as are configured, or all that could confirm. Those are this node, and
+    /// all others that are not passive, have answered this node, and are not under suspicion themselves.
+    fn accusers_needed(&self, peer: &P) -> usize {
         let able = |member: &&Member<P>| {
             let takes_part = member.answered && !member.incarnation.is_passive();
             member.status() == Status::Alive && takes_part && member.peer != *peer
         };
-        1 + self.members.iter().filter(able).count()
-    }
-
-    /// Returns how many accusers a verdict needs: all that could confirm, or as many as are configured.
-    fn accusers_needed(&self, voices: usize) -> usize {
-        self.accusers_enough().min(voices)
+        1 + self.members.iter().filter(able).take(self.config.confirmations as usize).count()
     }
 
     /// Returns how many accusers a verdict needs in a large group.

@@ -45,9 +45,8 @@ pub struct SwimConfig {
     /// A group with fewer members that could confirm asks all of them, down to a lone pair, where one node decides by
     /// itself. More confirmations remove fewer live nodes, and lengthen the wait when many die at once.
     pub confirmations: u32,
-    /// How many nodes, on average, check for themselves as soon as they hear of a suspicion. Count, 0 to 64, default 5
-    /// (a guess: with Poisson(5) all but 12% of groups find three at once, and those that do spread the word to five
-    /// more).
+    /// How many members the first accuser of a peer asks to probe it, after each failure until enough have confirmed. Count, 0 to 64,
+    /// default 5 (a guess: two more than have to confirm).
     ///
     /// Not in the papers, which wait for the regular probes to confirm. It trades a few probes per suspicion for a
     /// confirmation within one probe time. 0 switches it off.
@@ -105,7 +104,7 @@ pub struct SwimConfig {
     /// waits for a twentieth of it only. Default: gossip's tick, which is what it takes a rumor to reach those that
     /// spreading missed.
     pub news_interval: Duration,
-    /// How many removed peers are remembered. Count, default 1,024 (a guess; about 56 bytes each with a 32-byte id).
+    /// How many removed peers are remembered, unless the node has had more members than that at once. Count, default 1,024 (a guess; about 56 bytes each with a 32-byte id).
     ///
     /// Past it those are forgotten first that left, then those that a verdict removed, then those that an operator did;
     /// the longest gone first. One that is forgotten is no longer tried, and old news can bring it back for a while.

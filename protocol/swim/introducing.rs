@@ -48,6 +48,9 @@ impl<P: PeerId> Swim<P> {
         let is_lasting = self.drift.differs_since.is_some_and(|since| now >= since + 3 * self.longest_hold());
         // a node that still waits for peers a step after the last news of them has probably missed some
         let has_missed = self.asking.waiting > 0 && now >= self.asking.quiet_since + self.step();
+        // news for which there was no room does not come again
+        let (reported, most) = self.reported();
+        let has_missed = has_missed || self.vouching.lacks_some && reported < most;
         self.awaits_introduction() || now < self.drift.changed + self.longest_hold() && !is_lasting && !has_missed
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{
     interface::{MemberEvent, Output},
     machine::{Swim, second},
+    rejoin::RETURNING,
     standing::{Claim, Incarnation, Member, Status, Update},
     statement::Statement,
     sync::entry_hash,
@@ -27,13 +28,13 @@ impl<P: PeerId> Swim<P> {
             self.ask_itself(now, update);
             return self.as_confirmation(update).is_some_and(|update| self.learn(now, update, chance));
         }
-        if update.claim == Claim::Left && self.doubts_farewell(now, update) {
+        if update.claim == Claim::Left && self.doubts_farewell(now, update) || self.doubts_accuser(now, update, chance)
+        {
             return false;
         }
         let mut news = self.merge_claim(now, update);
         if update.claim == Claim::Suspect && self.count_accuser(now, update) {
             news = true;
-            self.bear_witness(now, update.peer, chance);
             self.judge(now, update.peer);
         }
         news
@@ -144,7 +145,7 @@ impl<P: PeerId> Swim<P> {
                 (standing, Some(before), life, at)
             }
             Err(_) if !self.has_room_for(claim) => {
-                self.turned_away += 1;
+                (self.turned_away, self.vouching.lacks_some) = (self.turned_away + 1, true);
                 return false;
             }
             Err(at) => {
@@ -164,6 +165,9 @@ impl<P: PeerId> Swim<P> {
         }
         member.inquire |= (before.is_none() || member.incarnation.life != life) && !member.incarnation.is_passive();
         let (after, incarnation, claim) = (member.status(), member.incarnation, member.claim);
+        if before == Some(Status::Failed) && after.is_known() && incarnation.life == life {
+            member.believed_from = second(now + self.config.probe_interval * RETURNING).saturating_add(1);
+        }
         self.drift.changed = now;
         self.count(standing, at);
         if after.is_known() && matches!(before, None | Some(Status::Pending)) {

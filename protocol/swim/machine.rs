@@ -8,7 +8,7 @@ use rand::RngExt;
 use super::config::{SwimConfig, SwimConfigError};
 use super::flight::Flight;
 use super::interface::{Input, Output, Timer};
-use super::parts::{Asking, Comparing, Introducing, Leaving, Probing, Vouching};
+use super::parts::{Asking, Comparing, Introducing, Leaving, Probing, Sweeping, Vouching};
 use super::standing::{Claim, Incarnation, Member, Status, Update, supersedes};
 use super::statement::{Cluster, Statement};
 use super::suspicion::Suspicion;
@@ -36,6 +36,8 @@ pub struct Swim<P> {
     pub(super) members: Vec<Member<P>>,
     /// The number of them that are alive or suspected.
     pub(super) known: usize,
+    /// The most that there have been at once.
+    pub(super) most_known: usize,
     pub(super) vouching: Vouching<P>,
     /// The number of them that an operator put here and that no member has heard from.
     pub(super) unheard: usize,
@@ -49,6 +51,7 @@ pub struct Swim<P> {
     pub(super) asking: Asking<P>,
     pub(super) introducing: Introducing<P>,
     pub(super) probing: Probing,
+    pub(super) sweeping: Sweeping,
     pub(super) reconnecting: bool,
     /// The number of peers that were rejected because the view is full.
     pub(super) turned_away: u64,
@@ -73,6 +76,7 @@ impl<P: PeerId> Swim<P> {
             cluster: Cluster::default(),
             members: Vec::new(),
             known: 0,
+            most_known: 0,
             vouching: Vouching::new(),
             unheard: 0,
             others_hash: 0,
@@ -83,7 +87,8 @@ impl<P: PeerId> Swim<P> {
             leaving: Leaving::new(),
             asking: Asking::new(),
             introducing: Introducing::new(),
-            probing: Probing::new(),
+            probing: Probing::default(),
+            sweeping: Sweeping::default(),
             reconnecting: false,
             turned_away: 0,
             outbox: Vec::new(),
@@ -121,8 +126,11 @@ impl<P: PeerId> Swim<P> {
                 self.note_announced(now, &update.peer);
             }
             Input::Told(update) => {
-                // No other node knows news that was sent to this node alone.
-                if self.learn(now, update, chance) && update.peer != self.me {
+                let news = self.learn(now, update, chance) && update.peer != self.me;
+                if update.claim == Claim::Suspect {
+                    self.bear_witness(now, update.peer);
+                } else if news {
+                    // No other node knows news that was sent to this node alone.
                     self.note_announced(now, &update.peer);
                     self.broadcast(update);
                 }
@@ -350,6 +358,7 @@ impl<P: PeerId> Swim<P> {
         self.left = true;
         self.reconnecting = false;
         self.suspicions.clear();
+        self.probing.retries.clear();
         self.flights.clear();
         self.leaving.farewells.clear();
         self.comparing.comparison = None;
@@ -431,9 +440,14 @@ impl<P: PeerId> Swim<P> {
         self.forget_some();
     }
 
+    /// Returns how many removed peers this node remembers: [`SwimConfig::remembered`], or as many as it has had members at once.
+    pub fn most_remembered(&self) -> usize {
+        self.most_known.max(self.config.remembered as usize)
+    }
+
     /// Forgets removed peers past the bound: those that matter least, and of those the longest removed.
     pub(super) fn forget_some(&mut self) {
-        let bound = self.config.remembered as usize;
+        let bound = self.most_remembered();
         while self.members.len() - self.known - self.unheard > bound {
             let rank = |member: &Member<P>| match member.status() {
                 Status::Left => Some((0, member.second)),
@@ -477,6 +491,7 @@ impl<P: PeerId> Swim<P> {
         let (status, incarnation) = (self.members[at].status(), self.members[at].incarnation);
         if status.is_known() {
             self.known += 1;
+            self.most_known = self.most_known.max(self.known);
             self.vouching.reported += usize::from(!self.members[at].answered);
             self.others_hash ^= entry_hash(&peer, incarnation);
         }

@@ -7,7 +7,9 @@
 //! refused    A -- ping -->| B's port refuses, again after `restart_time`, and no relay reaches B
 //!            A -- dead(B, i, by A) -----------------> all       a refused connection is evidence: the verdict
 //! accuse     A -- suspect(B, i, by A) --> all, and to B itself  silence is not: news by gossip
-//! witness    C, D, E: about `witnesses` of those who hear it probe B at once, and accuse it too if they fail
+//! witness    A -- suspect(B, i, by A) --> C, D, E               they probe B at once
+//!            A <-- suspect(B, i, by C) -- C                     if they fail, too
+//! sweep      A -- ping ------------------> X, Y   while many are suspected, every node probes some more members
 //! refute     B -- alive(B, i+1, by B) ---> all    B hears of it. A passive B cannot: a node that reaches it does it instead
 //! verdict    A -- dead(B, i, by A) ------> all    suspicion time over, A failed again, enough others accuse
 //! leave      B -- left(B, i, by B) ------> all    voluntarily; not a failure
@@ -43,7 +45,8 @@
 //!   [`Status::Unreachable`]: no failure removes it. It is asked soon, and all nodes learn what one node hears, so a
 //!   node that dies soon after it was put is removed like any other.
 //! - A peer that an operator removed stays removed until an operator adds it. A peer that a verdict removed is probed
-//!   for as long as this node lives, and readmitted at its next incarnation. Healed partitions therefore merge.
+//!   for as long as this node lives, and readmitted at its next incarnation. Healed partitions therefore merge, and the
+//!   verdicts of one side remove nobody on the other.
 //! - Two clusters stay apart until one is asked to merge with the other (`cluster.rs`), or a seed of one is in the other
 //!   (`seeds.rs`).
 //! - Two nodes at rest with different views notice within a period, and compare.
@@ -57,7 +60,7 @@
 //! Awareness for More Accurate Failure Detection* (Dadgar, Phillips & Currey, DSN-W 2018) has the local health counter
 //! (a node that keeps failing looks for the fault in itself first), the suspicion time that falls with independent
 //! confirmations, and the "buddy system" (the suspect is told directly). Neighbours, refusals as evidence, witnesses,
-//! shared asking, passive peers and clusters are our own.
+//! sweeps, shared asking, passive peers and clusters are our own.
 //!
 //! # What is not here
 //!
@@ -131,6 +134,7 @@ mod seeds;
 mod standing;
 mod statement;
 mod suspicion;
+mod sweeping;
 mod sync;
 mod view;
 mod vouching;

@@ -118,6 +118,8 @@ fn normal(mut node: Swim<u32>) -> Swim<u32> {
     for member in &mut node.members {
         member.second = 0;
     }
+    node.sweeping.found = 0;
+    node.probing.retries.clear();
     (node.drift.changed, node.drift.differs_since, node.comparing.comparison, node.comparing.company) =
         (START, None, None, false);
     node
@@ -175,8 +177,8 @@ impl Model for Group {
             Action::Fail { at, peer } => {
                 // Once for the accusation and once for the retry. More failures change nothing.
                 if !state.nodes[at as usize].suspicions.get(&peer).is_some_and(|case| case.mine) {
-                    state.nodes[at as usize].accuse(START, peer);
-                    state.nodes[at as usize].accuse(START, peer);
+                    state.nodes[at as usize].accuse(START, peer, &mut chance());
+                    state.nodes[at as usize].accuse(START, peer, &mut chance());
                 }
                 state.settle(at, false);
             }

@@ -33,11 +33,13 @@ pub(super) struct Vouching<P> {
     pub(super) vouched: usize,
     /// The members of the last sample that have not answered, and the number from which it was drawn.
     pub(super) sample: (Vec<P>, usize),
+    /// Whether this node has had no room for a member since it last began a comparison.
+    pub(super) lacks_some: bool,
 }
 
 impl<P> Vouching<P> {
     pub(super) fn new() -> Self {
-        Vouching { reported: 0, vouched: 0, sample: (Vec::new(), 0) }
+        Vouching { reported: 0, vouched: 0, sample: (Vec::new(), 0), lacks_some: false }
     }
 }
 
@@ -84,7 +86,7 @@ impl<P> Introducing<P> {
 }
 
 /// The protocol period and its probes. See `probe.rs`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Probing {
     pub(super) probes: u64,
     /// The number of neighbours that refused connections in the present period.
@@ -95,12 +97,19 @@ pub(super) struct Probing {
     pub(super) late_timer: Duration,
     pub(super) period: u64,
     pub(super) period_due: Duration,
+    /// When a request of a probe was last answered.
+    pub(super) answered: Option<Duration>,
+    /// The times of the timers for retries.
+    pub(super) retries: BTreeSet<Duration>,
 }
 
-impl Probing {
-    pub(super) fn new() -> Self {
-        Probing { probes: 0, walked: 0, health: 0, late_timer: Duration::ZERO, period: 0, period_due: Duration::ZERO }
-    }
+/// The search for further failures. See `sweeping.rs`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Sweeping {
+    /// For how many more periods it lasts.
+    pub(super) periods: u32,
+    /// How many members this node has been the first to accuse in the present period.
+    pub(super) found: usize,
 }
 
 /// The work on peers that an operator put. See `asking.rs`.

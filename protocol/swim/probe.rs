@@ -31,6 +31,9 @@ const SLOW: u32 = 5;
 /// by one, so that one probe in three may be late.
 const LATE: u32 = 2;
 
+/// An answer within this part of the probe timeout shows that the members are not busy with news of newcomers. A guess.
+const PROMPT: u32 = 10;
+
 /// One of this many periods probes any member in turn; the others probe a neighbour.
 const ROUND: u64 = 8;
 
@@ -67,9 +70,10 @@ impl<P: PeerId> Swim<P> {
             return;
         }
         self.verify_reported(now, chance);
+        self.sweep(now, chance);
         let neighbours = self.neighbours();
         let turn = self.period();
-        let everybody = self.known <= neighbours.len();
+        let everybody = self.known <= self.config.neighbours as usize;
         let next = match turn.checked_rem(neighbours.len() as u64) {
             Some(_) if !everybody && !turn.is_multiple_of(ROUND) => {
                 // The last period of each round probes any member, so it does not advance the turns of the neighbours.
@@ -103,11 +107,6 @@ impl<P: PeerId> Swim<P> {
         self.suspicions.get(&member.peer).is_some_and(|suspicion| suspicion.is_held_by(&self.me))
     }
 
-    /// Returns whether this node accuses a member that it knows from others alone.
-    pub(super) fn doubts(&self, member: &Member<P>) -> bool {
-        !member.answered && self.accuses(member)
-    }
-
     /// Returns the other members, in the order of their ids from this node on.
     fn round(&self) -> impl Iterator<Item = &Member<P>> {
         let here = self.position(&self.me).unwrap_or_else(|at| at);
@@ -115,10 +114,20 @@ impl<P: PeerId> Swim<P> {
         after.iter().chain(before).filter(|member| member.status().is_known())
     }
 
-    /// Returns the members to which this node keeps a connection: the next ones in the order of their ids.
+    /// Returns the members to which this node keeps a connection: the next ones in the order of their ids that it does not accuse.
     pub(super) fn neighbours(&self) -> Vec<P> {
         let wanted = self.config.neighbours as usize;
-        self.round().filter(|member| !self.doubts(member)).take(wanted).map(|member| member.peer).collect()
+        self.round().filter(|member| !self.accuses(member)).take(wanted).map(|member| member.peer).collect()
+    }
+
+    /// Draws up to `count` members that fit and are not under suspicion.
+    pub(super) fn draw(&self, count: usize, chance: &mut Chance, fits: impl Fn(&Member<P>) -> bool) -> Vec<P> {
+        if count == 0 {
+            return Vec::new();
+        }
+        let fitting = self.members.iter().filter(|member| member.status() == Status::Alive && fits(member));
+        let mut peers: Vec<P> = fitting.map(|member| member.peer).collect();
+        peers.partial_shuffle(chance, count).0.to_vec()
     }
 
     /// Returns the next member in turn. SWIM, 4.3: each pass visits every member once, in a random order. A member that
@@ -168,12 +177,12 @@ impl<P: PeerId> Swim<P> {
                 peer,
                 incarnation,
                 scheduled,
+                began: now,
                 due: now + timeout,
                 second_stage,
                 asked: false,
                 relays: Vec::new(),
                 open: 1,
-                silent: 0,
                 refused: false,
                 welcome,
                 inquire,
@@ -212,20 +221,11 @@ impl<P: PeerId> Swim<P> {
         // Nor would relays help on an overloaded machine.
         let judged = self.is_member(&peer) && (refused || !flight.hasty);
         let wanted = if judged { self.config.relays as usize } else { 0 };
-        let mut relays: Vec<P> = Vec::new();
-        if wanted > 0 {
-            let able = |member: &&Member<P>| member.status() == Status::Alive && member.peer != peer;
-            // If the peer is made up, so are other members. Their silence as relays would make this node think that it is slow itself.
-            if self.find(&peer).is_some_and(|member| !member.answered) {
-                relays.extend(
-                    self.members.iter().filter(able).filter(|member| member.answered).map(|member| member.peer),
-                );
-            }
-            if relays.is_empty() {
-                relays.extend(self.members.iter().filter(able).map(|member| member.peer));
-            }
-            let (chosen, _) = relays.partial_shuffle(chance, wanted);
-            relays = chosen.to_vec();
+        // If the peer is made up, so are other members. Their silence as relays would make this node think that it is slow itself.
+        let is_reported = self.find(&peer).is_some_and(|member| !member.answered);
+        let mut relays = self.draw(if is_reported { wanted } else { 0 }, chance, |member| member.answered);
+        if relays.is_empty() {
+            relays = self.draw(wanted, chance, |member| member.peer != peer);
         }
         // A refused connection would be refused again.
         let direct = if judged && !refused { 1 + wanted - relays.len() } else { 0 };
@@ -234,7 +234,6 @@ impl<P: PeerId> Swim<P> {
         };
         let timeout = flight.due.saturating_sub(now);
         flight.asked = true;
-        flight.silent = relays.len() as u32;
         flight.open += (relays.len() + direct) as u32;
         flight.relays.clone_from(&relays);
         let mut request = token.0;
@@ -278,8 +277,8 @@ impl<P: PeerId> Swim<P> {
         let (open, asked, refused, token) = (flight.open, flight.asked, flight.refused, Token(probe << REQUESTS));
         let walks_on = is_refused_now && flight.scheduled;
         let asked_about_farewell = flight.farewell;
-        if via.is_some() && !matches!(outcome, Outcome::Lost | Outcome::Refused) {
-            flight.silent = flight.silent.saturating_sub(1);
+        if !matches!(outcome, Outcome::Lost | Outcome::Refused) {
+            self.probing.answered = Some(now);
         }
         match (outcome, via) {
             (Outcome::Left(stated), _) => {
@@ -344,6 +343,9 @@ impl<P: PeerId> Swim<P> {
         };
         if flight.introduces {
             self.ask_answered(now, &flight);
+        }
+        if flight.scheduled && now < flight.began + self.config.probe_timeout / PROMPT {
+            self.introducing.busy_periods /= 2;
         }
         match (flight.scheduled, flight.asked) {
             (true, false) => self.probing.health = self.probing.health.saturating_sub(1),
@@ -424,14 +426,13 @@ impl<P: PeerId> Swim<P> {
         if !status.is_known() {
             return;
         }
-        if flight.scheduled && !flight.refused {
-            // Relays that answer that they cannot reach the peer show that this node is reachable. Silent relays
-            // suggest that it is not.
-            self.worsen(if flight.relays.is_empty() { 1 } else { flight.silent });
+        // Any answer meanwhile, such as that of a relay, shows that this node is reachable. Silent relays may have failed with the peer.
+        if flight.scheduled && !flight.refused && self.probing.answered < Some(flight.began) {
+            self.worsen(flight.relays.len().max(1) as u32);
         }
         match (current, flight.refused) {
             (true, true) => self.refused(now, flight.peer, chance),
-            (true, false) => self.accuse(now, flight.peer),
+            (true, false) => self.accuse(now, flight.peer, chance),
             (false, _) => {}
         }
     }
@@ -453,7 +454,7 @@ impl<P: PeerId> Swim<P> {
     pub(super) fn notice_stall(&mut self, now: Duration) {
         let relays = self.flights.values().filter(|flight| !flight.asked);
         let relays = relays.map(|flight| flight.second_stage);
-        let retries = self.suspicions.values().filter_map(|suspicion| suspicion.retry_due);
+        let retries = self.probing.retries.first().copied();
         let earliest = relays.chain(retries).fold(self.probing.period_due, Duration::min);
         let late = now.saturating_sub(earliest);
         if late <= self.config.stall_tolerance {
@@ -466,6 +467,7 @@ impl<P: PeerId> Swim<P> {
             flight.due = now + self.config.probe_interval;
             flight.second_stage = flight.due;
         }
+        self.probing.retries.clear();
         for suspicion in self.suspicions.values_mut() {
             suspicion.begin_again(now, self.me);
         }

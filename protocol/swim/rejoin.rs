@@ -3,25 +3,34 @@
 //! Most peers that verdicts removed are dead for good, and a cluster whose nodes come and go remembers hundreds of them. A few are
 //! behind a partition. A node therefore draws whom it probes in three ways: it prefers the peers that failed last, it prefers those
 //! that had lived longest, and it takes any.
+//!
+//! When a partition heals, gossip and comparisons bring each side the verdicts that the other has given on it. A node therefore does not
+//! believe the accusations of a peer that it has removed, or that has just returned. A few members check for themselves instead.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use rand::RngExt;
-use rand::seq::SliceRandom;
 
 use super::interface::Timer;
 use super::machine::{Swim, second};
-use super::standing::{Member, Status};
+use super::standing::{Claim, Member, Status, Update};
 use crate::Chance;
-use crate::peer_id::PeerId;
+use crate::peer_id::{PeerId, mix};
 
 /// The number of failed peers up to which a node takes any. A guess: each is then probed often enough.
 const FEW: usize = 3;
 
+/// About how many members of a large cluster probe a failed peer in a reconnect interval. Each of them that finds it back tells all
+/// members, unless it has heard that already. A guess: one for each hop that this news takes.
+const PROBERS: usize = 25;
+
 /// For how many reconnect intervals after a failure a node probes a peer of each draw. Later it probes one peer in an interval. A
 /// guess: most partitions are over by then.
 const EAGER: u32 = 60;
+
+/// For how many periods a peer counts as having just returned. A guess: the accused have refuted its accusations by then.
+pub(super) const RETURNING: u32 = 20;
 
 /// A way to draw a failed peer.
 #[derive(Clone, Copy)]
@@ -34,6 +43,27 @@ enum Draw {
 const DRAWS: [Draw; 3] = [Draw::Latest, Draw::LongestLived, Draw::Any];
 
 impl<P: PeerId> Swim<P> {
+    /// Returns whether an accusation of a member may come from the other side of a partition. About
+    /// [`witnesses`](super::SwimConfig::witnesses) of the nodes that hear it then probe the member.
+    pub(super) fn doubts_accuser(&mut self, now: Duration, update: Update<P>, chance: &mut Chance) -> bool {
+        if !self.running || !matches!(update.claim, Claim::Suspect | Claim::Dead) {
+            return false;
+        }
+        let was_apart = |by: &Member<P>| by.status() == Status::Failed || second(now) < by.believed_from;
+        let Some(member) = self.find(&update.by).filter(|by| was_apart(by)).and_then(|_| self.find(&update.peer))
+        else {
+            return false;
+        };
+        if !member.status().is_known() || self.accuses(member) {
+            return false;
+        }
+        let is_current = update.claim == Claim::Dead && update.incarnation >= member.incarnation;
+        if is_current && chance.random_range(0..self.known as u64) < u64::from(self.config.witnesses) {
+            self.probe(now, update.peer, false);
+        }
+        true
+    }
+
     /// Tells a peer, at most once a second, that it was removed, because it seems not to know.
     pub(super) fn remind_removed(&mut self, now: Duration, peer: P) {
         let Ok(at) = self.position(&peer) else {
@@ -53,13 +83,16 @@ impl<P: PeerId> Swim<P> {
         let mut failed: Vec<&Member<P>> =
             self.members.iter().filter(|member| member.status() == Status::Failed).collect();
         let Some(latest) = failed.iter().map(|member| member.second).max() else { return };
-        let draws = if failed.len() <= FEW {
-            &[Draw::Any]
-        } else if now < Duration::from_secs(latest.into()) + self.config.reconnect_interval * EAGER {
-            &DRAWS[..]
-        } else {
-            std::slice::from_ref(&DRAWS[chance.random_range(0..DRAWS.len())])
-        };
+        let draws =
+            if self.known > failed.len() * PROBERS && chance.random_range(0..self.known) >= failed.len() * PROBERS {
+                &[][..]
+            } else if failed.len() <= FEW {
+                &[Draw::Any]
+            } else if now < Duration::from_secs(latest.into()) + self.config.reconnect_interval * EAGER {
+                &DRAWS[..]
+            } else {
+                std::slice::from_ref(&DRAWS[chance.random_range(0..DRAWS.len())])
+            };
         let peers: Vec<P> = draws.iter().filter_map(|draw| take(*draw, &mut failed, chance)).collect();
         for peer in peers {
             self.probe(now, peer, false);
@@ -83,9 +116,9 @@ fn take<P: PeerId>(draw: Draw, failed: &mut Vec<&Member<P>>, chance: &mut Chance
     let last = failed.len().checked_sub(1)?;
     let mut preferring = |key: fn(&Member<P>) -> i128| {
         // equal peers have equal chances
-        failed.shuffle(chance);
-        failed.sort_by_key(|member| Reverse(key(member)));
-        last.min(chance.random::<u32>().trailing_zeros() as usize)
+        let (rank, salt) = (last.min(chance.random::<u32>().trailing_zeros() as usize), chance.random::<u64>());
+        failed.select_nth_unstable_by_key(rank, |member| (Reverse(key(member)), mix(member.peer.bits() ^ salt)));
+        rank
     };
     let at = match draw {
         Draw::Latest => preferring(|member| member.second.into()),
@@ -101,7 +134,7 @@ fn take<P: PeerId>(draw: Draw, failed: &mut Vec<&Member<P>>, chance: &mut Chance
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::swim::{Claim, Incarnation, Input, Output, SwimConfig, Update};
+    use crate::swim::{Incarnation, Input, Output, SwimConfig};
 
     /// The peer that is behind a partition.
     const CUT_OFF: u32 = 1;

@@ -176,6 +176,8 @@ pub(super) struct Member<P> {
     /// The time at which it was removed, became unreachable, was last told that it is removed, or was last asked about a
     /// claim, in seconds since the node's start.
     pub(super) second: u32,
+    /// The second from which its accusations are believed again, after it has been cut off. See `rejoin.rs`.
+    pub(super) believed_from: u32,
     /// How many turns of its life others have reported since it stated one itself.
     pub(super) ahead: u16,
 }
@@ -200,6 +202,7 @@ impl<P> Member<P> {
             indirect: false,
             visited: false,
             second: 0,
+            believed_from: 0,
             ahead: 0,
         }
     }

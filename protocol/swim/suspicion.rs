@@ -19,6 +19,8 @@ pub(super) struct Suspicion<P> {
     pub(super) refused_since: Option<Duration>,
     /// Whether this node has failed to reach the peer, and not succeeded since.
     pub(super) mine: bool,
+    /// Whether this node asks the witnesses, and tries again.
+    pub(super) leads: bool,
     /// The number of failed retries since then.
     pub(super) failures: u32,
     /// The time of the next retry.
@@ -36,10 +38,16 @@ impl<P: PeerId> Suspicion<P> {
             unverified: Vec::new(),
             refused_since: None,
             mine: false,
+            leads: false,
             failures: 0,
             retry_due: None,
             verdict_due: None,
         }
+    }
+
+    /// Iterates over all that accuse the peer, with or without a vote.
+    pub(super) fn sources(&self) -> impl Iterator<Item = P> {
+        self.accusers.iter().chain(&self.unverified).copied()
     }
 
     /// Returns whether `me` shares the suspicion.
@@ -49,7 +57,7 @@ impl<P: PeerId> Suspicion<P> {
 
     /// Withdraws the suspicion of `me`.
     pub(super) fn withdraw(&mut self, me: P) {
-        self.mine = false;
+        (self.mine, self.leads) = (false, false);
         self.failures = 0;
         self.refused_since = None;
         self.accusers.retain(|accuser| *accuser != me);

@@ -192,12 +192,15 @@ impl<P: PeerId> Swim<P> {
         (Some(Sync { parts: self.digest(parts).hashes, first: next.unwrap_or(parts), news }), outputs)
     }
 
-    /// Returns whether a peer and this node seem to have been in different clusters, because this node does not list
-    /// most members on a page of the peer's view.
+    /// Returns whether a peer and this node seem to have been in different clusters, because this node has never heard of
+    /// most members on a page of the peer's view. Members that it has removed return by themselves.
     fn is_strange(&self, from: &P, view: &[Update<P>]) -> bool {
         let alive = view.iter().filter(|update| update.claim == Claim::Alive);
         let others = alive.map(|update| update.peer).filter(|peer| *peer != self.me && peer != from);
-        let members = others.clone().filter(|peer| self.status(peer).is_some_and(Status::is_present)).count();
+        let members = others
+            .clone()
+            .filter(|peer| self.status(peer).is_some_and(|status| status.is_present() || status == Status::Failed))
+            .count();
         others.count() > 2 * members
     }
 
@@ -237,7 +240,11 @@ impl<P: PeerId> Swim<P> {
             return;
         }
         let timeout = self.whole_timeout();
-        self.comparing.company = self.known > 1;
+        self.vouching.lacks_some = false;
+        if self.comparing.seed.is_none() {
+            // the view of a node that joins is not that of another cluster, although it lacks most members
+            self.comparing.company = self.known > 1;
+        }
         self.comparing.comparison = Some(Comparison { peer, until: now + timeout });
         self.outbox.push(Output::Sync { peer, sync: self.begin_sync(), timeout });
     }

@@ -1,15 +1,12 @@
 //! Members that a node knows from others alone. Anybody can make up such members, so a node lists a bounded number of them.
 //!
 //! The bound grows with the members that have answered, with those that an operator, the seed or the node's own introduction names,
-//! and with each random sample that answers in full. A cluster can therefore triple for the cost of one sample. If members stay silent, the node
-//! probes more of them, and those that nobody reaches are removed like any other member.
+//! and with each random sample that answers in full. A cluster can therefore triple for the cost of one sample. Members that stay silent
+//! start a sweep (`sweeping.rs`), and are removed like any other.
 
 use std::time::Duration;
 
-use rand::seq::SliceRandom;
-
 use super::machine::Swim;
-use super::standing::Member;
 use crate::Chance;
 use crate::peer_id::PeerId;
 
@@ -27,10 +24,6 @@ const SAMPLE: usize = 8;
 /// that are real among those, this stays within [`REPORTED_PER_MEMBER`].
 const GROWTH: usize = 3;
 
-/// How many members have to be silent for a node to probe others before it is their turn. A guess: more than usually fail at
-/// once.
-const SILENT: usize = 4;
-
 impl<P: PeerId> Swim<P> {
     /// Returns how many members this node knows from others alone, and how many it accepts at present.
     pub fn reported(&self) -> (usize, usize) {
@@ -46,27 +39,13 @@ impl<P: PeerId> Swim<P> {
         self.vouching.vouched = self.vouching.vouched.max(2 * members);
     }
 
-    /// Probes some of the members that this node knows from others alone: a sample if they take half of the room, and more if
-    /// several of them are silent. Otherwise made-up members would stay until it is their turn.
+    /// Probes a sample of the members that this node knows from others alone, if they take half of the room.
     pub(super) fn verify_reported(&mut self, now: Duration, chance: &mut Chance) {
         let (reported, most) = self.reported();
-        let suspects = self.suspicions.keys().filter_map(|peer| self.find(peer)).filter(|member| !member.answered);
-        // If others accuse most of them, the verdicts may need this node's vote.
-        let are_most = 2 * suspects.clone().count() > reported;
-        let silent = suspects.filter(|member| are_most || self.accuses(member));
-        // Silence says little while this node is slow itself, unless the members are so many that they can be the cause.
-        let silent = if self.probing.health == 0 || reported > REPORTED / 2 { silent.count() } else { 0 };
-        let count = match silent {
-            SILENT.. => silent * SILENT,
-            _ if reported > most / 2 => SAMPLE,
-            _ => return,
-        };
-        let unverified = |member: &&Member<P>| member.status().is_known() && !member.answered && !self.doubts(member);
-        let mut peers: Vec<P> = self.members.iter().filter(unverified).map(|member| member.peer).collect();
-        let (chosen, _) = peers.partial_shuffle(chance, count.min(self.config.asks as usize));
-        self.vouching.sample = (if silent < SILENT { chosen.to_vec() } else { Vec::new() }, reported);
-        for &mut peer in chosen {
-            self.probe(now, peer, false);
+        if reported > most / 2 {
+            let sample = self.draw(SAMPLE.min(self.config.asks as usize), chance, |member| !member.answered);
+            sample.iter().for_each(|peer| self.probe(now, *peer, false));
+            self.vouching.sample = (sample, reported);
         }
     }
 

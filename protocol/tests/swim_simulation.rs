@@ -6,7 +6,7 @@ mod swim_world;
 use std::time::Duration;
 
 use chinwag_protocol::swim::{Input, MemberEvent, Status, SwimConfig};
-use swim_world::{Network, World};
+use swim_world::{INCIDENTS, Network, World, go_through};
 
 fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
@@ -153,4 +153,16 @@ fn leaving_is_not_a_failure_and_passive_peers_are_watched() {
         assert_eq!(world.swim(peer).passive_members().count(), 5);
     }
     assert_eq!(world.false_removals(), []);
+}
+
+#[test]
+fn the_news_of_an_incident_grow_with_the_affected_nodes_alone() {
+    for incident in INCIDENTS {
+        let [small, large] = [100, 300].map(|n| go_through(incident, n, 1, |_| {}));
+        for recovery in [&small, &large] {
+            assert!(recovery.time.is_some_and(|time| time <= seconds(15)), "{incident}: {recovery:?}");
+            assert_eq!(recovery.false_removals, 0, "{incident}");
+        }
+        assert!(large.news <= 2.0 * small.news, "{incident}: {small:?}, {large:?}");
+    }
 }

@@ -448,7 +448,7 @@ impl MembershipState {
         let gone = self.swim.peers().filter(|(_, status, _)| !status.is_present()).count();
         [
             ("membership.members", Fill::new(self.swim.size(), config.members as usize)),
-            ("membership.gone", Fill::new(gone, config.remembered as usize)),
+            ("membership.gone", Fill::new(gone, self.swim.most_remembered())),
             ("membership.addresses", Fill::new(addresses, most_addresses)),
             ("membership.relays", Fill::new(self.relays.held(), defaults::RELAYS)),
             ("membership.subscribers", self.subscribers.fill()),

@@ -33,7 +33,8 @@ fn local_health_worsens_when_relays_are_silent_too() {
     let mut node = Node::among(1..=9);
     node.run(seconds(30), without(&[3]));
     assert_eq!(node.swim.health(), 0, "relays say that they cannot either");
-    node.run(seconds(30), |_| Outcome::Lost);
+    // not for so long that it removes everybody
+    node.run(seconds(14), |_| Outcome::Lost);
     assert_eq!(node.swim.health(), 8);
     node.run(seconds(60), well);
     assert_eq!(node.swim.health(), 0);

@@ -122,21 +122,6 @@ fn peers_that_were_put_are_asked_within_the_budget_and_members_share_the_work() 
 }
 
 #[test]
-fn some_nodes_that_hear_of_a_suspicion_probe_the_peer() {
-    let mut checked = 0;
-    for seed in 0..200 {
-        let mut node = Node::among(1..=99);
-        node.swim.config.witnesses = 5;
-        node.chance = Chance::new(seed);
-        let outputs = node.tell(Input::Update(says(4, 3, 0, Claim::Suspect)));
-        checked += outputs.iter().filter(|output| matches!(output, Output::Probe { peer: 3, .. })).count();
-        let outputs = node.tell(Input::Update(says(4, 3, 0, Claim::Suspect)));
-        assert!(outputs.is_empty(), "once");
-    }
-    assert!((2..=25).contains(&checked), "{checked} of 200, 10 expected");
-}
-
-#[test]
 fn only_accusers_probe_unknown_accusers() {
     let probes = |outputs: &[Output<u32>]| -> Vec<u32> {
         let probe = |output: &Output<u32>| match output {
@@ -150,7 +135,7 @@ fn only_accusers_probe_unknown_accusers() {
         node.tell(Input::Update(says(1, peer, 0, Claim::Alive)));
     }
     assert!(probes(&node.tell(Input::Update(says(20, 3, 0, Claim::Suspect)))).is_empty());
-    node.swim.accuse(node.now, 3);
+    node.swim.accuse(node.now, 3, &mut node.chance);
     assert_eq!(probes(&node.tell(Input::Answered(22))), [20], "when it accuses, too");
     assert_eq!(probes(&node.tell(Input::Update(says(21, 3, 0, Claim::Suspect)))), [21], "and from then on");
 }

@@ -227,3 +227,74 @@ fn the_suspicion_time_falls_with_each_confirmation() {
     assert_eq!(config.suspicion_time(1, 0, 0).as_millis(), 2_200, "nobody else can confirm");
     assert_eq!(config.suspicion_time(3, 1, 1).as_millis(), 2_200, "all that can confirm it have done so");
 }
+
+/// Returns whom a node has sent this accusation.
+fn told(outputs: &[Output<u32>], accusation: Update<u32>) -> Vec<u32> {
+    let told = |output: &Output<u32>| match output {
+        Output::Tell { peer, update, .. } if *update == accusation && *peer != accusation.peer => Some(*peer),
+        _ => None,
+    };
+    outputs.iter().filter_map(told).collect()
+}
+
+fn probes(outputs: &[Output<u32>], of: u32) -> usize {
+    outputs.iter().filter(|output| matches!(output, Output::Probe { peer, .. } if *peer == of)).count()
+}
+
+#[test]
+fn the_first_accuser_asks_witnesses_until_enough_have_confirmed() {
+    let mut node = Node::among(1..=99);
+    (node.swim.config.witnesses, node.swim.config.suspicion_min) = (5, seconds(100));
+    let accusation = says(ME, 3, 0, Claim::Suspect);
+    node.swim.accuse(node.now, 3, &mut node.chance);
+    assert_eq!(told(&node.tell(Input::Answered(1)), accusation).len(), 5);
+    assert_eq!(
+        told(&node.run(Duration::from_millis(600), without(&[3])), accusation).len(),
+        5,
+        "after the next failure"
+    );
+    for by in 4..=6 {
+        let outputs = node.tell(Input::Told(says(by, 3, 0, Claim::Suspect)));
+        assert_eq!((broadcasts(&outputs), probes(&outputs, 3)), (vec![], 0));
+    }
+    assert_eq!(told(&node.run(seconds(5), without(&[3])), accusation), [0_u32; 0]);
+}
+
+#[test]
+fn a_witness_reports_to_the_first_accuser_alone_and_takes_over_if_the_case_stays_open() {
+    let mut node = Node::among(1..=99);
+    node.swim.config.witnesses = 5;
+    assert_eq!(probes(&node.tell(Input::Update(says(4, 50, 0, Claim::Suspect))), 50), 0, "it was not asked");
+    let asked = node.tell(Input::Told(says(4, 50, 0, Claim::Suspect)));
+    assert_eq!((probes(&asked, 50), broadcasts(&asked)), (1, vec![]));
+    node.swim.flights.clear();
+    node.timers.retain(|(_, timer)| !matches!(timer, Timer::Relays { .. }));
+    node.swim.accuse(node.now, 50, &mut node.chance);
+    let (accusation, mut outputs) = (says(ME, 50, 0, Claim::Suspect), node.tell(Input::Answered(1)));
+    outputs.extend(node.run(seconds(6), without(&[50])));
+    assert_eq!((told(&outputs, accusation), broadcasts(&outputs), probes(&outputs, 50)), (vec![4], vec![], 0));
+    assert_eq!(told(&node.run(seconds(1), without(&[50])), accusation).len(), 5);
+}
+
+#[test]
+fn a_verdict_from_the_other_side_of_a_partition_only_makes_a_node_check() {
+    let mut node = Node::among(1..=4);
+    node.swim.config.witnesses = 5;
+    node.tell(Input::Update(says(1, 4, 0, Claim::Dead)));
+    assert_eq!(probes(&node.tell(Input::Update(says(4, 2, 0, Claim::Dead))), 2), 1);
+    node.tell(Input::Update(says(4, 4, 1, Claim::Alive)));
+    node.tell(Input::Update(says(4, 3, 0, Claim::Dead)));
+    assert_eq!([2, 3, 4].map(|peer| node.status(peer)), [Some(Status::Alive); 3]);
+    node.run(seconds(22), |peer| Outcome::Answered(Statement::of(at(u32::from(peer == 4)))));
+    node.tell(Input::Update(says(4, 3, 0, Claim::Dead)));
+    assert_eq!(node.status(3), Some(Status::Failed), "it has been back for long");
+}
+
+#[test]
+fn a_node_remembers_as_many_removed_peers_as_it_has_had_members() {
+    let mut node = Node::among(1..=3_000);
+    for peer in 2..=3_000 {
+        node.tell(Input::Update(says(1, peer, 0, Claim::Dead)));
+    }
+    assert_eq!(node.swim.size(), 3_000);
+}

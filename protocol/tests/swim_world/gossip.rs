@@ -73,12 +73,8 @@ impl Rumors {
 
     /// Notes that a node holds a rumor. Returns whether it is new to the node and still useful.
     pub(super) fn hold(&mut self, peer: Peer, number: u64) -> bool {
-        let Some(rumor) = self.under_way.get_mut(&number) else {
-            return false;
-        };
-        let new = self.held[peer as usize].insert((number - self.first_held) as usize);
-        rumor.lacking -= new as usize;
-        new
+        let is_new = number.checked_sub(self.first_held).is_some_and(|at| self.held[peer as usize].insert(at as usize));
+        is_new && self.under_way.get_mut(&number).map(|rumor| rumor.lacking -= 1).is_some()
     }
 
     /// Notes that a node needs none of the rumors under way.
@@ -86,6 +82,10 @@ impl Rumors {
         for number in self.under_way.keys().copied().collect::<Vec<_>>() {
             self.hold(peer, number);
         }
+    }
+
+    pub(super) fn count(&self) -> u64 {
+        self.count
     }
 
     pub(super) fn update(&self, number: u64) -> Option<Update<Peer>> {

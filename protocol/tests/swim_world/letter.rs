@@ -1,6 +1,6 @@
 //! What reaches a host: messages and timers.
 
-use std::time::Duration;
+use std::{rc::Rc, time::Duration};
 
 use chinwag_protocol::swim::{Outcome, Page, Statement, Sync, Timer, Token, Update};
 
@@ -41,6 +41,7 @@ pub(super) enum Letter {
         from: Peer,
         stated: Statement,
         merge: bool,
+        joins: bool,
         sync: Sync<Peer>,
     },
     Page {
@@ -61,9 +62,9 @@ pub(super) enum Letter {
         life: u64,
         timer: Timer<Peer>,
     },
-    Rumor {
-        rumor: u64,
-    },
+    Rumors(Rc<[u64]>),
+    /// It is time to pass on the rumors that have come.
+    Spread,
     Tick {
         life: u64,
     },

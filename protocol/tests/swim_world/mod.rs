@@ -7,9 +7,14 @@
 //! one answers nothing; a stopped one does everything later.
 
 mod gossip;
+mod incidents;
 mod letter;
 #[path = "../support/queue.rs"]
 mod queue;
 mod world;
 
-pub(crate) use world::{Network, World};
+#[allow(unused_imports, reason = "no program uses all")]
+pub(crate) use {
+    incidents::{INCIDENTS, go_through},
+    world::{Network, World},
+};

@@ -1,10 +1,14 @@
 //! The hosts, what they do with what reaches them, and the scenarios that can be played.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 
 use chinwag_protocol::Chance;
-use chinwag_protocol::swim::{Input, MemberEvent, Outcome, Output, Relation, Statement, Swim, SwimConfig, Sync, Token};
+use chinwag_protocol::peer::MAX_ROSTER;
+use chinwag_protocol::swim::{
+    Input, MemberEvent, Outcome, Output, Relation, Statement, Status, Swim, SwimConfig, Sync, Token,
+};
 use rand::RngExt;
 
 use super::gossip::Rumors;
@@ -18,6 +22,10 @@ pub(crate) struct Network {
     pub loss: f64,
     /// The time that a message takes.
     pub latency: Duration,
+    /// The most by which it takes longer.
+    pub jitter: Duration,
+    /// How long a node collects rumors before it passes them on.
+    pub pause: Duration,
     /// The time between two comparisons of rumors.
     pub tick: Duration,
     /// The number of nodes to which each node pushes a new update.
@@ -27,7 +35,7 @@ pub(crate) struct Network {
 impl Default for Network {
     fn default() -> Self {
         let (latency, tick) = (Duration::from_millis(1), Duration::from_millis(200));
-        Self { loss: 0.0, latency, tick, fanout: 5 }
+        Self { loss: 0.0, latency, jitter: Duration::ZERO, pause: Duration::ZERO, tick, fanout: 5 }
     }
 }
 
@@ -46,6 +54,10 @@ struct Host {
     welcomed: bool,
     stopped_until: Duration,
     side: u8,
+    /// The share of what it receives that is lost, beside the loss of the network.
+    loss: f64,
+    /// The rumors that it has yet to pass on.
+    fresh: Vec<u64>,
     /// The requests without an outcome.
     open: BTreeSet<Token>,
 }
@@ -63,6 +75,8 @@ impl Host {
             welcomed: false,
             stopped_until: Duration::ZERO,
             side,
+            loss: 0.0,
+            fresh: Vec::new(),
             open: BTreeSet::new(),
         }
     }
@@ -87,6 +101,44 @@ pub(crate) struct World {
 impl World {
     /// Creates a group of `n` nodes that know each other; the last `passive` of them are passive.
     pub(crate) fn new(n: u32, passive: u32, config: SwimConfig, network: Network, seed: u64) -> Self {
+        let mut world = Self::of_hosts(n, config, network, seed);
+        for peer in 0..n - passive {
+            world.boot(peer);
+            for other in (0..n).filter(|other| *other != peer) {
+                world.input(peer, Input::Add(other));
+            }
+            world.input(peer, Input::Start);
+        }
+        world
+    }
+
+    /// Creates a group of `n` nodes that have heard from each other.
+    pub(crate) fn acquainted(n: u32, config: SwimConfig, network: Network, seed: u64) -> Self {
+        let mut world = Self::of_hosts(n, config, network, seed);
+        for peer in 0..n {
+            world.boot(peer);
+            world.hosts[peer as usize].swim.iter_mut().for_each(|swim| swim.acquaint(0..n, swim.incarnation()));
+            world.input(peer, Input::Start);
+        }
+        world
+    }
+
+    /// Creates `n` nodes that begin to join through the first one.
+    pub(crate) fn starting(n: u32, config: SwimConfig, network: Network, seed: u64) -> Self {
+        let mut world = Self::of_hosts(n, config, network, seed);
+        for peer in 0..n {
+            world.boot(peer);
+            world.input(peer, Input::Start);
+        }
+        for peer in 1..n {
+            // as the message does that introduces a real node
+            world.hosts[peer as usize].swim.iter_mut().for_each(|swim| swim.vouch_for(MAX_ROSTER.min(n as usize)));
+            world.begin_joining(peer, 0);
+        }
+        world
+    }
+
+    fn of_hosts(n: u32, config: SwimConfig, network: Network, seed: u64) -> Self {
         let mut world = Self {
             now: Duration::ZERO,
             events: Vec::new(),
@@ -101,13 +153,6 @@ impl World {
         };
         for _ in 0..n {
             world.add_host(0);
-        }
-        for peer in 0..n - passive {
-            world.boot(peer);
-            for other in (0..n).filter(|other| *other != peer) {
-                world.input(peer, Input::Add(other));
-            }
-            world.input(peer, Input::Start);
         }
         world
     }
@@ -126,6 +171,7 @@ impl World {
         host.welcomed = false;
         host.started = self.now;
         host.open.clear();
+        host.fresh.clear();
         let life = 1 + self.now.as_millis() as u64;
         host.swim = Swim::new(peer, life, self.config.clone()).ok();
         assert!(host.swim.is_some(), "the configuration is valid");
@@ -153,13 +199,32 @@ impl World {
 
     /// Restarts a killed node, which joins through `seed`.
     pub(crate) fn restart(&mut self, peer: Peer, seed: Peer) {
-        self.boot(peer);
-        self.input(peer, Input::Start);
+        self.begin_restart(peer, seed);
         // A joining node repeats this until the seed has answered.
         while self.swim(peer).status(&seed).is_none() {
-            self.sync(peer, seed, true);
             self.run(Duration::from_millis(100));
+            self.begin_joining(peer, seed);
         }
+    }
+
+    /// Restarts a killed node, which asks `seed` once to take it in.
+    pub(crate) fn begin_restart(&mut self, peer: Peer, seed: Peer) {
+        self.boot(peer);
+        // a node that joins by itself needs no welcome
+        self.hosts[peer as usize].welcomed = true;
+        self.input(peer, Input::Start);
+        self.begin_joining(peer, seed);
+    }
+
+    fn begin_joining(&mut self, me: Peer, seed: Peer) {
+        if let Some(sync) = self.hosts[me as usize].swim.as_mut().map(|swim| swim.begin_joining(&seed)) {
+            self.send_sync(me, seed, (true, true), sync);
+        }
+    }
+
+    /// Makes a node lose this share of what it receives.
+    pub(crate) fn deafen(&mut self, peer: Peer, loss: f64) {
+        self.hosts[peer as usize].loss = loss;
     }
 
     /// Adds a node that knows only its seed.
@@ -207,7 +272,13 @@ impl World {
         let Some(to) = self.hosts.get(to as usize) else {
             return false;
         };
-        self.hosts[from as usize].side == to.side && to.up && !self.chance.random_bool(self.network.loss)
+        let loss = 1.0 - (1.0 - self.network.loss) * (1.0 - to.loss);
+        self.hosts[from as usize].side == to.side && to.up && !self.chance.random_bool(loss)
+    }
+
+    fn latency(&mut self) -> Duration {
+        let Network { latency, jitter, .. } = self.network;
+        if jitter.is_zero() { latency } else { latency + jitter.mul_f64(self.chance.random()) }
     }
 
     /// Returns whether a request reaches a port where nobody listens, and the refusal comes back.
@@ -252,7 +323,10 @@ impl World {
     }
 
     fn output(&mut self, me: Peer, output: Output<Peer>) {
-        let (life, latency) = (self.life(me), self.network.latency);
+        if let Output::Event(event) = output {
+            return self.events.push((self.now, me, event));
+        }
+        let (life, latency) = (self.life(me), self.latency());
         match output {
             Output::Probe { token, peer, timeout, kept, merge, welcome, about, inquire: _ } => {
                 self.requests += 1;
@@ -299,7 +373,9 @@ impl World {
                     self.post(self.now + 2 * latency, me, Letter::Tell { from: via, stated, update });
                 }
             }
-            Output::Sync { peer, sync, .. } => self.send_sync(me, peer, false, sync),
+            Output::Sync { peer, sync, .. } => self.send_sync(me, peer, (false, false), sync),
+            // gossip has nobody to tell
+            Output::Broadcast(_) if self.swim(me).size() == 0 => {}
             Output::Broadcast(update) => {
                 let number = self.rumors.start(update, self.now);
                 for peer in 0..self.hosts.len() as Peer {
@@ -314,8 +390,7 @@ impl World {
                 self.post(at, me, Letter::Timer { life, timer });
             }
             // a cancelled timer that comes nevertheless does no harm
-            Output::Cancel { .. } | Output::Verdict { .. } => {}
-            Output::Event(event) => self.events.push((self.now, me, event)),
+            Output::Cancel { .. } | Output::Verdict { .. } | Output::Event(_) => {}
         }
     }
 
@@ -324,23 +399,41 @@ impl World {
         let Some(sync) = self.hosts[me as usize].swim.as_mut().map(|swim| swim.begin_joining(&peer)) else {
             return;
         };
-        self.send_sync(me, peer, merge, sync);
+        self.send_sync(me, peer, (merge, false), sync);
     }
 
-    fn send_sync(&mut self, me: Peer, peer: Peer, merge: bool, sync: Sync<Peer>) {
+    fn send_sync(&mut self, me: Peer, peer: Peer, (merge, joins): (bool, bool), sync: Sync<Peer>) {
         self.requests += 1;
         if self.arrives(me, peer) {
-            let letter = Letter::Sync { from: me, stated: self.stated(me), merge, sync };
-            self.post(self.now + self.network.latency, peer, letter);
+            let letter = Letter::Sync { from: me, stated: self.stated(me), merge, joins, sync };
+            let at = self.now + self.latency();
+            self.post(at, peer, letter);
         }
     }
 
     fn push(&mut self, me: Peer, rumor: u64) {
+        let fresh = &mut self.hosts[me as usize].fresh;
+        fresh.push(rumor);
+        if fresh.len() == 1 {
+            self.post(self.now + self.network.pause, me, Letter::Spread);
+        }
+    }
+
+    /// Draws a node that `me` has not removed, as far as a few attempts find one.
+    fn member_of(&mut self, me: Peer) -> Peer {
+        let (swim, hosts) = (self.hosts[me as usize].swim.as_ref(), self.hosts.len() as Peer);
+        let mut drawn = std::iter::repeat_with(|| self.chance.random_range(0..hosts)).take(8);
+        drawn.find(|peer| swim.and_then(|swim| swim.status(peer)).is_none_or(Status::is_present)).unwrap_or(me)
+    }
+
+    fn spread(&mut self, me: Peer) {
+        let rumors: Rc<[u64]> = std::mem::take(&mut self.hosts[me as usize].fresh).into();
         for _ in 0..self.network.fanout {
-            let to = self.chance.random_range(0..self.hosts.len()) as Peer;
+            let to = self.member_of(me);
             self.requests += 1;
             if to != me && self.arrives(me, to) {
-                self.post(self.now + self.network.latency, to, Letter::Rumor { rumor });
+                let at = self.now + self.latency();
+                self.post(at, to, Letter::Rumors(rumors.clone()));
             }
         }
     }
@@ -355,7 +448,7 @@ impl World {
             let at = host.stopped_until;
             return self.queue.postpone(at, number, (me, letter));
         }
-        let latency = self.network.latency;
+        let latency = self.latency();
         match letter {
             Letter::Probe { asker, life, token, stated, merge, welcome, about } => {
                 if self.relates(me, asker, stated, merge || welcome) {
@@ -400,9 +493,13 @@ impl World {
                     self.input(me, Input::Told(update));
                 }
             }
-            Letter::Sync { from, stated, merge, sync } => {
+            Letter::Sync { from, stated, merge, joins, sync } => {
                 if !self.relates(me, from, stated, merge) {
                     return;
+                }
+                if joins {
+                    self.hosts[me as usize].swim.iter_mut().for_each(|swim| swim.found_cluster(&mut self.chance));
+                    self.input(me, Input::Met(from, stated.incarnation));
                 }
                 let now = self.now - self.hosts[me as usize].started;
                 let Some(swim) = self.hosts[me as usize].swim.as_mut() else {
@@ -434,7 +531,7 @@ impl World {
                     self.output(me, output);
                 }
                 if let Some(next) = next {
-                    self.send_sync(me, from, false, next);
+                    self.send_sync(me, from, (false, false), next);
                 }
             }
             Letter::Closed { peer } => self.input(me, Input::Closed(peer)),
@@ -449,7 +546,8 @@ impl World {
                     self.input(me, Input::Timer(timer));
                 }
             }
-            Letter::Rumor { rumor } => self.take(me, rumor),
+            Letter::Rumors(rumors) => rumors.iter().for_each(|rumor| self.take(me, *rumor)),
+            Letter::Spread => self.spread(me),
             Letter::Tick { life } => {
                 if life == self.life(me) {
                     self.tick(me);
@@ -460,10 +558,9 @@ impl World {
     }
 
     fn take(&mut self, me: Peer, number: u64) {
-        let Some(update) = self.rumors.update(number) else {
-            return;
-        };
-        if self.rumors.hold(me, number) {
+        if self.rumors.hold(me, number)
+            && let Some(update) = self.rumors.update(number)
+        {
             self.input(me, Input::Update(update));
             self.push(me, number);
         }
@@ -474,12 +571,18 @@ impl World {
         if me == 0 {
             self.rumors.expire(self.now);
         }
-        let other = self.chance.random_range(0..self.hosts.len()) as Peer;
+        let other = self.member_of(me);
         if self.arrives(me, other) && self.arrives(other, me) {
-            for rumor in self.rumors.lacking(me, other) {
-                self.post(self.now + 2 * self.network.latency, me, Letter::Rumor { rumor });
+            let (lacking, at) = (self.rumors.lacking(me, other), self.now + 2 * self.latency());
+            if !lacking.is_empty() {
+                self.post(at, me, Letter::Rumors(lacking.into()));
             }
         }
+    }
+
+    /// The number of pieces of news that have been broadcast.
+    pub(crate) fn news(&self) -> u64 {
+        self.rumors.count()
     }
 
     /// Draws a running member.
