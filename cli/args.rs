@@ -45,6 +45,12 @@ pub(crate) struct NodeArgs {
     /// Join the cluster of this node; may be repeated, the first node that answers is used
     #[arg(long, value_name = "HOST:PORT", value_parser = values::words::<String>)]
     pub(crate) join: Vec<List<String>>,
+    /// Join through the nodes that this file lists, one HOST:PORT on each line; it is read again while the node runs
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    pub(crate) join_file: Option<PathBuf>,
+    /// Join through the nodes in the SRV records of this name; NAME@IP:PORT asks that server; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = values::words::<String>)]
+    pub(crate) join_srv: Vec<List<String>>,
     /// Enter this group at the start; may be repeated
     #[arg(long, value_name = "GID", value_parser = values::names)]
     pub(crate) group: Vec<List<String>>,

@@ -255,6 +255,10 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     for seed in args.join.iter().flatten() {
         config.join(seed)?;
     }
+    args.join_file.iter().for_each(|file| config.join_file(file));
+    for name in args.join_srv.iter().flatten() {
+        config.join_srv(name)?;
+    }
     for gid in args.group.iter().flatten() {
         config.group(gid)?;
     }

@@ -12,7 +12,15 @@ use chinwag_actors::{
 };
 use chinwag_protocol::{identity::NodeAddr, value::Value, wire::Limits};
 
-use crate::{config::Config, launcher::Children, node::Node, server_handle::ServerHandle};
+use crate::{
+    config::{Config, ConfigError},
+    launcher::Children,
+    node::Node,
+    server_handle::ServerHandle,
+};
+
+/// Adds a seed to a configuration, or says what is wrong with it.
+type AddSeed = Box<dyn FnOnce(&mut Config) -> Result<(), ConfigError> + Send>;
 
 type OnStart = Box<dyn FnOnce(&ServerHandle) + Send>;
 
@@ -63,7 +71,7 @@ pub struct Builder {
     children: Children,
     seed: Option<u64>,
     on_start: Option<OnStart>,
-    seeds: Vec<String>,
+    seeds: Vec<AddSeed>,
     groups: Vec<String>,
     cluster: Option<String>,
     secret: Option<String>,
@@ -433,7 +441,58 @@ impl Builder {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn join(mut self, seed: impl Into<String>) -> Builder {
-        self.seeds.push(seed.into());
+        let seed = seed.into();
+        self.seeds.push(Box::new(move |config| config.join(&seed)));
+        self
+    }
+
+    /// Adds a file that lists nodes to [join](Builder::join) through: `HOST:PORT` on each line, and comments after `#`. The node reads
+    /// it again while it runs. A new node is not ready while the file is missing or has a bad line. An empty file says that there is
+    /// no other node.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().join_file("/etc/chinwag/seeds");
+    /// # drop(builder);
+    /// ```
+    pub fn join_file(self, path: impl Into<PathBuf>) -> Builder {
+        self.join_seed(crate::seeds::file(path.into()))
+    }
+
+    /// Adds a name whose SRV records are nodes to [join](Builder::join) through. The resolvers of the system are asked, or the server
+    /// after `@`. A new node is not ready while the lookup fails. This needs the feature `srv`.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().join_srv("_chinwag._tcp.service.consul@127.0.0.1:8600");
+    /// # drop(builder);
+    /// ```
+    #[cfg(feature = "srv")]
+    pub fn join_srv(mut self, name: impl Into<String>) -> Builder {
+        let name = name.into();
+        self.seeds.push(Box::new(move |config| config.join_srv(&name)));
+        self
+    }
+
+    /// Adds a function that returns nodes to [join](Builder::join) through, such as one that asks the API of a cloud.
+    /// [`Seed::from_fn`](membership::Seed::from_fn) says when it is called, and what its results mean.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().join_with(async || std::io::Result::Ok(["10.0.0.1:8080", "10.0.0.2:8080"]));
+    /// # drop(builder);
+    /// ```
+    pub fn join_with<F, I, E>(self, find: impl Fn() -> F + Send + Sync + 'static) -> Builder
+    where
+        F: Future<Output = Result<I, E>> + 'static,
+        I: IntoIterator<Item: ToString>,
+        E: fmt::Display,
+    {
+        self.join_seed(membership::Seed::from_fn("function", find))
+    }
+
+    fn join_seed(mut self, seed: membership::Seed) -> Builder {
+        self.seeds.push(Box::new(move |config| {
+            config.settings.membership.seeds.push(seed);
+            Ok(())
+        }));
         self
     }
 

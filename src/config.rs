@@ -248,6 +248,33 @@ impl Config {
         Ok(())
     }
 
+    /// Adds a file that lists nodes to join through, as [`Builder::join_file`](crate::Builder::join_file) does.
+    ///
+    /// ```
+    /// let mut config = chinwag::Config::default();
+    /// config.join_file("/etc/chinwag/seeds");
+    /// assert_eq!(config.settings.membership.seeds.len(), 1);
+    /// ```
+    pub fn join_file(&mut self, path: impl Into<PathBuf>) {
+        self.settings.membership.seeds.push(crate::seeds::file(path.into()));
+    }
+
+    /// Adds a name whose SRV records are nodes to join through, as [`Builder::join_srv`](crate::Builder::join_srv) does.
+    ///
+    /// # Errors
+    /// [`ConfigError::Srv`], which quotes the rejected text.
+    ///
+    /// ```
+    /// chinwag::Config::default().join_srv("_chinwag._tcp.service.consul@127.0.0.1:8600")?;
+    /// # Ok::<(), chinwag::ConfigError>(())
+    /// ```
+    #[cfg(feature = "srv")]
+    pub fn join_srv(&mut self, name: &str) -> Result<(), ConfigError> {
+        let seed = crate::seeds::srv::seed(name).map_err(|why| ConfigError::Srv(shown(name), why))?;
+        self.settings.membership.seeds.push(seed);
+        Ok(())
+    }
+
     /// Sets the name of the cluster that the node belongs to.
     ///
     /// # Errors
@@ -492,6 +519,9 @@ pub enum ConfigError {
         /// The most members.
         most: u32,
     },
+    /// The text is not a name with SRV records, or its server is no address.
+    #[error("not a name with SRV records (NAME or NAME@SERVER): {0:?} ({1})")]
+    Srv(String, String),
 }
 
 #[cfg(test)]

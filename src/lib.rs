@@ -54,9 +54,9 @@
 //! in virtual time, for the tests of an application; `chinwag-cli` is the program `chinwag`.
 //!
 //! The feature `scripts`, on by default, lets a node run functions that other nodes ship. Without it a node takes no code, and
-//! no JavaScript engine is compiled. The feature `tls` adds mutual TLS between nodes (`Builder::tls`), and
-//! `dashboard` a page for browsers (`Builder::dashboard`). The feature `simulation` adds the deprecated module of that name; new
-//! programs depend on `chinwag-simulation`.
+//! no JavaScript engine is compiled. The feature `tls` adds mutual TLS between nodes (`Builder::tls`), `srv` seeds from
+//! SRV records (`Builder::join_srv`), and `dashboard` a page for browsers (`Builder::dashboard`). The feature `simulation` adds the
+//! deprecated module of that name; new programs depend on `chinwag-simulation`.
 //!
 //! # Versions
 //!
@@ -91,6 +91,7 @@ mod output;
 mod plan;
 mod program;
 mod replace;
+mod seeds;
 mod serve;
 mod server_handle;
 mod store;

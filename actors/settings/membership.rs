@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `on` | yes or no | yes |
 //! | `detection` | [`swim::SwimConfig`] | a data centre's; [`MembershipSettings::paced`] scales it |
-//! | `seeds` | `HOST:PORT`, any number | none |
+//! | `seeds` | `HOST:PORT` or a function, any number | none |
 //! | `groups` | names, at most 256 | none |
 //! | `min_members` | members, from 1 | 1 |
 //! | `tags` | names and values, at most 64 KiB together | none |
@@ -12,13 +12,11 @@
 //! | `events` | events, 1 to 65,536 | 1,024 |
 //! | `heartbeat` | time, from 1 ms | 15 s |
 
-use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use chinwag_protocol::{
-    identity::{AddrError, Gid, NodeAddr},
-    swim,
-    value::Value,
-};
+use chinwag_protocol::{identity::Gid, swim, value::Value};
+
+use super::seed::Seed;
 
 /// How a node takes part in membership.
 ///
@@ -100,79 +98,5 @@ impl MembershipSettings {
     /// ```
     pub fn paced(interval: Duration) -> MembershipSettings {
         MembershipSettings { detection: swim::SwimConfig::paced(interval), ..MembershipSettings::default() }
-    }
-}
-
-/// The host and port of a node to join through, and its prefix if an application serves it under one. If a host name has several
-/// addresses, the node tries each of them.
-///
-/// ```
-/// # use chinwag_actors::prelude as chinwag;
-/// use chinwag::actors::settings::Seed;
-/// let seed: Seed = "node.example:8080".parse()?;
-/// assert_eq!((seed.host(), seed.port()), ("node.example", 8080));
-/// assert_eq!(seed.to_string(), "node.example:8080");
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seed {
-    host: String,
-    port: u16,
-    prefix: String,
-}
-
-impl Seed {
-    /// The host name or IP address.
-    ///
-    /// ```
-    /// # use chinwag_actors::settings::Seed;
-    /// assert_eq!("node.example:8080".parse::<Seed>()?.host(), "node.example");
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn host(&self) -> &str {
-        &self.host
-    }
-
-    /// The TCP port.
-    ///
-    /// ```
-    /// # use chinwag_actors::settings::Seed;
-    /// assert_eq!("node.example:8080".parse::<Seed>()?.port(), 8080);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn port(&self) -> u16 {
-        self.port
-    }
-
-    /// The path in front of the paths of the node's calls, or an empty text.
-    ///
-    /// ```
-    /// # use chinwag_actors::settings::Seed;
-    /// assert_eq!("node.example:8080/cluster".parse::<Seed>()?.prefix(), "/cluster");
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn prefix(&self) -> &str {
-        &self.prefix
-    }
-}
-
-impl fmt::Display for Seed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        NodeAddr::new(self.host.as_str(), self.port).with_prefix(&self.prefix).fmt(f)
-    }
-}
-
-impl From<&NodeAddr> for Seed {
-    fn from(node: &NodeAddr) -> Seed {
-        Seed { host: node.ip().to_owned(), port: node.port(), prefix: node.prefix().to_owned() }
-    }
-}
-
-/// Reads `HOST:PORT` or `HOST:PORT/PREFIX`. An IPv6 address is in brackets.
-impl FromStr for Seed {
-    type Err = AddrError;
-
-    fn from_str(text: &str) -> Result<Seed, AddrError> {
-        Ok(Seed::from(&text.parse::<NodeAddr>()?))
     }
 }

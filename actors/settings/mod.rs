@@ -3,6 +3,7 @@
 pub(crate) mod defaults;
 mod membership;
 pub(crate) mod scripts;
+mod seed;
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use chinwag_protocol::{
 
 use self::scripts::ScriptSettings;
 
-pub use self::membership::{MembershipSettings, Seed};
+pub use self::{membership::MembershipSettings, seed::Seed};
 
 /// The bounds of one node, and how it runs shipped functions and takes part in membership. Past a bound the node refuses with
 /// `Busy`, so that no queue grows without limit.

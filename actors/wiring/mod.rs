@@ -6,6 +6,7 @@ pub(crate) mod group_changes;
 pub(crate) mod messages;
 pub(crate) mod outboxes;
 pub(crate) mod reading;
+pub(crate) mod seeds;
 pub(crate) mod stage;
 pub(crate) mod standing;
 pub(crate) mod state;

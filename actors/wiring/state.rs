@@ -31,7 +31,7 @@ use crate::{
     scripts::{MakeInterpreter, Scripts, Setup},
     settings::Settings,
     telemetry::meters::Meters,
-    wiring::standing::Standing,
+    wiring::{seeds::Seeds, standing::Standing},
 };
 
 /// What is fixed at the start of a node, and what the owners of its state publish on its thread.
@@ -45,6 +45,7 @@ pub(crate) struct NodeState {
     pub about: fn() -> Object,
     pub load: Option<ReadLoad>,
     pub settings: Settings,
+    pub seeds: Seeds,
     /// The services of every group, by name, with the names of their methods.
     pub group_services: Arc<[(String, Vec<String>)]>,
     /// The life of the node that its environment states.
@@ -88,6 +89,7 @@ impl NodeState {
         NodeState {
             scripts: Scripts::new(given.interpreter, Setup { seed, clock, time_of_start, starter: engines, ..setup }),
             nid: me.key(),
+            seeds: Seeds::new(&settings.membership.seeds, clock, me.key()),
             groups,
             me,
             transport,

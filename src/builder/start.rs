@@ -98,8 +98,8 @@ impl Builder {
         let Builder {
             mut config, services, distributed, offers, children, seed, on_start, seeds, groups, tags, ..
         } = self;
-        for seed in &seeds {
-            config.join(seed)?;
+        for add in seeds {
+            add(&mut config)?;
         }
         for gid in &groups {
             config.group(gid)?;

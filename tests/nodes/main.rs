@@ -14,6 +14,7 @@ mod mount;
 mod offers;
 mod rights;
 mod scripts;
+mod seeds;
 mod services;
 mod shipping;
 mod sizes;

@@ -150,3 +150,16 @@ fn a_node_that_was_away_while_its_peers_drew_ids_for_the_cluster_unites_them() {
         "node": 5}, {"at": 1379, "do": "restart", "node": 5}]}"#,
     );
 }
+
+#[test]
+fn two_nodes_that_restart_apart_before_their_cluster_has_an_id_merge_again() {
+    let scenario: chinwag_simulation::scenario::Scenario = serde_json::from_str(
+        r#"{"seed": 21133, "nodes": 2, "overlay": "clique", "beside": [1, 1], "latency": "constant:18", "realistic": true, "watch": 407,
+            "early": true, "disks": [{"node": 0, "write": "constant:1"}, {"node": 1, "write": "constant:1"}],
+            "events": [{"at": 1000, "do": "partition", "sides": [[0]]}, {"at": 1100, "do": "restart", "node": 1},
+                {"at": 3054, "do": "join", "node": 3, "through": [0]}, {"at": 3935, "do": "crash", "node": 0}, {"at": 4082, "do": "heal"},
+                {"at": 4096, "do": "join", "node": 2, "through": [1]}, {"at": 6207, "do": "restart", "node": 0}]}"#,
+    )
+    .unwrap();
+    assert_eq!(scenario.run(false).unwrap().violations, []);
+}

@@ -21,6 +21,7 @@ mod figures;
 mod forming;
 mod frames;
 mod gossip;
+mod incidents;
 mod joining;
 mod lifecycle;
 mod limits;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use chinwag::{GroupActor, RemoteRecipient, Settings, membership::Event};
-use chinwag_simulation::{Disk, Latency, Net, Simulation};
+use chinwag_simulation::{Disk, Latency, Net, Simulation, Skew};
 use futures_util::future::join_all;
 
 use crate::sink::{Note, Sink, failures, metrics};
@@ -239,4 +239,25 @@ fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_mi
         }
         assert_eq!(reported, missed);
     });
+}
+
+#[test]
+fn rumors_keep_their_order_when_their_origin_has_to_take_a_later_life() {
+    for seed in 0..8 {
+        let run = Simulation::realistic(seed).nodes(4).seeds([]).with_membership().run(async |net| {
+            net.advance(Duration::from_secs(5)).await;
+            net.set_clock(Skew::none(3).offset(-600_000)).unwrap();
+            net.restart(3);
+            assert!(net.until(MINUTE, |net| net.entered_at(3).is_some()).await);
+            net.set_loss(0.4).unwrap();
+            for number in 0..20 {
+                net.tell(3, &format!("{number:02}"));
+                net.advance(Duration::from_millis(1 + number * 5)).await;
+            }
+            net.set_loss(0.0).unwrap();
+            assert!(net.until(MINUTE, |net| (0..3).all(|node| net.heard(node).len() == 20)).await, "seed {seed}");
+            assert!((0..3).all(|node| net.heard(node).is_sorted_by_key(|heard| heard.message.clone())), "seed {seed}");
+        });
+        run.unwrap();
+    }
 }

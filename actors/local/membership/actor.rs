@@ -205,7 +205,7 @@ impl Membership {
             log::warn!(target: "chinwag::membership", "the member list is full: this node adds no member beyond {most}");
         }
         membership.owned.standing.set_unheard(membership.swim.has_unheard());
-        membership.notice_lost_seeds(self.state.now());
+        membership.notice_lost_seeds(&self.state);
         self.tend_facts(membership);
         self.publish(membership);
         membership.bursts.get_mut().log_due(self.state.now());

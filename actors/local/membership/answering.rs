@@ -230,7 +230,7 @@ impl Membership {
     /// Answers whether this node is settled.
     pub(super) fn report(&self) -> Result<Value, CallError> {
         let (state, membership) = (&self.state, self.membership.borrow());
-        let seeds = state.settings.membership.seeds.iter().map(ToString::to_string).collect();
+        let seeds = state.seeds.names();
         let (from, name) = (state.me.bare().to_string(), self.cluster_name().to_owned());
         let report = membership.settling.report(state.now(), membership.swim.has_left(), from, name, seeds);
         Ok(Value::from_serialize(&report)?)

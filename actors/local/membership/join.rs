@@ -32,7 +32,7 @@ use super::{
     state::{SharedMembership, Task},
     wire,
 };
-use crate::{settings::Seed, wiring::state::NodeState};
+use crate::wiring::state::NodeState;
 
 impl Membership {
     /// Creates the groups that the node starts in, and joins the cluster.
@@ -155,7 +155,7 @@ impl JoinDriver {
     async fn try_seed(&self, number: usize) -> Outcome {
         let seeds = &self.state.settings.membership.seeds;
         let Some(seed) = seeds.get(number) else { return Outcome::Gone };
-        match join_through_seed(&self.state, &self.handle, seed).await {
+        match join_through_seed(&self.state, &self.handle, number).await {
             Ok(members) => {
                 log::info!(target: "chinwag::membership", peer:% = seed; "joined {members} other nodes through {seed}");
                 Outcome::Answered
@@ -216,17 +216,30 @@ impl JoinDriver {
     }
 }
 
-/// Joins through a seed, at the first of its addresses that answers. Returns the number of other known nodes.
-async fn join_through_seed(state: &NodeState, handle: &ActorHandle, seed: &Seed) -> Result<usize, SeedError> {
-    let addresses = state.transport.resolve(seed.host(), seed.port()).await.map_err(SeedError::Failed)?;
-    let mut outcome = Err(SeedError::IsSelf);
-    for address in addresses.iter().filter(|address| !address.is_same_node(&state.me)) {
-        let address = address.clone().with_prefix(seed.prefix());
-        match join_through_address(state, handle, &address, Through::Seed).await {
-            // the node states a name, and this is one of its addresses
-            Err(why) if is_own_answer(state, &why) => {}
-            Err(why) => outcome = Err(SeedError::Failed(why)),
-            joined => return joined.map_err(SeedError::Failed),
+/// Joins through the seed at this place of the settings, at the first of its addresses that answers. Returns the number of other known nodes.
+async fn join_through_seed(state: &NodeState, handle: &ActorHandle, place: usize) -> Result<usize, SeedError> {
+    let seeds = state.seeds.nodes_of(place).await.map_err(SeedError::Failed)?;
+    let mut outcome = Err(if seeds.is_empty() {
+        SeedError::Failed(CallError::refused("it names no node"))
+    } else {
+        SeedError::IsSelf
+    });
+    // one address that is silent makes the whole seed so
+    let mut fail = |why: CallError| {
+        if !matches!(&outcome, Err(SeedError::Failed(earlier)) if !earlier.is_refusal()) {
+            outcome = Err(SeedError::Failed(why));
+        }
+    };
+    for seed in seeds {
+        let addresses = state.transport.resolve(seed.host(), seed.port()).await.map_err(&mut fail).unwrap_or_default();
+        for address in addresses.iter().filter(|address| !address.is_same_node(&state.me)) {
+            let address = address.clone().with_prefix(seed.prefix());
+            match join_through_address(state, handle, &address, Through::Seed).await {
+                // the node states a name, and this is one of its addresses
+                Err(why) if is_own_answer(state, &why) => {}
+                Err(why) => fail(why),
+                Ok(members) => return Ok(members),
+            }
         }
     }
     outcome

@@ -56,8 +56,7 @@ impl SeedWatch {
                 continue;
             }
             looks = looks.saturating_add(1);
-            let answers = join_all(self.state.settings.membership.seeds.iter().map(|seed| self.ask(seed, false))).await;
-            for (address, stated) in answers.into_iter().flatten() {
+            for (address, stated) in self.ask_all(false).await {
                 self.take_answer(&address, stated).await;
             }
         }
@@ -81,13 +80,17 @@ impl SeedWatch {
         if self.membership.borrow().seeds_lost.is_none() {
             return;
         }
-        let answers = join_all(self.state.settings.membership.seeds.iter().map(|seed| self.ask(seed, true))).await;
-        for (address, stated) in answers.into_iter().flatten() {
+        for (address, stated) in self.ask_all(true).await {
             // a seed that states this cluster remembers it, and returns by itself
             if stated.cluster.is_none() || stated.cluster != self.membership.borrow().swim.cluster() {
                 self.take_answer(&address, stated).await;
             }
         }
+    }
+
+    async fn ask_all(&self, are_lost: bool) -> impl Iterator<Item = (NodeAddr, Statement)> + use<> {
+        let seeds = Box::pin(self.state.seeds.nodes()).await;
+        join_all(seeds.iter().map(|seed| self.ask(seed, are_lost))).await.into_iter().flatten()
     }
 
     /// Asks the addresses of a seed that are not those of members, in random order, until one answers. A seed that `is_lost`

@@ -38,6 +38,8 @@ impl Membership {
 
 /// What has come back in a round.
 enum Found {
+    /// The nodes that the function of a seed has named.
+    Nodes(Seed, Result<Vec<Seed>, CallError>),
     Addresses(Seed, Result<Vec<NodeAddr>, CallError>),
     Report(NodeAddr, Through, Result<Report, CallError>),
 }
@@ -123,15 +125,23 @@ impl Asking {
 
     fn begin_round(&self) -> Round {
         let (state, membership, mut round) = (&self.state, self.membership.borrow(), Round::default());
-        state.settings.membership.seeds.iter().for_each(|seed| self.resolve(&mut round, seed.clone()));
+        for (place, seed) in state.settings.membership.seeds.iter().cloned().enumerate() {
+            if seed.is_function() {
+                let state = state.clone();
+                round.open.push(Box::pin(async move { Found::Nodes(seed, state.seeds.nodes_of(place).await) }));
+            } else {
+                self.resolve(&mut round, seed);
+            }
+        }
         let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
         let members = all.iter().map(|(_, member)| member).filter(|member| {
             member.nid != state.nid && membership.swim.status(&member.nid) != Some(Status::Unreachable)
         });
         let members = state.chance(|chance| members.map(|member| &member.node).sample(chance, 2 * MAX_CANDIDATES));
+        let seeds = state.seeds.names();
         for member in members.into_iter().chain(&membership.welcomed_by) {
             // a seed is asked as such, because joining through it merges clusters
-            if !state.settings.membership.seeds.contains(&Seed::from(member)) {
+            if !seeds.contains(&Seed::from(member).to_string()) {
                 self.ask(&mut round, member.clone(), Through::Member(Reason::Join));
             }
         }
@@ -154,6 +164,16 @@ impl Asking {
     /// Takes what has come back. Returns the node if it is settled.
     fn take(&self, round: &mut Round, found: Found) -> Option<(NodeAddr, Through)> {
         let (node, through, report) = match found {
+            Found::Nodes(seed, nodes) => {
+                match nodes {
+                    Ok(nodes) if nodes.is_empty() => {
+                        round.note(Finding::Nobody, format!("the seed {seed}, which names no node"))
+                    }
+                    Ok(nodes) => nodes.into_iter().for_each(|node| self.resolve(round, node)),
+                    Err(why) => round.note(Finding::Silent, format!("the seed {seed}: {why}")),
+                }
+                return None;
+            }
             Found::Addresses(seed, Err(why)) if why.kind != ErrorKind::Unreachable => {
                 round.note(Finding::Silent, format!("the seed {seed}: {why}"));
                 return None;

@@ -135,8 +135,7 @@ pub(crate) struct MembershipState {
     pub(super) waits_for: Option<String>,
     /// The task that asks other nodes until this one is settled.
     pub(super) asking: Option<Task>,
-    /// The keys of the seeds, and since when none of them is a member any more.
-    seeds: Box<[Nid]>,
+    /// Since when none of the seeds is a member any more.
     pub(super) seeds_lost: Option<Duration>,
     advanced: Rc<Notify>,
     /// Why this node has just declared a peer dead, until the event follows.
@@ -191,7 +190,6 @@ impl MembershipState {
             settling: Settling::new(!settings.seeds.is_empty(), remembers),
             waits_for: None,
             asking: None,
-            seeds: settings.seeds.iter().map(|seed| NodeAddr::new(seed.host(), seed.port()).key()).collect(),
             seeds_lost: None,
             advanced: Rc::default(),
             verdict: Cell::default(),
@@ -234,8 +232,8 @@ impl MembershipState {
     }
 
     /// Notes whether this node has lost its seeds.
-    pub(super) fn notice_lost_seeds(&mut self, now: Duration) {
-        let has_lost = self.swim.has_lost_seeds(&self.seeds);
+    pub(super) fn notice_lost_seeds(&mut self, state: &NodeState) {
+        let (now, has_lost) = (state.now(), self.swim.has_lost_seeds(&state.seeds.keys()));
         if has_lost != self.seeds_lost.is_some() {
             self.advance(|membership| membership.seeds_lost = has_lost.then_some(now));
         }
@@ -479,6 +477,7 @@ fn start_of(state: &NodeState) -> Start<NodeAddr> {
     if seeds.is_empty() {
         return Start::Members(state.returning.as_ref().map(|returning| returning.members.clone()).unwrap_or_default());
     }
-    let has_names = seeds.iter().any(|seed| host::canonical(seed.host()).parse::<IpAddr>().is_err());
+    let has_names =
+        seeds.iter().any(|seed| seed.is_function() || host::canonical(seed.host()).parse::<IpAddr>().is_err());
     Start::Seeds { count: seeds.len(), has_names }
 }

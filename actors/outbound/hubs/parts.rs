@@ -100,7 +100,7 @@ impl ValuesPart {
     /// after a restart, before the two have found each other again. The membership is about to join it, and it can then take the values.
     async fn has_seed_on_its_way(&self, gid: &Gid) -> bool {
         let state = &self.state;
-        for seed in state.settings.membership.seeds.iter().filter(|_| state.settings.membership.on) {
+        for seed in if state.settings.membership.on { state.seeds.nodes().await } else { Vec::new() } {
             for address in state.transport.resolve(seed.host(), seed.port()).await.unwrap_or_default() {
                 let address = address.with_prefix(seed.prefix());
                 let ask = |key: &str| {

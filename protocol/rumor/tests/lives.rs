@@ -108,3 +108,21 @@ fn a_life_is_raised_from_outside_and_never_lowered() {
     // it receives its former rumors
     assert_eq!(driver.ask(&mut origin, 1, Request::Push(rumor(numbered(0, 1, 1), 2))), (Answer::Had, vec![]));
 }
+
+#[test]
+fn a_fresh_rumor_keeps_its_id_if_it_is_offered_with_a_stale_one() {
+    let (mut driver, mut origin) = (Driver::of(3), node(0));
+    for life in [1, 15] {
+        origin.raise(driver.now, life);
+        for push in sends(&driver.broadcast(&mut origin, LARGE)) {
+            driver.answer(&mut origin, &push, Answer::Fresh);
+        }
+    }
+    let (_, _, compare) = sends(&driver.tell(&mut origin, Input::Timer(Timer::Tick))).remove(0);
+    let (answer, _) = driver.ask(&mut node(1), 0, compare);
+    let token = Token { number: origin.comparison };
+    let offer =
+        sends(&driver.tell(&mut origin, Input::Answer { token, from: 1, answer })).into_iter().find(is_offer).unwrap();
+    let out = driver.answer(&mut origin, &offer, Answer::Stale { incarnation: 15 });
+    assert_eq!(Vec::from_iter(reissued(&out).into_iter().map(|(from, _)| from)), [numbered(0, 1, 1)]);
+}

@@ -1,0 +1,125 @@
+//! Nodes find each other through a file, SRV records or a function, and on IPv6.
+
+use std::{
+    fs,
+    net::{SocketAddr, TcpListener},
+    sync::{Arc, Mutex},
+};
+
+use chinwag::{Builder, Node, Remote};
+use tokio::net::UdpSocket;
+
+use crate::support::{counter, folder::Folder, needs, stop, until};
+
+fn builder() -> Builder {
+    Node::builder().port(0).group("town")
+}
+
+async fn until_together(nodes: &[Node]) {
+    for node in nodes {
+        let lists_all = async || node.group("town").members().await.is_ok_and(|members| members.len() == nodes.len());
+        until("all members", lists_all).await;
+        until("readiness", async || node.health().await.is_ready()).await;
+    }
+}
+
+/// Waits until a node says that it waits for this reason, and so is not ready.
+async fn until_waiting(node: &Node, reason: &str) {
+    let says = async || format!("{:?}", node.status().get("lifecycle").await).contains(reason);
+    until(reason, says).await;
+    assert!(!node.health().await.is_ready());
+}
+
+#[actix::test]
+async fn a_node_waits_until_its_file_of_seeds_is_there_and_right() {
+    let folder = Folder::new("seeds");
+    fs::create_dir_all(folder.path()).unwrap();
+    let file = format!("{}/seeds.txt", folder.path());
+    let nodes = vec![builder().start().await.unwrap(), builder().join_file(&file).start().await.unwrap()];
+    until_waiting(&nodes[1], "No such file").await;
+    fs::write(&file, "# seeds\nnowhere\n").unwrap();
+    until_waiting(&nodes[1], "line 2 has no HOST:PORT").await;
+    fs::write(&file, format!("{}\r\n{}\r\n", nodes[1].addr(), nodes[0].addr())).unwrap();
+    until_together(&nodes).await;
+    stop(nodes).await;
+}
+
+#[actix::test]
+async fn nodes_with_one_function_start_a_cluster_and_merge_once_it_names_them() {
+    let registry = Arc::new(Mutex::new(Err("the registry is down")));
+    let start = async || {
+        let registry = registry.clone();
+        let find = move || std::future::ready::<Result<Vec<String>, &str>>(registry.lock().unwrap().clone());
+        builder().join_with(find).start().await.unwrap()
+    };
+    let nodes = vec![start().await, start().await];
+    until_waiting(&nodes[0], "the registry is down").await;
+    *registry.lock().unwrap() = Ok(Vec::new());
+    until_together(&nodes[..1]).await;
+    *registry.lock().unwrap() = Ok(nodes.iter().map(|node| node.addr().to_string()).collect());
+    until_together(&nodes).await;
+    stop(nodes).await;
+}
+
+/// Starts a DNS server that has one SRV record with this port for each name, and 127.0.0.1 as each address. It fails while there is no port.
+async fn dns_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let address = socket.local_addr().unwrap();
+    actix::spawn(async move {
+        let mut query = [0; 512];
+        while let Ok((_, from)) = socket.recv_from(&mut query).await {
+            let end = 12 + query[12..].iter().position(|byte| *byte == 0).unwrap() + 5;
+            let (kind, port) = (query[end - 3], *port.lock().unwrap());
+            let data = match (kind, port) {
+                (33, Some(port)) => [&[0, 0, 0, 0][..], &port.to_be_bytes(), b"\x04node\x06consul\0"].concat(),
+                (1, Some(_)) => vec![127, 0, 0, 1],
+                _ => Vec::new(),
+            };
+            let (code, answers) = (if port.is_some() { 0x80 } else { 0x82 }, u8::from(!data.is_empty()));
+            let mut reply = [&query[..2], &[0x85, code, 0, 1, 0, answers, 0, 0, 0, 0], &query[12..end]].concat();
+            if !data.is_empty() {
+                reply.extend([0xc0, 12, 0, kind, 0, 1, 0, 0, 0, 0, 0, data.len() as u8].into_iter().chain(data));
+            }
+            socket.send_to(&reply, from).await.unwrap();
+        }
+    });
+    address
+}
+
+#[actix::test]
+async fn a_node_waits_while_the_lookup_of_srv_records_fails_and_then_joins_through_them() {
+    let port = Arc::new(Mutex::new(None));
+    let name = format!("_chinwag._tcp.service.consul@{}", dns_server(port.clone()).await);
+    let nodes = vec![builder().start().await.unwrap(), builder().join_srv(&name).start().await.unwrap()];
+    until_waiting(&nodes[1], "SRV _chinwag._tcp.service.consul").await;
+    *port.lock().unwrap() = Some(nodes[0].addr().port());
+    until_together(&nodes).await;
+    stop(nodes).await;
+    let refused = builder().join_srv("name@server").start().await.unwrap_err().to_string();
+    assert!(refused.contains("the server is IP or IP:PORT"), "{refused}");
+}
+
+#[actix::test]
+async fn a_cluster_on_ipv6_forms_gossips_and_removes_a_member() {
+    if TcpListener::bind("[::1]:0").is_err() {
+        return needs::announce("skipped: this machine has no IPv6 on loopback");
+    }
+    let start = async |builder: Builder| builder.ip("::1").service(counter()).start().await.unwrap();
+    let mut nodes = vec![start(builder()).await];
+    let seed = nodes[0].addr().to_string();
+    assert!(seed.starts_with("[::1]:"), "{seed}");
+    for spelling in [seed.clone(), format!("http://{seed}"), seed.replace("::1", "0:0:0:0:0:0:0:1")] {
+        nodes.push(start(builder().join(spelling)).await);
+    }
+    until_together(&nodes).await;
+    let (town, count) = (nodes[1].group("town"), Remote::new("counter", "count"));
+    town.gossip().send((), &count).await.unwrap();
+    town.map::<String, u32>("prices").set("tea", 3).await.unwrap();
+    for node in &nodes {
+        until("the value", async || node.group("town").map::<String, u32>("prices").get("tea") == Ok(Some(3))).await;
+    }
+    assert_eq!(town.comm().send((), &count).await.unwrap().values.len(), 4);
+    nodes.remove(0).stop().await;
+    until_together(&nodes).await;
+    stop(nodes).await;
+}

@@ -1,0 +1,51 @@
+//! A cluster of realistic nodes recovers from its bad days, at a cost that grows no faster than the news.
+
+use chinwag_simulation::membership::{Drill, Incident, Recovery};
+
+/// Runs a drill, and checks what holds in each.
+fn recovery(incident: Incident, nodes: usize, seconds: f64) -> Recovery {
+    let mut recovery = Drill::new(incident, nodes).run().unwrap();
+    recovery.curve.clear();
+    assert!(recovery.seconds.is_some_and(|took| took <= seconds), "{incident}: {recovery:?}");
+    assert_eq!((recovery.false_removals, recovery.incomplete_rumors), (0, 0), "{incident}: {recovery:?}");
+    assert!(recovery.rumors > 0, "{incident}");
+    recovery
+}
+
+/// Checks that a node among twice as many pays at most for twice as much news.
+fn grows_with_the_news(incident: Incident, seconds: f64) {
+    let [small, large] = [18, 36].map(|nodes| recovery(incident, nodes, seconds));
+    assert!(large.requests_per_node <= 2.0 * small.requests_per_node, "{small:?}, {large:?}");
+    assert!(large.bytes_per_node <= 2.5 * small.bytes_per_node, "{small:?}, {large:?}");
+}
+
+#[test]
+fn all_start_at_once() {
+    grows_with_the_news(Incident::Start, 10.0);
+}
+
+#[test]
+fn half_vanish_at_random() {
+    grows_with_the_news(Incident::Half, 20.0);
+}
+
+#[test]
+fn half_vanish_as_one_stretch() {
+    grows_with_the_news(Incident::Stretch, 20.0);
+}
+
+#[test]
+fn a_third_is_cut_off() {
+    grows_with_the_news(Incident::Partition, 15.0);
+}
+
+#[test]
+fn a_node_that_loses_most_messages_has_no_other_removed() {
+    recovery(Incident::Loss, 18, 15.0);
+}
+
+#[test]
+fn a_restart_does_not_slow_the_median_rumor() {
+    let Recovery { rumor_ms, rumor_at_rest_ms, .. } = recovery(Incident::Churn, 18, 10.0);
+    assert!(rumor_ms.unwrap() <= 2.0 * rumor_at_rest_ms.unwrap(), "{rumor_ms:?}, {rumor_at_rest_ms:?}");
+}
