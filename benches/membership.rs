@@ -10,7 +10,9 @@
 //! --silent     one is suspended (SIGSTOP), so that its port accepts connections and nothing answers: the same
 //! --restarted  one is killed and restarted on its address within a second, which is not a failure: how often another
 //!              process reports it as failed
-//! --serf       idle agents of serf, and one that is killed, if serf is installed (`CHINWAG_SERF`, or on the path)
+//! --half       N processes join through three seeds; a random half without the seeds is suspended, and later resumed: until
+//!              twelve of the others list their half, and until six of each half list all again
+//! --serf       idle agents of serf, one that is killed, and --half if that is measured, if serf is installed (`CHINWAG_SERF`, or on the path)
 //! ```
 //!
 //! Without any of these flags it measures all of them at several sizes, which takes more than an hour; `--nodes N`
@@ -48,6 +50,7 @@ mod support;
 
 use std::{collections::BTreeSet, process::ExitCode, time::Duration};
 
+use rand::seq::SliceRandom as _;
 use serde_json::json;
 use support::{
     Arguments, Cell, Common, OwnOptions, Report,
@@ -67,8 +70,12 @@ const WATCH: Duration = Duration::from_secs(8);
 /// The longest time between the end of a process and its restart.
 const DOWN: Duration = Duration::from_millis(700);
 
+/// The seeds of a cluster half of which falls silent, and the number of its processes whose views are watched.
+const SEEDS: usize = 3;
+const WATCHED: usize = 12;
+
 fn main() -> ExitCode {
-    let about = "Change membership costs idle processes, and how long they take to remove one that is gone.";
+    let about = "What membership costs idle processes, and how long they take to remove one that is gone.";
     main_with(about, |common, options: Options| actix_web::rt::System::new().block_on(measure(common, options)))
 }
 
@@ -90,15 +97,17 @@ struct Rows {
     killed: bool,
     silent: bool,
     restarted: bool,
+    half: bool,
     serf: bool,
 }
 
 impl Rows {
-    const ALL: Rows = Rows { joined: true, idle: true, killed: true, silent: true, restarted: true, serf: true };
+    const ALL: Rows =
+        Rows { joined: true, idle: true, killed: true, silent: true, restarted: true, half: true, serf: true };
 }
 
 impl OwnOptions for Options {
-    const USAGE: &'static str = "[--joined] [--idle] [--killed] [--silent] [--restarted] [--serf] [--nodes N] [--kills K] \
+    const USAGE: &'static str = "[--joined] [--idle] [--killed] [--silent] [--restarted] [--half] [--serf] [--nodes N] [--kills K] \
                                  [--quiet SECONDS] [--window SECONDS]";
 
     fn take(&mut self, option: &str, arguments: &mut Arguments<'_>) -> Result<bool, String> {
@@ -108,6 +117,7 @@ impl OwnOptions for Options {
             "--killed" => self.rows.killed = true,
             "--silent" => self.rows.silent = true,
             "--restarted" => self.rows.restarted = true,
+            "--half" => self.rows.half = true,
             "--serf" => self.rows.serf = true,
             "--nodes" => self.nodes = Some(number(option, arguments, 2..=1_000)?),
             "--kills" => self.kills = Some(number(option, arguments, 1..=1_000)?),
@@ -176,9 +186,16 @@ async fn measure(common: Common, options: Options) -> Report {
             restarts.extend(tried(&mut report, "restarted", nodes, measure_restarts(nodes, kills).await));
         }
     }
+    let mut halves = Vec::new();
+    for kind in [Some(Kind::Chinwag), serf.clone().and_then(Result::ok)].into_iter().flatten().filter(|_| rows.half) {
+        for nodes in sizes(&[10, 40, 200]).into_iter().filter(|nodes| *nodes >= 2 * SEEDS) {
+            halves.extend(tried(&mut report, "half", nodes, measure_half(kind.clone(), nodes).await));
+        }
+    }
     match serf {
         None => {}
         Some(Err(why)) => report.skipped("serf", &why),
+        Some(Ok(_)) if rows == (Rows { half: true, serf: true, ..Rows::default() }) => {}
         Some(Ok(serf)) => {
             for nodes in sizes(&[10, 100]) {
                 let measured = measure_idle(serf.clone(), nodes, quiet, window).await;
@@ -232,7 +249,41 @@ async fn measure(common: Common, options: Options) -> Report {
             ["what", "nodes", "restarts", "down p50 s", "down max", "late", "taken for failed", "events", "others"];
         report.table("restarts", &columns, &restarts.iter().map(Restarts::row).collect::<Vec<_>>());
     }
+    if !halves.is_empty() {
+        report.line("half of the processes fall silent, and return; a time is missing if it was over two minutes");
+        let columns =
+            ["what", "nodes", "all know all, s", "CPU ms per node until then", "removed, s", "whole again, s"];
+        report.table("half", &columns, &halves);
+    }
     report
+}
+
+/// Returns the row of a cluster half of which falls silent, and returns.
+async fn measure_half(kind: Kind, nodes: usize) -> Result<Vec<Cell>, String> {
+    let mut row = vec![words(kind.name()), count(nodes as u64)];
+    let mut cluster = Cluster::start_through(SEEDS, kind, nodes, false).await?;
+    let cpu: Duration = cluster.processes().into_iter().map(proc::cpu).sum();
+    let seconds = |time: Option<Duration>| time.map_or_else(none, |time| figure(time.as_secs_f64(), 1));
+    row.push(seconds((cluster.complete == nodes).then_some(cluster.met)));
+    row.push(figure(cpu.as_secs_f64() * 1_000.0 / nodes as f64, 0));
+    tokio::time::sleep(SETTLE).await;
+    let mut ports = cluster.ports();
+    ports[SEEDS..].shuffle(&mut rand::rng());
+    let (staying, silent) = ports.split_at(nodes - nodes / 2);
+    let some = |ports: &[u16], count| Vec::from_iter(ports.iter().rev().take(count).copied());
+    for (signal, members, watched) in [
+        ("-STOP", staying.len(), some(staying, WATCHED)),
+        ("-CONT", nodes, [staying, silent].map(|half| some(half, WATCHED / 2)).concat()),
+    ] {
+        let (since, mut is_right) = (cluster.signal(signal, silent).await, true);
+        // twice, because a process that has stood still lists all until it hears the news
+        for &port in watched.iter().chain(&watched) {
+            is_right &= cluster.sees(port, members, (2 * LONGEST_REMOVAL).saturating_sub(since.elapsed())).await;
+        }
+        row.push(seconds(is_right.then(|| since.elapsed())));
+    }
+    cluster.stop().await;
+    Ok(row)
 }
 
 /// Reports on stderr that a part is done, because all parts take long, or in the report why a part could not be

@@ -140,6 +140,14 @@ impl Cluster {
     /// # Errors
     /// The processes that did not start.
     pub async fn start(kind: Kind, nodes: usize, listen: bool) -> Result<Cluster, String> {
+        Cluster::start_through(1, kind, nodes, listen).await
+    }
+
+    /// Does the same with so many of the first processes as seeds.
+    ///
+    /// # Errors
+    /// The processes that did not start.
+    pub async fn start_through(seeds: usize, kind: Kind, nodes: usize, listen: bool) -> Result<Cluster, String> {
         let (sender, receiver) = mpsc::unbounded_channel();
         let connector = awc::Connector::new().limit(0);
         let client = awc::Client::builder().connector(connector).disable_timeout().finish();
@@ -159,8 +167,8 @@ impl Cluster {
         // an agent of serf has a second port for its own clients
         let ports = free_ports(nodes)?;
         let began = Instant::now();
-        cluster.add(&ports[..1], None).await?;
-        cluster.add(&ports[1..], Some(ports[0])).await?;
+        cluster.add(&ports[..1], &[]).await?;
+        cluster.add(&ports[1..], &ports[..seeds.min(nodes)]).await?;
         cluster.up = began.elapsed();
         for port in ports {
             let left = MEETING.saturating_sub(began.elapsed()).max(PAUSE);
@@ -171,7 +179,7 @@ impl Cluster {
     }
 
     /// Starts processes at once, and waits until each is up and its reports are read.
-    async fn add(&mut self, ports: &[u16], through: Option<u16>) -> Result<(), String> {
+    async fn add(&mut self, ports: &[u16], through: &[u16]) -> Result<(), String> {
         let mut started = Vec::new();
         for &port in ports {
             started.push((port, self.spawn(port, through)?));
@@ -203,12 +211,13 @@ impl Cluster {
         Ok(())
     }
 
-    fn spawn(&self, port: u16, through: Option<u16>) -> Result<Child, String> {
-        let seed = through.map(|port| format!("127.0.0.1:{port}"));
+    fn spawn(&self, port: u16, through: &[u16]) -> Result<Child, String> {
+        let seeds =
+            Vec::from_iter(through.iter().filter(|seed| **seed != port).map(|seed| format!("127.0.0.1:{seed}")));
         let mut command = match &self.kind {
             Kind::Chinwag => {
                 let mut command = Command::from(node_command(&["--group", GROUP, "--port", &port.to_string()]));
-                command.args(seed.iter().flat_map(|seed| ["--join", seed.as_str()]));
+                command.args(seeds.iter().flat_map(|seed| ["--join", seed.as_str()]));
                 command
             }
             Kind::Serf(program) => {
@@ -216,7 +225,7 @@ impl Cluster {
                 command.arg("agent").arg(format!("-node=n{port}")).arg(format!("-bind=127.0.0.1:{port}"));
                 // ports are even, see `free_ports`
                 command.arg(format!("-rpc-addr=127.0.0.1:{}", port + 1));
-                command.args(seed.iter().map(|seed| format!("-join={seed}")));
+                command.args(seeds.iter().map(|seed| format!("-join={seed}")));
                 command
             }
         };
@@ -328,10 +337,15 @@ impl Cluster {
 
     /// Suspends a process, so that it answers nobody while its port still accepts connections.
     pub async fn silence(&self, port: u16) -> Instant {
-        let id = self.members.get(&port).and_then(|member| member.child.id()).expect("a process that runs");
+        self.signal("-STOP", &[port]).await
+    }
+
+    /// Sends processes a signal, as `kill` names it.
+    pub async fn signal(&self, signal: &str, ports: &[u16]) -> Instant {
+        let id = |port| self.members.get(port).and_then(|member| member.child.id()).expect("a process that runs");
         let at = Instant::now();
-        let stopped = Command::new("kill").args(["-STOP", &id.to_string()]).status().await;
-        assert!(stopped.expect("kill runs").success(), "process {id} is stopped");
+        let sent = Command::new("kill").arg(signal).args(ports.iter().map(|port| id(port).to_string())).status().await;
+        assert!(sent.expect("kill runs").success(), "{ports:?} get {signal}");
         at
     }
 
@@ -350,7 +364,7 @@ impl Cluster {
     /// The process that did not start.
     pub async fn restart(&mut self, port: u16) -> Result<(), String> {
         let through = *self.members.keys().next().expect("another one");
-        self.add(&[port], Some(through)).await
+        self.add(&[port], &[through]).await
     }
 
     /// Kills all processes, and waits until they are gone.

@@ -113,7 +113,7 @@ async fn a_cluster_on_ipv6_forms_gossips_and_removes_a_member() {
     }
     until_together(&nodes).await;
     let (town, count) = (nodes[1].group("town"), Remote::new("counter", "count"));
-    town.gossip().send((), &count).await.unwrap();
+    assert!(town.gossip().send((), &count).await.unwrap().errors.is_empty());
     town.map::<String, u32>("prices").set("tea", 3).await.unwrap();
     for node in &nodes {
         until("the value", async || node.group("town").map::<String, u32>("prices").get("tea") == Ok(Some(3))).await;
