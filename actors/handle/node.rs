@@ -108,7 +108,7 @@ impl NodeHandle {
     /// ```
     #[must_use]
     pub fn with_trace(&self, trace: TraceParent) -> NodeHandle {
-        NodeHandle { caller: self.caller.with_trace(trace) }
+        NodeHandle { caller: self.caller.with_trace(trace, None) }
     }
 
     /// The address at which other nodes reach this node. It is the node's identity.

@@ -5,6 +5,8 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use chinwag_protocol::call::{TraceParent, TraceState};
+
 use super::{group::Group, node::NodeHandle};
 
 impl NodeHandle {
@@ -34,6 +36,17 @@ impl NodeHandle {
     pub fn deadline(&self) -> Duration {
         let caller = self.caller();
         caller.time_to_answer().map_or(caller.deadline(), |left| left.min(caller.deadline()))
+    }
+
+    /// Returns the trace that the calls of this handle belong to, with its `tracestate`.
+    pub fn trace_context(&self) -> Option<(TraceParent, Option<TraceState>)> {
+        self.caller().trace()
+    }
+
+    /// Does what [`with_trace`](NodeHandle::with_trace) does, and also passes a `tracestate` on.
+    #[must_use]
+    pub fn with_trace_context(&self, trace: TraceParent, state: Option<TraceState>) -> NodeHandle {
+        NodeHandle { caller: self.caller().with_trace(trace, state) }
     }
 
     /// Returns the time of day on this node. It can be wrong, and it can jump.

@@ -4,7 +4,8 @@ use std::{collections::BTreeSet, future::Future, pin::pin, sync::Arc, time::Dura
 
 use chinwag_protocol::{
     call::{
-        Call, CallContext, CallError, Client, DEFAULT_DEADLINE, IntoArguments, MAX_DEADLINE, Reply, Rights, TraceParent,
+        Call, CallContext, CallError, Client, DEFAULT_DEADLINE, IntoArguments, MAX_DEADLINE, Reply, Rights,
+        TraceParent, TraceState,
     },
     group::Group,
     identity::{Gid, Nid, NodeAddr},
@@ -32,7 +33,7 @@ pub(crate) struct Caller {
     /// The client on whose behalf calls are made when `origin` is `None`.
     sender: Sender,
     /// The trace to which calls belong when `origin` is `None`.
-    trace: Option<TraceParent>,
+    trace: Option<Arc<(TraceParent, Option<TraceState>)>>,
     /// `None` unless the program has set one.
     deadline: Option<Duration>,
     /// Whether calls are still made once the node has been told to stop.
@@ -59,7 +60,7 @@ impl Caller {
     /// the peer that asked for them, and have no more rights.
     pub(crate) fn on_its_own(&self) -> Caller {
         let sender = self.origin.as_deref().map_or(self.sender, Origin::sender);
-        Caller { doors: self.doors.clone(), origin: None, sender, ..*self }
+        Caller { doors: self.doors.clone(), origin: None, sender, trace: self.trace.clone(), ..*self }
     }
 
     /// Returns a caller on the same node whose calls have these rights at the most.
@@ -74,8 +75,16 @@ impl Caller {
     }
 
     /// Returns a caller on the same node whose calls belong to a trace, unless they are made on behalf of another call.
-    pub(crate) fn with_trace(&self, trace: TraceParent) -> Caller {
-        Caller { trace: Some(trace), ..self.clone() }
+    pub(crate) fn with_trace(&self, trace: TraceParent, state: Option<TraceState>) -> Caller {
+        Caller { trace: Some(Arc::new((trace, state))), ..self.clone() }
+    }
+
+    /// The trace to which calls belong.
+    pub(crate) fn trace(&self) -> Option<(TraceParent, Option<TraceState>)> {
+        match self.served() {
+            Some(served) => Some((served.trace?, served.trace_state.clone())),
+            None => self.trace.as_deref().cloned(),
+        }
     }
 
     /// How much time calls have at the most. Those that serve another call have what it has left, also if that is more than the default.
@@ -229,7 +238,10 @@ impl Caller {
     fn new_context(&self) -> CallContext {
         let mut context = CallContext::new(self.deadline());
         let Sender { peer, identity, rights } = self.sender;
-        (context.peer, context.identity, context.rights, context.trace) = (peer, identity, rights, self.trace);
+        (context.peer, context.identity, context.rights) = (peer, identity, rights);
+        if let Some((trace, state)) = self.trace.as_deref() {
+            (context.trace, context.trace_state) = (Some(*trace), state.clone());
+        }
         context
     }
 
