@@ -244,6 +244,8 @@ pub(crate) struct Hubs {
     pub value_bytes: Allowance,
     /// The number of functions of this program that follow a topic or a map.
     pub followers: watch::Sender<usize>,
+    /// Has a receiver for each part that may still publish while the node ends.
+    pub publishers: watch::Sender<()>,
     /// How long a removal is kept.
     pub removal_time: Duration,
     /// When the node started, in milliseconds since 1970.
@@ -271,6 +273,7 @@ impl Hubs {
             topic_bytes,
             value_bytes,
             followers,
+            publishers: watch::Sender::default(),
             removal_time: settings.retained_age,
             epoch,
             unsaved,

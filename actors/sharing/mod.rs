@@ -23,5 +23,5 @@ pub use self::{
     map::{Map, MapChange, MapChanges},
     presence::{PresenceChange, PresenceChanges, Present, Tracked},
     subscription::{Gap, Messages, Subscription},
-    topic::Topic,
+    topic::{OpenTopics, Publication, Topic},
 };

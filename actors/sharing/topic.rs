@@ -7,11 +7,12 @@ use actix::{Message, Recipient};
 use chinwag_protocol::call::ErrorKind;
 use chinwag_protocol::{
     call::CallError,
+    packed::Packed,
     topics::{Topics, WhenSlow},
     value::Text,
 };
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::task::coop::consume_budget;
+use tokio::{sync::watch, task::coop::consume_budget};
 
 use super::{
     place::NameInGroup,
@@ -19,7 +20,7 @@ use super::{
     subscription::{Gap, Messages, Subscriber, Subscription},
 };
 use crate::{
-    handle::Group,
+    handle::{Group, NodeHandle},
     outbound::hubs::{self, catching_up},
 };
 
@@ -68,6 +69,20 @@ impl Group {
     }
 }
 
+/// Keeps the topics of a node that ends open until it is dropped. Returned by [`NodeHandle::keep_topics_open`].
+#[derive(Debug)]
+pub struct OpenTopics {
+    _held: watch::Receiver<()>,
+}
+
+impl NodeHandle {
+    /// Lets a [`Part`](crate::lifecycle::Part) publish during its last hand-over, with a handle from
+    /// [`despite_drain`](NodeHandle::despite_drain). Drop the result there, or the node waits until the time of its drain or stop is over.
+    pub fn keep_topics_open(&self) -> OpenTopics {
+        OpenTopics { _held: self.caller().doors().hubs.publishers.subscribe() }
+    }
+}
+
 impl<M: Serialize> Topic<M> {
     /// Publishes a message. It is no error if nobody subscribes.
     ///
@@ -79,19 +94,56 @@ impl<M: Serialize> Topic<M> {
     /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, [`ErrorKind::BadArgument`] if the message has more than 4 MiB
     /// or no form on the wire, and [`ErrorKind::Stopping`].
     pub fn publish(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
-        let (place, message) = (self.0.clone(), self.0.pack(&message));
-        async move {
-            // a publisher that never has to wait would keep its thread from the tasks that send and receive
-            consume_budget().await;
-            let (message, hub) = (message?, place.joined_hub().await?);
-            let latest = place.caller.time_to_answer().map_or(Duration::MAX, |left| hub.now() + left / 2);
-            let is_first = hub.until(|topics, now| topics.publish_by(now, &place.name, &message, latest)).await?;
-            hub.work.notify_one();
-            if is_first {
-                hub.until(|topics, now| Ok(topics.has_introduced(now, &place.name).then_some(()))).await?;
-            }
-            Ok(())
+        let publication = self.prepare(&message);
+        async move { publication?.publish().await }
+    }
+
+    /// Serializes and checks a message, so that it can be published later, for example after a commit.
+    ///
+    /// # Errors
+    /// [`ErrorKind::BadArgument`] if the name of the topic or the message is too long, or the message has no form on the wire.
+    pub fn prepare(&self, message: &M) -> Result<Publication, CallError> {
+        let message = self.0.pack(message)?;
+        Topics::check_message(&self.0.name, &message)?;
+        Ok(Publication { place: self.0.clone(), message })
+    }
+}
+
+/// A message for a topic that has not been published yet. Returned by [`Topic::prepare`].
+#[must_use = "nothing is published until `publish` is awaited"]
+#[derive(Debug)]
+pub struct Publication {
+    place: Arc<NameInGroup<Topics>>,
+    message: Packed,
+}
+
+impl Publication {
+    /// Returns the name of the topic.
+    pub fn topic(&self) -> &str {
+        &self.place.name
+    }
+
+    /// Returns the size of the serialized message.
+    pub fn bytes(&self) -> usize {
+        self.message.bytes().len()
+    }
+
+    /// Does what [`Topic::publish`] does.
+    ///
+    /// # Errors
+    /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, and [`ErrorKind::Stopping`].
+    pub async fn publish(self) -> Result<(), CallError> {
+        let Publication { place, message } = self;
+        // a publisher that never has to wait would keep its thread from the tasks that send and receive
+        consume_budget().await;
+        let hub = place.joined_hub().await?;
+        let latest = place.caller.time_to_answer().map_or(Duration::MAX, |left| hub.now() + left / 2);
+        let is_first = hub.until(|topics, now| topics.publish_by(now, &place.name, &message, latest)).await?;
+        hub.work.notify_one();
+        if is_first {
+            hub.until(|topics, now| Ok(topics.has_introduced(now, &place.name).then_some(()))).await?;
         }
+        Ok(())
     }
 }
 

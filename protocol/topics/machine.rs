@@ -460,8 +460,7 @@ impl Topics {
         message: &Packed,
         latest: Duration,
     ) -> Result<Option<bool>, CallError> {
-        check_length("the name of a topic", name.len(), MOST_NAME_BYTES)?;
-        check_length("the message", message.bytes().len(), MOST_MESSAGE_BYTES)?;
+        Topics::check_message(name, message)?;
         if self.is_ending {
             return Err(CallError::stopping("the node is stopping, and publishes nothing any more"));
         }
@@ -494,6 +493,15 @@ impl Topics {
         self.published[word] |= bit;
         self.figures.published += 1;
         Ok(Some(is_first))
+    }
+
+    /// Checks the lengths of a message and of the name of its topic.
+    ///
+    /// # Errors
+    /// `BadArgument` if one of them is too long.
+    pub fn check_message(name: &str, message: &Packed) -> Result<(), CallError> {
+        check_length("the name of a topic", name.len(), MOST_NAME_BYTES)?;
+        check_length("the message", message.bytes().len(), MOST_MESSAGE_BYTES)
     }
 
     /// Returns whether every member that answers, and that a message on the topic was sent to, has had one. It reports a gap from then on

@@ -143,6 +143,10 @@ impl Part for TopicsPart {
     /// Sends the last messages, and tells the members that there are no more. Their subscribers then get no gap.
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
         let hubs = if progress.is_last() { self.0.hubs.topics.all() } else { Vec::new() };
+        if !hubs.is_empty() && self.0.phase() != Phase::Left {
+            progress.waits_for("other parts to publish their last messages");
+            self.0.hubs.publishers.closed().await;
+        }
         progress.waits_for("the members to take the last messages");
         let flushed = hubs.iter().map(|hub| {
             hub.with(if self.0.phase() == Phase::Left { Topics::leave } else { Topics::end });
