@@ -98,3 +98,31 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps getting requests without a valid signature"
           description: "A program has the wrong secret, or none."
+      - alert: ChinwagPartInTrouble
+        # a single panic counts as trouble for one minute
+        expr: chinwag_part_trouble > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.part }} on {{ $labels.instance }} has trouble"
+          description: "`chinwag doctor` and the dashboard say what it is. For entities, it is usually the store, a panic or a stuck message."
+      - alert: ChinwagEntityStoreFails
+        expr: sum by (instance) (rate(chinwag_part_events_total{name=~"entities[.].+[.]storeFailures"}[2m])) > 0
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "The database of the entities on {{ $labels.instance }} keeps failing"
+          description: "It is down, full, locked or slow. `chinwag doctor` shows its error. Hosts reconnect by themselves."
+      - alert: ChinwagEntitiesSlow
+        expr: histogram_quantile(0.99, sum by (le, part) (rate(chinwag_part_call_duration_seconds_bucket{part=~"entities[.].+"}[5m]))) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "One call of {{ $labels.part }} in a hundred takes longer than {{ $value | humanizeDuration }}"
+          description: "The database or a handler is slow, or calls queue for one key."
+      - alert: ChinwagEntityPublicationsLost
+        expr: sum by (instance) (increase(chinwag_part_events_total{name=~"entities[.].+[.]lostPublications"}[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Subscribers may have missed publications of the entities on {{ $labels.instance }}"
+          description: "Usually the answer to a commit was lost. States and watchers are not affected."

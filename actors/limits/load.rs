@@ -109,6 +109,7 @@ const CACHES: [&str; 14] = [
 pub fn is_limit(name: &str) -> bool {
     !CACHES.contains(&name)
         && !name.contains(".cached")
+        && !name.ends_with(".trouble")
         && !name.starts_with("data.")
         && !["unauthorizedRequests", CERTIFICATE].contains(&name)
 }

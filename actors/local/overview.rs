@@ -42,8 +42,10 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         changes = membership.changes();
     }
     let (heap, mut part_counts, mut troubles) = ((state.heap)(), BTreeMap::new(), BTreeMap::new());
+    let mut part_calls = BTreeMap::new();
     for (part, report) in sources.reports() {
         part_counts.extend(report.counts.into_iter().map(|(name, count)| (format!("{part}.{name}"), count)));
+        part_calls.extend(report.calls.map(|times| (part.clone(), times)));
         troubles.extend(report.trouble.map(|what| (part, what)));
     }
     Metrics {
@@ -58,6 +60,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         slow_subscribers: slow_subscribers(&sources.doors.hubs),
         refusing: sources.doors.reports.refusing(),
         part_counts,
+        part_calls,
         troubles,
         members,
         changes,

@@ -32,6 +32,12 @@ pub(crate) fn add(counter: &Cell<u64>, by: u64) {
     counter.set(counter.get().saturating_add(by));
 }
 
+/// Returns the microseconds of a duration, and its class.
+fn classify(took: Duration) -> (u64, usize) {
+    let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+    (micros, BOUNDS.partition_point(|bound| *bound < micros))
+}
+
 /// A histogram of durations.
 #[derive(Debug, Default)]
 pub(crate) struct TimeCounts {
@@ -41,8 +47,7 @@ pub(crate) struct TimeCounts {
 
 impl TimeCounts {
     pub(crate) fn count(&self, took: Duration) {
-        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        let class = BOUNDS.partition_point(|bound| *bound < micros);
+        let (micros, class) = classify(took);
         add(&self.micros, micros);
         self.classes.get(class).into_iter().for_each(|counter| add(counter, 1));
     }
@@ -168,6 +173,16 @@ pub struct Times {
     pub micros: u64,
     /// The count in each class of duration: one class for each of the [`BOUNDS`], and a last one for anything longer.
     pub classes: Vec<u64>,
+}
+
+impl Times {
+    /// Adds a duration.
+    pub fn count(&mut self, took: Duration) {
+        let (micros, class) = classify(took);
+        self.micros = self.micros.saturating_add(micros);
+        self.classes.resize(BOUNDS.len() + 1, 0);
+        self.classes[class] += 1;
+    }
 }
 
 #[cfg(test)]

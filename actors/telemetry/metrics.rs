@@ -60,6 +60,9 @@ pub struct Metrics {
     /// What the parts of the application have [counted](crate::lifecycle::PartReport::count), as `PART.NAME`.
     #[serde(default)]
     pub part_counts: BTreeMap<String, u64>,
+    /// How long the [calls of parts](crate::lifecycle::PartReport::calls) took, by part.
+    #[serde(default)]
+    pub part_calls: BTreeMap<String, Times>,
     /// What keeps parts from working, by part.
     #[serde(default)]
     pub troubles: BTreeMap<String, String>,

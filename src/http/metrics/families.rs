@@ -52,6 +52,7 @@ impl Collector for Families {
         self.members(to)?;
         self.message_failures(to)?;
         self.sharing(to)?;
+        self.parts(to)?;
         self.load(to)
     }
 }
@@ -176,9 +177,17 @@ impl Families {
         counter(to, "chinwag_message_failures", help, None, failures)
     }
 
-    fn load(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    fn parts(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let counts = self.metrics.part_counts.iter().map(|(name, count)| (vec![("name", name.clone())], *count));
         counter(to, "chinwag_part_events", "What the parts of the application have counted.", None, counts)?;
+        let label = |part: &String| vec![("part", part.clone())];
+        let times = self.metrics.part_calls.iter().map(|(part, times)| (label(part), times.micros, &times.classes[..]));
+        histogram(to, "chinwag_part_call_duration", "How long parts of the application took to answer calls.", times)?;
+        let troubled = self.metrics.troubles.keys().map(|part| (label(part), 1_u64));
+        gauge(to, "chinwag_part_trouble", "Is 1 for each part of the application that has trouble.", None, troubled)
+    }
+
+    fn load(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let load = &self.metrics.load;
         let refused = load.get(UNAUTHORIZED).map_or(0, |fill| fill.held);
         let help = "Requests without a valid signature, on a node with a secret.";

@@ -16,6 +16,7 @@ const ring = new Ring($("#ring"), (sid) => choose({ node: sid }));
 const rumor = new Rumor($("#rumor"), ring, state);
 const matrix = new Matrix($("#views"));
 const meters = new Meters($("#calls"));
+const entities = new Meters($("#entities"));
 const events = [];
 
 const status = (key, ...more) => call(state.node, "local", "status", "get", key, ...more);
@@ -27,6 +28,7 @@ function choose({ node = state.node, gid = state.gid }, remember = true) {
   Object.assign(state, { node, gid });
   if (moved) {
     meters.clear();
+    entities.clear();
     state.members = {};
     listen();
   }
@@ -198,12 +200,26 @@ async function services() {
   $("#services").classList.toggle("none", !rows.length);
 }
 
+// Shows the troubles of all parts of the application, and the calls of those that host entities.
+function parts({ calls: { bounds }, part_calls: times = {}, part_counts: counts = {}, troubles = {} }) {
+  list($("#troubles"), Object.entries(troubles), ([part]) => part, () => h("li"), (item, [part, what]) => text(item, `${part}: ${what}`));
+  const methods = Object.entries(times).flatMap(([part, { classes }]) => {
+    const [, gid, kind] = part.match(/^entities\.(.+)\.([^.]+)$/) ?? [];
+    const calls = classes.reduce((sum, count) => sum + count, 0);
+    return kind ? [{ service: gid, method: kind, classes, calls, errors: counts[`${part}.failures`] ?? 0 }] : [];
+  });
+  entities.take({ bounds, methods });
+  $("#entities").hidden = !methods.length;
+}
+
 async function sharing() {
   const { node } = state;
+  const metrics = await status("metrics");
   // a node of an earlier release has neither
-  const { topics = {}, values = {}, phase = "ready", slow_subscribers: slowSubscribers = [] } = await status("metrics");
+  const { topics = {}, values = {}, phase = "ready", slow_subscribers: slowSubscribers = [] } = metrics;
   await frame();
   if (node !== state.node) return;
+  parts(metrics);
   text($("#phase"), phase === "ready" ? "" : `The phase of this node is "${phase}", so its topics and values may be incomplete.`);
   const gids = [...new Set([...Object.keys(topics), ...Object.keys(values)])].sort();
   const make = (gid) => h("tr", {}, h("td", {}, gid), ...Array.from({ length: 9 }, () => h("td", { class: "n" })));
