@@ -128,6 +128,7 @@ mod tls {
 }
 #[cfg(feature = "tls")]
 mod tls;
+pub mod watchable;
 
 /// The types of the actors that applications meet. The actors themselves are in the crate `chinwag-actors`.
 pub mod actors {

@@ -4,6 +4,7 @@
 //! GET /local/membership/events                                      what happens to members and groups
 //! GET /GID/topics/subscribe?topic=NAME[&whenSlow=gap][&presence][&track=KEY[&state=JSON]]   messages and gaps; joins and leaves
 //! GET /GID/maps/watch?map=NAME                                      the entries, and then each change
+//! GET /GID/KIND/MESSAGE/watch?key=KEY[&message=JSON]                the answer of an entity, and a new one after each change
 //!
 //! event: message
 //! id: 5c1f…-7
@@ -15,6 +16,7 @@
 //! Once the head of the response has arrived, the client misses nothing. A stream ends when its node stops or leaves. The entries of a map and of
 //! presence begin with the event `reset` on every connection. `resuming.rs` says how the messages of a topic go on.
 
+mod answers;
 mod parameters;
 mod response;
 pub(super) mod resuming;
@@ -53,6 +55,8 @@ pub(super) enum Source<'a> {
     /// With the group, as the path has it.
     Topic(&'a str),
     Map(&'a str),
+    /// With the group, the service and the method.
+    Answers([&'a str; 3]),
 }
 
 impl Source<'_> {
@@ -61,7 +65,10 @@ impl Source<'_> {
             _ if path == EVENTS => Some(Source::Membership),
             (gid, "topics/subscribe") => Some(Source::Topic(gid)),
             (gid, "maps/watch") => Some(Source::Map(gid)),
-            _ => None,
+            (gid, rest) => {
+                let (service, method) = rest.strip_suffix("/watch")?.split_once('/')?;
+                (!method.contains('/')).then_some(Source::Answers([gid, service, method]))
+            }
         }
     }
 }
@@ -97,6 +104,7 @@ async fn open(
     let (gid, service, method) = match source {
         Source::Topic(gid) => (gid, "topics", "subscribe"),
         Source::Map(gid) => (gid, "maps", "watch"),
+        Source::Answers(names) => names.into(),
         Source::Membership => {
             let events = node.events_for(request.client()).await?;
             return Ok(stream::unfold(events, async |mut events| {
@@ -121,6 +129,9 @@ async fn open(
     }
     if let Source::Topic(_) = source {
         return Ok(until_left(node, open_topic(&group, request, state).await?));
+    }
+    if let Source::Answers(_) = source {
+        return Ok(until_left(node, answers::open(&group, &call, request).await?));
     }
     let map = group.map::<String, Value>(Parameters::of(request, &["map"])?.required("map")?);
     map.caught_up().await?;

@@ -94,7 +94,7 @@ fn head() -> HttpResponseBuilder {
 /// event `unavailable`.
 pub(in crate::http) fn refuse(request: Head<'_>, error: CallError) -> HttpResponse {
     let status = match error.kind {
-        ErrorKind::Unsupported | ErrorKind::UnknownGroup => StatusCode::NOT_FOUND,
+        ErrorKind::Unsupported | ErrorKind::UnknownGroup | ErrorKind::UnknownMethod => StatusCode::NOT_FOUND,
         ErrorKind::BadArgument | ErrorKind::BadCall => StatusCode::BAD_REQUEST,
         ErrorKind::Forbidden => StatusCode::FORBIDDEN,
         _ => StatusCode::SERVICE_UNAVAILABLE,
