@@ -1,4 +1,4 @@
-//! [`EntityRef`]: the address of an entity, for any node and any thread.
+//! [`EntityRef`] and [`KindRef`]: the addresses of an entity and of a kind, for any node and any thread.
 
 use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
 
@@ -8,21 +8,35 @@ use serde::de::DeserializeOwned;
 use crate::{
     answer,
     entity::{Entity, Handle, Message},
+    query::{ListKeys, MOST_LISTED, Page},
     sender::Sender,
-    wire::{DELETE, Envelope},
+    trace::Trace,
+    watch::{Watch, Watcher},
+    wire::{DELETE, Envelope, KEYS},
 };
 
 /// Adds entities to a [`Group`].
 pub trait GroupExt {
     /// Returns the address of the entity with this key. The node need not host any entity itself.
     fn entity<E: Entity>(&self, key: impl Into<String>) -> EntityRef<E>;
+
+    /// Returns the address of all entities of a kind.
+    fn entities<E: Entity>(&self) -> KindRef<E> {
+        KindRef(self.entity(KEYS))
+    }
 }
 
 impl GroupExt for Group {
     fn entity<E: Entity>(&self, key: impl Into<String>) -> EntityRef<E> {
         let node = self.node();
         let sender = self.gid().map(|gid| Sender::of(&node, gid, E::KIND));
-        EntityRef { sender, key: key.into(), deadline: node.deadline(), entity: PhantomData }
+        EntityRef {
+            sender,
+            key: key.into(),
+            deadline: node.deadline(),
+            trace: node.trace_context().map(Trace::new),
+            entity: PhantomData,
+        }
     }
 }
 
@@ -33,6 +47,7 @@ pub struct EntityRef<E> {
     sender: Result<Arc<Sender>, CallError>,
     key: String,
     deadline: Duration,
+    trace: Option<Box<Trace>>,
     entity: PhantomData<fn() -> E>,
 }
 
@@ -86,6 +101,17 @@ impl<E: Entity> EntityRef<E> {
         self.call(Envelope::new(&self.key, M::NAME, &message).map(|call| Envelope { is_cached: true, ..call }))
     }
 
+    /// Returns the answer of a message now, and again after each change of the state. The handler runs on committed states only, and must
+    /// change nothing. See [`Watch`].
+    pub fn watch<M: Message>(&self, message: M) -> Watch<M::Reply>
+    where
+        E: Handle<M>,
+    {
+        Watch::new(
+            self.sender.clone().and_then(|sender| Watcher::join(&sender, Envelope::new(&self.key, M::NAME, &message)?)),
+        )
+    }
+
     /// Deletes the state and the alarm. The next call finds the default.
     ///
     /// # Errors
@@ -98,19 +124,85 @@ impl<E: Entity> EntityRef<E> {
         &self,
         call: Result<Envelope, CallError>,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<E, R> {
-        let (sender, deadline) = (self.sender.clone(), self.deadline);
-        async move { answer::read(&sender?.call(call?, deadline).await?) }
+        let (sender, deadline, trace) = (self.sender.clone(), self.deadline, self.trace.clone());
+        async move { answer::read(&sender?.call(Envelope { trace, ..call? }, deadline).await?) }
     }
 }
 
 impl<E> Clone for EntityRef<E> {
     fn clone(&self) -> EntityRef<E> {
-        EntityRef { sender: self.sender.clone(), key: self.key.clone(), ..*self }
+        EntityRef { sender: self.sender.clone(), key: self.key.clone(), trace: self.trace.clone(), ..*self }
     }
 }
 
 impl<E: Entity> fmt::Debug for EntityRef<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "EntityRef({} {:?})", E::KIND, self.key)
+    }
+}
+
+/// The address of all entities of a kind. Returned by [`GroupExt::entities`].
+pub struct KindRef<E>(EntityRef<E>);
+
+impl<E: Entity> KindRef<E> {
+    /// Lists the keys that begin with `prefix` and have a state, ordered by their bytes. The empty prefix lists all.
+    pub fn keys(&self, prefix: impl Into<String>) -> Keys<E> {
+        Keys { hosts: self.0.clone(), prefix: prefix.into(), after: None, size: MOST_LISTED, has_ended: false }
+    }
+}
+
+impl<E: Entity> fmt::Debug for KindRef<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "KindRef({})", E::KIND)
+    }
+}
+
+/// The keys of a kind, in pages. Returned by [`KindRef::keys`].
+///
+/// A listing is not a snapshot. A key that exists all the time is listed once. One that is created or deleted meanwhile may be missing.
+#[must_use = "nothing is listed until `next_page` is awaited"]
+pub struct Keys<E> {
+    hosts: EntityRef<E>,
+    prefix: String,
+    after: Option<String>,
+    size: usize,
+    has_ended: bool,
+}
+
+impl<E: Entity> Keys<E> {
+    /// Begins after this key, such as the last one of an earlier page. The key need not exist.
+    pub fn after(self, key: impl Into<String>) -> Keys<E> {
+        Keys { after: Some(key.into()), has_ended: false, ..self }
+    }
+
+    /// Sets how many keys each page but the last has. Range: from 1. Default: 1,000.
+    pub fn page_size(self, size: usize) -> Keys<E> {
+        Keys { size: size.max(1), ..self }
+    }
+
+    /// Returns the next page, or `None` after the last. No page is empty. After an error or a cancellation, it tries the same page again.
+    ///
+    /// # Errors
+    /// `Unsupported` if the backend cannot list, `BadArgument` for a prefix that no key can have, and those of [`EntityRef::send`].
+    pub async fn next_page(&mut self) -> Result<Option<Vec<String>>, CallError> {
+        let (mut keys, mut has_ended) = (Vec::new(), self.has_ended);
+        let mut query =
+            ListKeys { prefix: self.prefix.clone(), after: self.after.clone(), most: Some(self.size.min(MOST_LISTED)) };
+        while !has_ended && keys.len() < self.size {
+            let page: Page = self.hosts.call(Envelope::new(KEYS, KEYS, &query)).await?;
+            keys.extend(page.keys);
+            // large steps get past the rows of deleted entities sooner
+            (has_ended, query.after, query.most) = (page.next.is_none(), page.next, None);
+        }
+        self.has_ended = has_ended && keys.len() <= self.size;
+        keys.truncate(self.size);
+        self.after = keys.last().cloned();
+        Ok(Some(keys).filter(|keys| !keys.is_empty()))
+    }
+}
+
+impl<E: Entity> fmt::Debug for Keys<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Keys({} {:?})", E::KIND, self.prefix)
     }
 }

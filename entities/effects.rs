@@ -2,13 +2,16 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 
-use chinwag::{CallError, ErrorKind};
+use chinwag::{CallError, ErrorKind, Group, actors::sharing::Publication};
+use serde::Serialize;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use crate::{
     outbox::{Letter, check_limits},
+    resources::Resources,
     sender::Sender,
+    store::Store,
     wire::{CallNumber, Envelope, brief, check_name_of_type},
 };
 
@@ -19,6 +22,8 @@ const LONGEST_CHAIN: usize = 16;
 pub(crate) struct Effects {
     /// The sender for the entity's own kind.
     pub sender: Arc<Sender>,
+    pub store: Store,
+    pub resources: Arc<Resources>,
     pub call: Rc<Envelope>,
     /// The time of the alarm, if that is the cause.
     pub alarm: Option<i64>,
@@ -33,8 +38,10 @@ pub(crate) struct Wanted {
     pub alarm: Option<Option<Duration>>,
     pub deletes: bool,
     pub letters: Vec<Letter>,
-    letter_bytes: usize,
-    /// Why a one-way message cannot be sent. The call then fails.
+    pub publications: Vec<Publication>,
+    /// The bytes of the letters and the publications.
+    bytes: usize,
+    /// Why a one-way message or a publication cannot be sent. The call then fails.
     pub failure: Option<CallError>,
     /// Whether a call has failed because this node stops. The handler then runs again on another host.
     pub is_cut_off: bool,
@@ -43,6 +50,12 @@ pub(crate) struct Wanted {
 }
 
 impl Wanted {
+    /// Counts a further one-way message or publication, if it is within the limits.
+    fn admit(&mut self, bytes: usize) -> Result<(), CallError> {
+        self.bytes += bytes;
+        check_limits(self.letters.len() + self.publications.len() + 1, self.bytes)
+    }
+
     /// Whether the handler has called another entity, which no failure undoes.
     pub(crate) fn has_called(&self) -> bool {
         !self.calls.is_empty()
@@ -73,8 +86,9 @@ impl Effects {
     /// Calls another entity, within the deadline of the handler. `sorted` is the [sorted](crate::sorted) message.
     pub(crate) async fn send(&self, kind: &str, mut call: Envelope, sorted: &str) -> Result<String, CallError> {
         if self.call.is_cached {
-            return Err(CallError::new(ErrorKind::Unsupported, "a cached read cannot call other entities"));
+            return Err(CallError::new(ErrorKind::Unsupported, "a cached read or a watch cannot call other entities"));
         }
+        call.trace.clone_from(&self.call.trace);
         call.chain.clone_from(&self.call.chain);
         call.chain.push(format!("{}/{}", self.sender.kind, self.call.key));
         let target = format!("{kind}/{}", call.key);
@@ -93,20 +107,40 @@ impl Effects {
         answer
     }
 
-    /// Adds a one-way message.
-    pub(crate) fn tell(&self, kind: &str, call: Result<Envelope, CallError>) {
+    /// Returns the group, whose calls belong to the trace of the handler.
+    pub(crate) fn group(&self) -> Group {
+        let Sender { node, gid, .. } = &*self.sender;
+        self.call.trace.as_ref().map(|trace| trace.apply(node)).as_ref().unwrap_or(node).group(gid.as_str())
+    }
+
+    /// Adds something to what is committed. An error fails the call when its handler ends.
+    fn want(&self, add: impl FnOnce(&mut Wanted) -> Result<(), CallError>) {
         let mut wanted = self.wanted.borrow_mut();
-        let checked = call.and_then(|call| {
+        if let Err(why) = add(&mut wanted) {
+            wanted.failure.get_or_insert(why);
+        }
+    }
+
+    pub(crate) fn tell(&self, kind: &str, call: Result<Envelope, CallError>, delay: Option<Duration>) {
+        self.want(|wanted| {
+            let call = call?;
             [kind, &call.method].into_iter().try_for_each(check_name_of_type)?;
             call.check()?;
-            check_limits(wanted.letters.len() + 1, wanted.letter_bytes + call.body.len()).map(|()| call)
+            wanted.admit(call.body.len())?;
+            let mut letter = Letter::new(kind, call.key, call.method, call.body);
+            letter.trace.clone_from(&self.call.trace);
+            letter.delayed_until = delay.map(|delay| self.store.clock().after(delay));
+            wanted.letters.push(letter);
+            Ok(())
         });
-        match checked {
-            Ok(Envelope { key, method, body, .. }) => {
-                wanted.letter_bytes += body.len();
-                wanted.letters.push(Letter::new(kind, key, method, body));
-            }
-            Err(why) => _ = wanted.failure.get_or_insert(why),
-        }
+    }
+
+    pub(crate) fn publish(&self, topic: &str, message: &impl Serialize) {
+        let publication =
+            self.sender.node.despite_drain().group(self.sender.gid.as_str()).topic(topic).prepare(message);
+        self.want(|wanted| {
+            let publication = publication?;
+            wanted.admit(publication.bytes()).map(|()| wanted.publications.push(publication))
+        });
     }
 }

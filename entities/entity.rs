@@ -1,8 +1,19 @@
 //! What an application implements: [`Entity`], its [`Message`]s, and a [`Handle`] for each.
 
-use std::{fmt, marker::PhantomData, rc::Rc, time::Duration};
+use std::{
+    any::type_name,
+    fmt,
+    marker::PhantomData,
+    panic::resume_unwind,
+    rc::Rc,
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
-use chinwag::{CallError, Group};
+use chinwag::{
+    CallError, ErrorKind, Group,
+    protocol::call::{TraceParent, TraceState},
+};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
@@ -57,9 +68,54 @@ impl<E: Entity> Context<E> {
     }
 
     /// Returns the group that hosts the entity. Do not call entities through it, because such calls are not recognized when the handler
-    /// runs again. Use [`entity`](Context::entity).
+    /// runs again. Use [`entity`](Context::entity), and [`publish`](Context::publish) for topics.
     pub fn group(&self) -> Group {
-        self.0.sender.group()
+        self.0.group()
+    }
+
+    /// Returns the resource of this type, which the host got from [`Entities::with`](crate::Entities::with).
+    ///
+    /// # Panics
+    /// If there is none. That is a fault of the host and no answer of the entity: the call fails with the name of the type, and a one-way
+    /// message waits until the host is repaired.
+    pub fn resource<R: Send + Sync + 'static>(&self) -> Arc<R> {
+        self.try_resource().unwrap_or_else(|| {
+            let why = format!(
+                "the host of {} has no resource of the type {}; add one with `with`",
+                E::KIND,
+                type_name::<R>()
+            );
+            resume_unwind(Box::new(CallError::new(ErrorKind::Unsupported, why)))
+        })
+    }
+
+    /// Returns the resource of this type, if the host has one.
+    pub fn try_resource<R: Send + Sync + 'static>(&self) -> Option<Arc<R>> {
+        self.0.resources.find()
+    }
+
+    /// Returns the time of the store, in whole milliseconds. Alarms and delayed messages follow this clock, and it is virtual in a
+    /// simulation. A host's reading can lag by a round trip to the store.
+    pub fn now(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_millis(self.0.store.clock().now().try_into().unwrap_or(0))
+    }
+
+    /// Returns the `traceparent` of the call, or of the call that has told this message. Calls and messages of the context pass it on.
+    pub fn trace(&self) -> Option<TraceParent> {
+        Some(self.0.call.trace.as_ref()?.read()?.0)
+    }
+
+    /// Returns the `tracestate` that has come with the [trace](Context::trace).
+    pub fn trace_state(&self) -> Option<TraceState> {
+        self.0.call.trace.as_ref()?.read()?.1
+    }
+
+    /// Publishes a message on a topic of the group, after the commit. A run that is not committed publishes nothing.
+    ///
+    /// It is published **at most once**: it is lost if the host crashes right after the commit, or never learns that the commit succeeded.
+    /// A name or a message that exceeds its limit fails the call.
+    pub fn publish(&self, topic: impl AsRef<str>, message: impl Serialize) {
+        self.0.publish(topic.as_ref(), &message);
     }
 
     /// Sets the one alarm of this entity, which calls [`Entity::wake`]. It follows the clock of the store.
@@ -72,7 +128,8 @@ impl<E: Entity> Context<E> {
         self.0.wanted.borrow_mut().alarm = Some(None);
     }
 
-    /// Deletes the state and the alarm when the handler ends. The next call finds the default. One-way messages still leave.
+    /// Deletes the state and the alarm when the handler ends. The next call finds the default. One-way messages still leave, also
+    /// delayed ones.
     pub fn delete(&mut self) {
         self.0.wanted.borrow_mut().deletes = true;
     }
@@ -103,10 +160,26 @@ impl<E: Entity> Other<E> {
     where
         E: Handle<M>,
     {
+        self.post(&message, None);
+    }
+
+    /// Does what [`tell`](Other::tell) does once the delay is over, by the clock of the store. Until then it holds up no other message. It
+    /// cannot be cancelled, so let its handler check whether it still applies.
+    ///
+    /// The call of the handler fails with `LimitExceeded` if its entity would have more than 1,024 delayed messages or 4 MiB of them, and
+    /// with `Unsupported` until the tables have been [upgraded](crate::Store::upgrade) to version 2.
+    pub fn tell_after<M: Message>(&self, delay: Duration, message: M)
+    where
+        E: Handle<M>,
+    {
+        self.post(&message, Some(delay));
+    }
+
+    fn post<M: Message>(&self, message: &M, delay: Option<Duration>) {
         // JSON has no NaN, for example, and such a message would wait forever
         let unreadable = |why| bad_argument(format!("the message {} could not be read again: {}", M::NAME, brief(why)));
         let check = |call: Envelope| serde_json::from_str::<M>(&call.body).map(|_| call).map_err(unreadable);
-        self.effects.tell(E::KIND, Envelope::new(&self.key, M::NAME, &message).and_then(check));
+        self.effects.tell(E::KIND, Envelope::new(&self.key, M::NAME, message).and_then(check), delay);
     }
 
     /// Calls the entity now, and waits for its answer. The call is **not undone** if the handler fails later. If the handler runs again

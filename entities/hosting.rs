@@ -11,6 +11,7 @@ use std::{
 
 use chinwag::{
     AnyOffer, Builder, CallError, ErrorKind, Gid, Group, NodeHandle, Offer, Part, PartReport, Phase, Progress,
+    watchable::Watchable,
 };
 use tokio::{sync::watch, time::sleep};
 
@@ -20,9 +21,10 @@ use crate::{
     hosts::mismatch,
     method::{self, Method},
     plain,
+    resources::Resources,
     sender::Sender,
     store::{Identity, Store},
-    wire::{DELETE, Envelope, PLACE, Ping, STORE, WAKE, bad_argument, check_name_of_type, host_name},
+    wire::{DELETE, Envelope, PLACE, Ping, QUERIES, STORE, WAKE, bad_argument, check_name_of_type, host_name},
 };
 
 /// The pause before a host that cannot begin looks again.
@@ -33,6 +35,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub struct Entities<E> {
     store: Store,
     methods: Vec<(&'static str, Method)>,
+    resources: Resources,
     idle: Duration,
     memory: Option<usize>,
     wakes_per_second: usize,
@@ -47,6 +50,7 @@ impl<E: Entity> Entities<E> {
         Entities {
             store,
             methods: Vec::new(),
+            resources: Resources::default(),
             idle,
             memory: None,
             wakes_per_second: 1_000,
@@ -64,6 +68,13 @@ impl<E: Entity> Entities<E> {
         self
     }
 
+    /// Gives the handlers a resource, such as a pool, a client or the configuration. They find it by its type, with
+    /// [`Context::resource`](crate::Context::resource). It replaces an earlier one of the same type.
+    pub fn with<R: Send + Sync + 'static>(mut self, resource: R) -> Entities<E> {
+        self.resources.insert(resource);
+        self
+    }
+
     /// Sets after how long without a call an entity leaves memory. Cached reads do not count. Default: 2 minutes.
     pub fn idle_after(self, idle: Duration) -> Entities<E> {
         Entities { idle, ..self }
@@ -75,7 +86,8 @@ impl<E: Entity> Entities<E> {
         Entities { memory: Some(bytes), ..self }
     }
 
-    /// Sets how many alarms of this kind fire in a second at the most, on all hosts together. Range: from 1. Default: 1,000.
+    /// Sets how many entities of this kind are woken in a second for alarms and delayed messages, on all hosts together.
+    /// Range: from 1. Default: 1,000.
     pub fn alarms_per_second(self, wakes_per_second: usize) -> Entities<E> {
         Entities { wakes_per_second: wakes_per_second.max(1), ..self }
     }
@@ -108,13 +120,27 @@ impl<E: Entity> Entities<E> {
             }
         }
         let (kind, names) = (E::KIND, self.methods.iter().map(|(name, _)| *name).collect());
-        let Entities { store, idle, memory, wakes_per_second, own_thread, .. } = self;
+        let Entities { store, resources, idle, memory, wakes_per_second, own_thread, .. } = self;
         Ok(Box::new(move |node| {
             let sender = Sender::of(node, &gid, kind);
             let status = Status::new(kind, memory.or(node.memory().map(|bytes| bytes / 16)).unwrap_or(1 << 30));
-            let (plain, in_use, stated) =
-                (plain::offer(sender.clone(), names), Some(store.begin_use()).into(), None.into());
-            let setup = Arc::new(Setup { sender, store, methods, idle, wakes_per_second, status, in_use, stated });
+            let (plain, in_use, stated) = (
+                plain::offer(sender.clone(), names),
+                Some((store.begin_use(), node.keep_topics_open())).into(),
+                None.into(),
+            );
+            plain::Watches(sender.clone()).serve(node, gid, kind);
+            let setup = Arc::new(Setup {
+                sender,
+                store,
+                methods,
+                resources: Arc::new(resources),
+                idle,
+                wakes_per_second,
+                status,
+                in_use,
+                stated,
+            });
             HostPart { setup, plain, own_thread, obstacle: watch::Sender::default(), offered: watch::Sender::default() }
         }))
     }
@@ -249,7 +275,7 @@ impl HostPart {
         if let Some(plain) = plain {
             node.offer(plain).await?;
         }
-        node.offer(facts_of(store).into_iter().fold(actor, Offer::handles::<Ping>)).await?;
+        node.offer(facts_of(store).into_iter().fold(actor.handles::<Ping>(QUERIES), Offer::handles::<Ping>)).await?;
         let version = self.setup.store.backend().tables_version();
         log::info!("this node hosts {kind} in {gid}, on tables of version {version}");
         Ok(())
@@ -301,7 +327,7 @@ impl Part for HostPart {
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
         // all that was answered is in the store, so only the calls under way need this node
         if progress.is_last() && self.setup.sender.node.phase() != Phase::Left {
-            progress.waits_for("the calls on its entities");
+            progress.waits_for("the calls on its entities, and their publications");
             self.setup.status.until_no_calls().await;
             progress.waits_for("its store to close");
             self.setup.close().await.map_err(|why| CallError::other(format!("its store was not closed: {why}")))?;

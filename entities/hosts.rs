@@ -20,7 +20,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::wire::{Envelope, PLACE, Ping, STORE, host_name};
+use crate::wire::{Envelope, PLACE, Ping, QUERIES, STORE, host_name};
 
 /// For how long a host may say nothing until it is pinged, and how long it has for its answer. Both are guesses.
 pub(crate) const QUIET: Duration = Duration::from_millis(500);
@@ -77,7 +77,21 @@ impl Hosts {
 
     /// Returns the host of a key, among those that are neither avoided nor draining if there are any. It is the one that `by_key` chooses.
     pub(crate) fn choose(&self, key: &str) -> Option<&Arc<Peer>> {
-        let rank = |(provider, peer): &(Provider, Arc<Peer>)| (peer.is_avoided(), provider.draining);
+        self.choose_preferring(key, |_| true)
+    }
+
+    /// Does the same for a query, which a host of an earlier release does not know.
+    pub(crate) fn choose_for_query(&self, key: &str) -> Option<&Arc<Peer>> {
+        self.choose_preferring(key, |host| stated(&host.methods, QUERIES).is_some())
+    }
+
+    pub(crate) fn choose_for(&self, call: &Envelope) -> Option<&Arc<Peer>> {
+        if call.is_query() { self.choose_for_query(&call.key) } else { self.choose(&call.key) }
+    }
+
+    fn choose_preferring(&self, key: &str, is_able: impl Fn(&Provider) -> bool) -> Option<&Arc<Peer>> {
+        let rank =
+            |(provider, peer): &(Provider, Arc<Peer>)| (!is_able(provider), peer.is_avoided(), provider.draining);
         let best = self.peers.iter().map(rank).min()?;
         let fit: Vec<_> = self.peers.iter().filter(|host| rank(host) == best).map(|(_, peer)| peer).collect();
         of_key(hash_key(key).ok()?, fit.iter().map(|peer| &peer.key)).map(|index| fit[index])

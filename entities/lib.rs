@@ -50,10 +50,12 @@
 //! | files | job |
 //! |---|---|
 //! | `entity.rs`, `address.rs`, `hosting.rs` | what applications use |
-//! | `wire.rs`, `answer.rs`, `hosts.rs`, `sender.rs` | the side of the caller |
+//! | `wire.rs`, `query.rs`, `trace.rs`, `answer.rs` | what callers and hosts say to each other |
+//! | `hosts.rs`, `sender.rs`, `turns.rs` | the side of the caller |
+//! | `watch/` | watches, and why none goes back |
 //! | `ledger.rs`, `record.rs` | what a row holds, and which calls it recognizes |
 //! | `outbox.rs`, `watermarks.rs` | one-way messages, and why each runs once |
-//! | `effects.rs`, `sorted.rs`, `method.rs`, `host/` | the side of the host |
+//! | `effects.rs`, `resources.rs`, `sorted.rs`, `method.rs`, `host/` | the side of the host |
 //! | `plain.rs` | calls in plain JSON |
 //! | [`store`] | the stores, and what one has to do |
 //!
@@ -72,22 +74,29 @@ mod ledger;
 mod method;
 mod outbox;
 mod plain;
+mod query;
 mod record;
+mod resources;
 mod sender;
 mod sorted;
 pub mod store;
+mod trace;
+mod turns;
+mod watch;
 mod watermarks;
 mod wire;
 
 pub use self::{
-    address::{EntityRef, GroupExt},
+    address::{EntityRef, GroupExt, Keys, KindRef},
     entity::{Context, Entity, Handle, Message, Other},
     hosting::{BuilderExt, Entities},
     store::{Store, StoreError},
+    watch::Watch,
     wire::{MAX_BYTES, MAX_KEY_BYTES},
 };
 
 /// The examples of the manual.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/entities.md")]
+#[doc = include_str!("../docs/entities-live.md")]
 struct Manual;

@@ -10,7 +10,7 @@ use crate::{
     answer::{self, is_refusal},
     effects::Effects,
     entity::{Context, Entity, Handle, Message},
-    wire::{bad_argument, brief, check_size},
+    wire::{brief, check_size},
 };
 
 /// What a handler has done, both as JSON.
@@ -26,9 +26,9 @@ pub(crate) type Handling = LocalBoxFuture<'static, Result<Handled, CallError>>;
 pub(crate) type Method = fn(Option<String>, Rc<Effects>) -> Handling;
 
 pub(crate) fn handle<E: Handle<M>, M: Message>(state: Option<String>, effects: Rc<Effects>) -> Handling {
-    match serde_json::from_str::<M>(&effects.call.body) {
+    match effects.call.message::<M>() {
         Ok(message) => run(state, effects, async |entity: &mut E, context| entity.handle(message, context).await),
-        Err(why) => Box::pin(async move { Err(bad_argument(format!("the message {}: {}", M::NAME, brief(why)))) }),
+        Err(why) => Box::pin(async move { Err(why) }),
     }
 }
 

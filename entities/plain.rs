@@ -2,17 +2,25 @@
 //!
 //! ```text
 //! POST /shop/cart/add [{"key": "ada", "message": {"item": "nut"}, "id": "order-17"}]
+//! GET  /shop/cart/total/watch?key=ada
 //! ```
 
 use std::sync::Arc;
 
-use chinwag::{AnyOffer, CallError, ErrorKind, Incoming, Value};
+use chinwag::{
+    AnyOffer, CallError, ErrorKind, Incoming, Value,
+    watchable::{PollAnswer, Watchable},
+};
+use futures_util::StreamExt;
 use serde::Deserialize;
 
 use crate::{
     answer,
+    query::ListKeys,
     sender::Sender,
-    wire::{DELETE, Envelope, bad_argument, brief},
+    trace::Trace,
+    watch::Watcher,
+    wire::{DELETE, DROP, Envelope, INSPECT, KEYS, bad_argument, brief},
 };
 
 #[derive(Deserialize)]
@@ -26,10 +34,10 @@ struct PlainCall {
     cached: bool,
 }
 
-/// Returns the offer that takes these messages, and `delete` unless that is one of them.
+/// Returns the offer that takes these messages, those of operators, and `delete` unless that is one of them.
 pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>) -> AnyOffer {
     let deletes = !methods.contains(&"delete");
-    methods.extend(deletes.then_some("delete"));
+    methods.extend(deletes.then_some("delete").into_iter().chain([KEYS, INSPECT, DROP]));
     let (gid, kind) = (sender.gid.clone(), sender.kind.clone());
     AnyOffer::from_fn(kind, methods, move |incoming| {
         let sender = sender.clone();
@@ -39,7 +47,12 @@ pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>) -> AnyO
     .keyed()
 }
 
-async fn forward(sender: Arc<Sender>, incoming: &Incoming, deletes: bool) -> Result<Value, CallError> {
+fn read_call(incoming: &Incoming, deletes: bool) -> Result<Envelope, CallError> {
+    if incoming.method == KEYS {
+        let query = incoming.message.clone().deserialize::<Option<ListKeys>>();
+        let misread = |why| bad_argument(format!(r#"expected any of "prefix", "after" and "most": {}"#, brief(why)));
+        return Envelope::new(KEYS, KEYS, &query.map_err(misread)?.unwrap_or_default());
+    }
     let misread = |why| {
         bad_argument(format!(
             r#"expected {{"key": TEXT, "message": JSON}}, and perhaps "id" or "cached": {}"#,
@@ -48,7 +61,12 @@ async fn forward(sender: Arc<Sender>, incoming: &Incoming, deletes: bool) -> Res
     };
     let PlainCall { key, message, id, cached } = incoming.message.clone().deserialize().map_err(misread)?;
     let method = if deletes && incoming.method == "delete" { DELETE } else { &incoming.method };
-    let call = Envelope { id, is_cached: cached, ..Envelope::new(&key, method, &message)? };
+    Ok(Envelope { id, is_cached: cached, ..Envelope::new(&key, method, &message)? })
+}
+
+async fn forward(sender: Arc<Sender>, incoming: &Incoming, deletes: bool) -> Result<Value, CallError> {
+    let trace = incoming.context.trace.map(|parent| Trace::new((parent, incoming.context.trace_state.clone())));
+    let call = Envelope { trace, ..read_call(incoming, deletes)? };
     // the rest of the time lets the reason of a failure reach the caller
     let answer = sender.finish(call, incoming.context.time_left.mul_f64(0.875), incoming.attempt).await.map_err(
         |why| match why.kind {
@@ -57,12 +75,27 @@ async fn forward(sender: Arc<Sender>, incoming: &Incoming, deletes: bool) -> Res
             _ => why,
         },
     )?;
-    if !answer::is_result(&answer) {
-        return Ok(Value::from_json(answer::read(&answer)?));
+    to_value(&answer)
+}
+
+fn to_value(answer: &str) -> Result<Value, CallError> {
+    if !answer::is_result(answer) {
+        return Ok(Value::from_json(answer::read(answer)?));
     }
-    let result: Result<serde_json::Value, serde_json::Value> = answer::read(&answer)?;
+    let result: Result<serde_json::Value, serde_json::Value> = answer::read(answer)?;
     result.map(Value::from_json).map_err(|refusal| {
         CallError::new(ErrorKind::ActorError, format!("the entity has refused: {}", brief(&refusal)))
             .caused_by(Value::from_json(refusal))
     })
+}
+
+/// The watches of a kind over HTTP.
+pub(crate) struct Watches(pub Arc<Sender>);
+
+impl Watchable for Watches {
+    fn watch(&self, method: &str, key: &str, message: serde_json::Value) -> PollAnswer {
+        let joined = Envelope::new(key, method, &message).and_then(|call| Watcher::join(&self.0, call));
+        let mut answers = Watcher::items(joined).map(|answer| to_value(&answer?));
+        Box::new(move |task| answers.poll_next_unpin(task))
+    }
 }

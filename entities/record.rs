@@ -69,7 +69,7 @@ impl Record {
 
     /// Whether only tables of version 2 can have this row. A host may read one before it has heard of their upgrade.
     pub(crate) fn is_upgraded(&self) -> bool {
-        self.ledger.has_entries() || !self.watermarks.is_unused()
+        self.ledger.has_entries() || !self.watermarks.is_unused() || self.outbox.has_delayed()
     }
 
     pub(crate) fn alarm_due(&self) -> Option<i64> {

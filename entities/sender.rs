@@ -144,7 +144,7 @@ impl Sender {
             if let Some(why) = &hosts.mismatch {
                 break CallError::new(ErrorKind::Unsupported, why);
             }
-            let why = match hosts.choose(&call.key) {
+            let why = match hosts.choose_for(&call) {
                 None => CallError::new(ErrorKind::NoOffer, format!("no member of {} hosts {}", self.gid, self.kind)),
                 Some(host) => {
                     let number = open.as_ref().map(OpenCall::number).or(given.map(|given| given.number));
@@ -195,7 +195,7 @@ impl Sender {
             if call.post.is_some() && pauses.is_longest() {
                 break why;
             }
-            if why.kind == ErrorKind::Busy || self.hosts().choose(&call.key).is_none_or(|next| next.is_avoided()) {
+            if why.kind == ErrorKind::Busy || self.hosts().choose_for(&call).is_none_or(|next| next.is_avoided()) {
                 let _ = timeout_at(end.min(Instant::now() + pauses.pause()), changes.changed()).await;
             }
             // an attempt without time could only turn a clear reason into an unknown outcome
@@ -203,7 +203,7 @@ impl Sender {
                 break why;
             }
         };
-        Err(if may_have_run { self.unknown(&call.key, &why, end) } else { why })
+        Err(if may_have_run && !call.is_query() { self.unknown(&call.key, &why, end) } else { why })
     }
 
     /// Sends a call to a host, and waits until it answers or another one is better.
@@ -216,7 +216,8 @@ impl Sender {
     ) -> Result<Reply, CallError> {
         let left = end.saturating_duration_since(Instant::now());
         call.left = left.as_millis() as u64;
-        let mut reply = pin!(host.calls.with_deadline(left).send(call));
+        let traced = call.trace.as_ref().map(|trace| host.calls.through(trace.apply(&self.node.despite_drain())));
+        let mut reply = pin!(traced.as_ref().unwrap_or(&host.calls).with_deadline(left).send(call));
         loop {
             tokio::select! {
                 biased;

@@ -3,7 +3,9 @@
 use std::{fmt::Display, time::Duration};
 
 use chinwag::{CallError, ErrorKind, Named};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use crate::trace::Trace;
 
 /// The most bytes of a key, and of the id of a call.
 pub const MAX_KEY_BYTES: usize = 512;
@@ -15,6 +17,16 @@ pub const MAX_BYTES: usize = 1 << 20;
 pub(crate) const DELETE: &str = "@delete";
 pub(crate) const WAKE: &str = "@wake";
 pub(crate) const WAITING: &str = "@waiting";
+pub(crate) const DROP: &str = "@drop";
+
+/// The methods of [queries](crate::query).
+pub(crate) const KEYS: &str = "@keys";
+pub(crate) const INSPECT: &str = "@inspect";
+pub(crate) const OBSERVE: &str = "@observe";
+pub(crate) const RENEW: &str = "@renew";
+
+/// A host that knows queries offers a method of this name.
+pub(crate) const QUERIES: &str = "queries";
 
 /// The time that the handler of a one-way message has.
 pub(crate) const LETTER_TIME: Duration = Duration::from_secs(20);
@@ -58,6 +70,8 @@ pub(crate) struct Envelope {
     /// What makes this a one-way message. A host of an earlier release ignores it, and takes the message by its id.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub post: Option<Box<Post>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<Box<Trace>>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -148,6 +162,15 @@ impl Envelope {
         Ok(Envelope { key: key.to_owned(), method: method.to_owned(), body, ..Envelope::default() })
     }
 
+    pub(crate) fn message<M: DeserializeOwned>(&self) -> Result<M, CallError> {
+        serde_json::from_str(&self.body)
+            .map_err(|why| bad_argument(format!("the message {}: {}", self.method, brief(why))))
+    }
+
+    pub(crate) fn is_query(&self) -> bool {
+        matches!(&*self.method, KEYS | INSPECT | OBSERVE | RENEW)
+    }
+
     pub(crate) fn check(&self) -> Result<(), CallError> {
         check_name("key", &self.key)?;
         self.id.iter().try_for_each(|id| check_name("id", id))?;
@@ -159,7 +182,7 @@ impl Envelope {
 }
 
 /// PostgreSQL has no text with a NUL, so no store takes one.
-fn check_name(what: &str, name: &str) -> Result<(), CallError> {
+pub(crate) fn check_name(what: &str, name: &str) -> Result<(), CallError> {
     match name.len() {
         _ if name.contains('\0') => Err(bad_argument(format!("the {what} contains the character NUL"))),
         1..=MAX_KEY_BYTES => Ok(()),

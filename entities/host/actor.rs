@@ -4,24 +4,26 @@ use std::{future::ready, rc::Rc, sync::Arc, time::Duration};
 
 use actix::{Actor, Context, Handler, ResponseFuture};
 use chinwag::{CallError, ErrorKind, protocol::call::MAX_DEADLINE};
-use futures_util::{FutureExt, join};
+use futures_util::{FutureExt, future::Either, join};
 use tokio::{
     sync::{oneshot, watch},
-    time::Instant,
+    time::{Instant, timeout_at},
 };
 
 use super::{
     batches::LOAD_BYTES,
-    confirmation,
     job::{Call, Job},
     posts::Posts,
+    queries,
     setup::Setup,
+    snapshot::Snapshot,
     state::Host,
-    status::{COMMITS, STORE, count},
+    status::{COMMITS, Room, STORE, count},
     sweep, turn,
 };
 use crate::{
     store::{Write, one_for_each},
+    trace::Trace,
     wire::{Envelope, Ping, Reply, WAITING},
 };
 
@@ -47,30 +49,46 @@ impl HostActor {
         }
     }
 
+    /// Takes one call, message or query. Queries do not count in the rate and the latency of the kind.
     fn take_one(&self, envelope: Envelope) -> Result<ResponseFuture<Reply>, CallError> {
-        let (host, Setup { sender, status, .. }) = (&self.host, &*self.host.setup);
+        let (status, began) = (self.host.setup.status.clone(), Instant::now());
+        let end = began + Duration::from_millis(envelope.left).min(MAX_DEADLINE);
+        if envelope.is_query() || envelope.method == WAITING {
+            let (room, answering) =
+                (self.admit(&envelope)?, timeout_at(end, queries::answer(self.host.clone(), envelope)));
+            let late = |_| Reply::Away { why: "the store was busy until the deadline".to_owned(), may_have_run: false };
+            return Ok(Box::pin(answering.inspect(|_| drop(room)).map(move |reply| reply.unwrap_or_else(late))));
+        }
+        let room = self.admit(&envelope).inspect_err(|_| status.note_call(Duration::ZERO, true))?;
+        Ok(Box::pin(self.begin_call(envelope, room, end).inspect(move |reply| {
+            status.note_call(began.elapsed(), matches!(reply, Reply::Failed(_) | Reply::Away { .. }));
+        })))
+    }
+
+    fn admit(&self, envelope: &Envelope) -> Result<Room, CallError> {
+        let Setup { sender, status, .. } = &*self.host.setup;
         envelope.check()?;
         let busy =
             || CallError::new(ErrorKind::Busy, format!("too many calls wait for the entities of {}", sender.kind));
-        let room = status.admit(envelope.body.len()).ok_or_else(busy)?;
-        if envelope.method == WAITING {
-            let answering = confirmation::answer(host.clone(), envelope);
-            return Ok(Box::pin(answering.inspect(|_| drop(room)).map(|reply| reply.unwrap_or_else(Reply::Failed))));
-        }
-        let end = Instant::now() + Duration::from_millis(envelope.left).min(MAX_DEADLINE);
-        let envelope = Rc::new(envelope);
+        status.admit(envelope.body.len()).ok_or_else(busy)
+    }
+
+    fn begin_call(&self, mut envelope: Envelope, room: Room, end: Instant) -> impl Future<Output = Reply> + use<> {
+        // one-way messages store the trace, so it must have its usual size
+        envelope.trace = envelope.trace.and_then(|trace| trace.read()).map(Trace::new);
+        let (host, envelope) = (&self.host, Rc::new(envelope));
         if let Some(stored) = envelope.is_cached.then(|| host.keys.borrow().copy(&envelope.key)).flatten() {
             let running = host.run(envelope, stored.and_then(|row| row.state.clone()), None, end);
-            return Ok(Box::pin(async move {
+            return Either::Left(async move {
                 let _room = room;
                 running.await.handled.map_or_else(Reply::Failed, |handled| Reply::Answer(handled.answer))
-            }));
+            });
         }
         let (caller, reply) = oneshot::channel();
         let call = Call { envelope: envelope.clone(), end, caller, may_have_run: false, _room: room };
         turn::enqueue(host, &envelope.key, Job::Call(call));
         let ended = |_| Reply::Away { why: "the host has ended".to_owned(), may_have_run: true };
-        Ok(Box::pin(async move { reply.await.unwrap_or_else(ended) }))
+        Either::Right(async move { reply.await.unwrap_or_else(ended) })
     }
 }
 
@@ -80,6 +98,7 @@ impl Actor for HostActor {
     fn started(&mut self, _: &mut Context<HostActor>) {
         self.host.spawn(run_batches(self.host.clone()));
         self.host.spawn(sweep::run(self.host.clone()));
+        self.host.spawn(sweep::expire(self.host.clone()));
     }
 }
 
@@ -100,7 +119,7 @@ async fn run_batches(host: Rc<Host>) {
         host.loads.run(load),
         host.entries.run(async |keys| setup.ask(STORE, store.load_entries(kind, keys, LOAD_BYTES)).await),
         host.checks.run(async |keys| one_for_each(setup.ask(STORE, store.tokens(kind, keys)).await?, keys.len())),
-        host.outboxes.run(async |keys| confirmation::load(setup, keys).await),
+        host.snapshots.run(async |keys| Snapshot::load(setup, keys).await),
     );
 }
 

@@ -7,19 +7,18 @@
 //!
 //! The sender's queue has no part in this, so its handlers delay nothing.
 
-use std::{collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use chinwag::{CallError, Gid};
+use chinwag::Gid;
 use futures_util::{StreamExt, stream};
 use tokio::time::sleep;
 
-use super::{batches::LOAD_BYTES, setup::Setup, state::Host, status::STORE};
+use super::setup::Setup;
 use crate::{
     answer,
     outbox::Outbox,
     sender::Sender,
-    store::StoreError,
-    wire::{Envelope, Number, Reply, WAITING, bad_argument, brief},
+    wire::{Envelope, Number, WAITING},
 };
 
 /// The pauses in milliseconds before the senders are asked, and asked again if none has confirmed. The first one lets a sender commit that
@@ -52,31 +51,11 @@ async fn is_confirmed(setup: &Setup, key: &str, (from, [epoch, count]): &(String
     lowest.get(epoch).is_none_or(|lowest| lowest > count).then_some(())
 }
 
-/// Answers a receiver.
-pub(super) async fn answer(host: Rc<Host>, call: Envelope) -> Result<Reply, CallError> {
-    let (kind, key): (String, String) = serde_json::from_str(&call.body).map_err(|why| bad_argument(brief(why)))?;
-    let outbox = match host.outboxes.ask(call.key.into(), 0).await {
-        Ok(outbox) => outbox.ok_or_else(|| bad_argument("the outbox cannot be read"))?,
-        Err(failure) => return Ok(Reply::Away { why: failure.why.to_string(), may_have_run: false }),
-    };
+/// Returns the answer for a receiver, from the outbox of the sender.
+pub(super) fn lowest_counts(outbox: &Outbox, (kind, key): &(String, String)) -> BTreeMap<u64, u64> {
     let mut lowest = BTreeMap::new();
-    for (_, [epoch, count]) in outbox.numbers().filter(|(receiver, _)| *receiver == (&*kind, &*key)) {
+    for (_, [epoch, count]) in outbox.numbers().filter(|(receiver, _)| *receiver == (kind, key)) {
         lowest.entry(epoch).or_insert(count);
     }
-    Ok(Reply::Answer(serde_json::to_string(&lowest).map_err(|why| bad_argument(brief(why)))?))
-}
-
-/// Reads the outboxes of the first keys. Many receivers can ask for the same one.
-pub(super) async fn load(setup: &Setup, keys: &[Arc<str>]) -> Result<Vec<Option<Rc<Outbox>>>, StoreError> {
-    let mut places = BTreeMap::new();
-    let is_new = |key: &&Arc<str>| {
-        let next = places.len();
-        *places.entry(Arc::clone(key)).or_insert(next) == next
-    };
-    let distinct: Vec<Arc<str>> = keys.iter().filter(is_new).cloned().collect();
-    let rows = setup.ask(STORE, setup.store.backend().load_within(&setup.sender.kind, &distinct, LOAD_BYTES)).await?;
-    let read =
-        |row: Option<crate::store::Row>| Outbox::read(row.and_then(|row| row.outbox).as_deref()).ok().map(Rc::new);
-    let outboxes: Vec<_> = rows.into_iter().map(read).collect();
-    Ok(keys.iter().map_while(|key| outboxes.get(places[key]).cloned()).collect())
+    lowest
 }

@@ -1,20 +1,18 @@
 //! The task of a [lane](super::lanes), which sends its messages and tells the sender's row what has become of them.
 
-use std::{pin::pin, rc::Rc, time::Duration};
+use std::{rc::Rc, time::Duration};
 
 use chinwag::{CallError, ErrorKind};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::{job::Job, lanes::Lane, state::Host};
 use crate::{
     answer::is_refusal,
     outbox::{Letter, Outcome},
     sender::Sender,
+    turns::in_turn,
     wire::{Envelope, LETTER_TIME, Post, Posted, Reply, brief},
 };
-
-/// After how long a lane lets the next one begin, although it has no answer yet. A guess.
-const TURN: Duration = Duration::from_millis(100);
 
 /// The pauses in milliseconds before a busy receiver is asked again. After the last one, the lane pauses in its row. They are guesses.
 const PAUSES: [u64; 14] = [50, 100, 200, 400, 800, 1_600, 2_000, 2_000, 2_000, 2_000, 2_000, 2_000, 2_000, 2_000];
@@ -27,7 +25,7 @@ pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
         let mut batch = lane.next_batch();
         let Some(first) = batch.first().cloned().filter(|_| !own.node.is_stopping()) else { return };
         let what = || format!("the message {} from the {} {from:?} to the {kind} {key:?}", first.method, own.kind);
-        let count = match send(host, &lane, &batch).await {
+        let count = match in_turn(&host.lanes.turns, send(host, &lane, &batch)).await {
             Ok(Reply::Posted(Posted::Arrived(count))) => count,
             Ok(Reply::Posted(Posted::Later)) => match pauses.next() {
                 Some(pause) => {
@@ -35,8 +33,7 @@ pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
                     continue;
                 }
                 None => {
-                    host.setup.status.note("messages", format!("{} waits, because its receiver is busy", what()));
-                    return report(Job::Sent(Outcome::Failed(first), lane.clone()));
+                    return report(Job::Sent(Outcome::Failed(first, "its receiver is busy".to_owned()), lane.clone()));
                 }
             },
             Ok(Reply::Posted(Posted::TooOld(horizon))) => {
@@ -55,10 +52,7 @@ pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
             // it has run, and only its answer is gone
             Err(why) if why.kind == ErrorKind::BadAnswer => 1,
             Err(_) if own.node.is_stopping() => return,
-            Err(why) => {
-                host.setup.status.note("messages", format!("{} waits: {why}", what()));
-                return report(Job::Sent(Outcome::Failed(first), lane.clone()));
-            }
+            Err(why) => return report(Job::Sent(Outcome::Failed(first, brief(why)), lane.clone())),
         };
         batch.truncate(count.max(1));
         lane.note_arrived(&batch);
@@ -69,20 +63,21 @@ pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
 
 async fn send(host: &Host, lane: &Lane, batch: &[Rc<Letter>]) -> Result<Reply, CallError> {
     let (own, (from, kind, _)) = (&host.setup.sender, &lane.route);
-    let turn = host.lanes.turns.acquire().await;
     let from = format!("{}/{}/{from}", own.gid, own.kind);
     let mut calls = batch.iter().map(|letter| {
-        let Letter { key, method, body, number, .. } = Letter::clone(letter);
+        let Letter { key, method, body, number, trace, .. } = Letter::clone(letter);
         let post = Post { from: from.clone(), number, after: None, more: Vec::new() };
-        Envelope { key, method, body, id: Some(letter.call_id()), post: Some(Box::new(post)), ..Envelope::default() }
+        Envelope {
+            key,
+            method,
+            body,
+            trace,
+            id: Some(letter.call_id()),
+            post: Some(Box::new(post)),
+            ..Envelope::default()
+        }
     });
     let mut call = calls.next().unwrap_or_default();
     call.post.iter_mut().for_each(|post| post.more.extend(&mut calls));
-    let sender = Sender::of(&own.node, &own.gid, kind);
-    let mut sending = pin!(sender.exchange(call, LETTER_TIME, None));
-    if let Ok(reply) = timeout(TURN, &mut sending).await {
-        return reply;
-    }
-    drop(turn);
-    sending.await
+    Sender::of(&own.node, &own.gid, kind).exchange(call, LETTER_TIME, None).await
 }

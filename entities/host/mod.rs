@@ -7,10 +7,15 @@
 //! batches.rs       joins the loads, checks and commits of all keys
 //! lanes.rs         the one-way messages that are being sent, which courier.rs sends and posts.rs takes
 //! confirmation.rs  finds out which watermarks a receiver may forget
+//! stuck.rs         the one-way messages that keep failing, for operators
+//! publishing.rs    the publications of committed handlers
+//! queries.rs       lists keys, and reads rows for operators and watchers through snapshot.rs
+//! watchers.rs      the nodes that watch keys; answers.rs has the answers that they share
 //! sweep.rs         finds the rows that are due, and drops idle ones
 //! ```
 
 mod actor;
+mod answers;
 mod batches;
 mod confirmation;
 mod courier;
@@ -18,10 +23,15 @@ mod job;
 mod keys;
 mod lanes;
 mod posts;
+mod publishing;
+mod queries;
 mod setup;
+mod snapshot;
 mod state;
 mod status;
+mod stuck;
 mod sweep;
 mod turn;
+mod watchers;
 
 pub(crate) use self::{actor::HostActor, setup::Setup, status::Status};

@@ -6,11 +6,13 @@ use std::{
     time::Duration,
 };
 
+use chinwag::actors::sharing::OpenTopics;
 use tokio::time::{Instant, timeout};
 
 use super::status::{COMMITS, PURGES, STORE, Status, count};
 use crate::{
     method::Method,
+    resources::Resources,
     sender::Sender,
     store::{DueRow, DueRows, Identity, Pending, Store, StoreError, Use},
     wire::brief,
@@ -24,11 +26,12 @@ pub(crate) struct Setup {
     pub sender: Arc<Sender>,
     pub store: Store,
     pub methods: BTreeMap<&'static str, Method>,
+    pub resources: Arc<Resources>,
     pub idle: Duration,
     pub wakes_per_second: usize,
     pub status: Arc<Status>,
     /// `None` once the host has ended.
-    pub in_use: Mutex<Option<Use>>,
+    pub in_use: Mutex<Option<(Use, OpenTopics)>>,
     /// What the host has said of its store, while it offers the kind.
     pub stated: Mutex<Option<Identity>>,
 }
@@ -47,9 +50,10 @@ impl Setup {
         lock(&self.stated).is_some_and(|stated| stated != self.store.identity())
     }
 
-    /// Ends the host's use of the store.
+    /// Ends the host's use of the store and of topics.
     pub(crate) async fn close(&self) -> Result<(), StoreError> {
-        let Some(in_use) = lock(&self.in_use).take() else { return Ok(()) };
+        let Some((in_use, topics)) = lock(&self.in_use).take() else { return Ok(()) };
+        drop(topics);
         in_use.end().await
     }
 

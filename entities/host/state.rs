@@ -14,16 +14,18 @@ use chinwag::{
 };
 use futures_util::{FutureExt, future::LocalBoxFuture};
 use tokio::{
-    sync::watch,
+    sync::{Semaphore, watch},
     time::{Instant, timeout_at},
 };
 
-use super::{batches::Batches, keys::Keys, lanes::Lanes, setup::Setup, status::count};
+use super::{
+    answers::Answers, batches::Batches, keys::Keys, lanes::Lanes, publishing::Publishing, setup::Setup,
+    snapshot::Snapshot, status::count, watchers::Watchers,
+};
 use crate::{
     answer::is_refusal,
     effects::{Effects, Wanted},
     method::Handled,
-    outbox::Outbox,
     sender::unique,
     store::{Entry, Row, Write, Written},
     wire::{Envelope, Number, bad_argument, brief},
@@ -32,14 +34,21 @@ use crate::{
 /// The most keys that are known to be hindered. One that is forgotten costs one more slow batch.
 const MOST_HINDERED: usize = 16_384;
 
+/// How many listings and renewals use the store at a time, so that they leave its connections to calls.
+const SCANS: usize = 2;
+
 pub(super) struct Host {
     pub setup: Arc<Setup>,
     pub keys: RefCell<Keys>,
     pub loads: Batches<Arc<str>, Option<Row>>,
     pub checks: Batches<Arc<str>, Option<i64>>,
     pub entries: Batches<Arc<str>, Vec<Entry>>,
-    /// An outbox is `None` if it cannot be read.
-    pub outboxes: Batches<Arc<str>, Option<Rc<Outbox>>>,
+    pub snapshots: Batches<Arc<str>, Rc<Snapshot>>,
+    /// The turns of the listings and renewals, each of which reads many rows.
+    pub scans: Semaphore,
+    pub watchers: Watchers,
+    pub answers: Answers,
+    pub publishing: Publishing,
     pub commits: Batches<Write, Written>,
     /// The keys whose rows the store has found locked or has refused. That takes it time, so their commits have batches of their own.
     pub hindered: RefCell<BTreeSet<Arc<str>>>,
@@ -67,7 +76,11 @@ impl Host {
             checks: Batches::new(),
             commits: Batches::new(),
             entries: Batches::new(),
-            outboxes: Batches::new(),
+            snapshots: Batches::new(),
+            scans: Semaphore::new(SCANS),
+            watchers: Watchers::default(),
+            answers: Answers::default(),
+            publishing: Publishing::default(),
             hindered: RefCell::default(),
             hindered_commits: Batches::new(),
             lanes: Lanes::new(),
@@ -123,7 +136,8 @@ impl Host {
         let setup = self.setup.clone();
         async move {
             let (sender, method) = (setup.sender.clone(), setup.methods.get(call.method.as_str()));
-            let effects = Rc::new(Effects { sender, call, alarm, end, wanted: RefCell::default() });
+            let (store, resources) = (setup.store.clone(), setup.resources.clone());
+            let effects = Rc::new(Effects { sender, store, resources, call, alarm, end, wanted: RefCell::default() });
             let name = || {
                 let method = brief(effects.call.method.trim_start_matches('@'));
                 format!("{method} of the {} {:?}", setup.sender.kind, effects.call.key)
@@ -135,12 +149,11 @@ impl Host {
             };
             let handled = match timeout_at(end, AssertUnwindSafe(handling).catch_unwind()).await {
                 Ok(Ok(handled)) => handled,
-                Ok(Err(_)) => {
+                Ok(Err(panic)) => {
                     count(&setup.status.counts.panics);
-                    Err(CallError::new(
-                        ErrorKind::Crashed,
-                        format!("the handler {} has panicked, and has changed nothing", name()),
-                    ))
+                    let why = format!("the handler {} has panicked, and has changed nothing", name());
+                    // a missing resource unwinds with its own error
+                    Err(panic.downcast().map_or(CallError::new(ErrorKind::Crashed, why), |why| *why))
                 }
                 Err(_) => Err(CallError::new(
                     ErrorKind::DeadlineExceeded,
@@ -150,9 +163,10 @@ impl Host {
             let mut wanted = effects.wanted.take();
             let handled = handled.and_then(|handled| match wanted.failure.take() {
                 Some(why) => Err(why),
-                None if effects.call.is_cached && changes(&handled, &wanted) => {
-                    Err(bad_argument(format!("{} changes the entity, so it cannot be a cached read", name())))
-                }
+                None if effects.call.is_cached && changes(&handled, &wanted) => Err(bad_argument(format!(
+                    "{} changes the entity, so it cannot be a cached read or be watched",
+                    name()
+                ))),
                 None => Ok(handled),
             });
             if let Err(why @ CallError { kind: ErrorKind::Crashed | ErrorKind::Unsupported, .. }) = &handled {
@@ -165,6 +179,7 @@ impl Host {
 
 /// Whether a handler that has not refused has changed anything.
 pub(super) fn changes(handled: &Handled, wanted: &Wanted) -> bool {
-    let wants = wanted.alarm.is_some() || wanted.deletes || !wanted.letters.is_empty();
+    let wants =
+        wanted.alarm.is_some() || wanted.deletes || !wanted.letters.is_empty() || !wanted.publications.is_empty();
     !is_refusal(&handled.answer) && (handled.state.is_some() || wants)
 }

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    fmt::Display,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
@@ -9,8 +10,10 @@ use std::{
     time::Duration,
 };
 
-use chinwag::PartReport;
+use chinwag::{PartReport, actors::meters::Times};
 use tokio::{sync::Notify, time::Instant};
+
+use super::{stuck::Stuck, watchers::MOST_LEASES};
 
 /// The most calls that a host holds, and the most bytes of their messages.
 const MOST_CALLS: usize = 16_384;
@@ -32,10 +35,14 @@ pub(crate) struct Status {
     pub(super) memory: usize,
     pub(super) cached: AtomicUsize,
     pub(super) cached_bytes: AtomicUsize,
+    /// The pairs of a watched key and a watching node.
+    pub(super) watches: AtomicUsize,
     calls: AtomicUsize,
     call_bytes: AtomicUsize,
     no_calls: Notify,
     pub(super) counts: Counts,
+    times: Mutex<Times>,
+    stuck: Mutex<Stuck>,
     troubles: Mutex<BTreeMap<&'static str, (String, Instant)>>,
 }
 
@@ -51,6 +58,11 @@ pub(super) struct Counts {
     pub alarms: AtomicU64,
     pub panics: AtomicU64,
     pub store_failures: AtomicU64,
+    /// The runs of handlers for watchers.
+    pub watch_runs: AtomicU64,
+    /// The attempts of calls that have ended without an answer of their handler.
+    failures: AtomicU64,
+    lost_publications: AtomicU64,
 }
 
 pub(super) fn count(counter: &AtomicU64) {
@@ -97,6 +109,24 @@ impl Status {
         }
     }
 
+    fn times(&self) -> MutexGuard<'_, Times> {
+        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn stuck(&self) -> MutexGuard<'_, Stuck> {
+        self.stuck.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn note_call(&self, took: Duration, has_failed: bool) {
+        self.times().count(took);
+        self.counts.failures.fetch_add(has_failed.into(), Relaxed);
+    }
+
+    pub(super) fn note_lost_publications(&self, count: usize, why: &dyn Display) {
+        self.counts.lost_publications.fetch_add(count as u64, Relaxed);
+        self.note("publications", format!("subscribers may have missed publications: {why}"));
+    }
+
     fn troubles(&self) -> MutexGuard<'_, BTreeMap<&'static str, (String, Instant)>> {
         let mut troubles = self.troubles.lock().unwrap_or_else(PoisonError::into_inner);
         troubles.retain(|_, (_, last)| last.elapsed() < TROUBLE_TIME);
@@ -127,18 +157,27 @@ impl Status {
         report.holds("callBytes", self.call_bytes.load(Relaxed), MOST_CALL_BYTES);
         report.holds("cached", self.cached.load(Relaxed), usize::MAX >> 11);
         report.holds("cachedBytes", self.cached_bytes.load(Relaxed), self.memory);
-        let Counts { loads, checks, writes, commits, conflicts, repeats, alarms, panics, store_failures } =
-            &self.counts;
-        let of_store = [
-            ("loads", loads),
-            ("checks", checks),
-            ("writes", writes),
-            ("commits", commits),
-            ("storeFailures", store_failures),
-        ];
-        let of_calls = [("conflicts", conflicts), ("repeats", repeats), ("alarms", alarms), ("panics", panics)];
-        of_store.into_iter().chain(of_calls).for_each(|(name, count)| report.count(name, count.load(Relaxed)));
-        let troubles: Vec<String> = self.troubles().values().map(|(what, _)| what.clone()).collect();
+        report.holds("watches", self.watches.load(Relaxed), MOST_LEASES);
+        report.calls(self.times().clone());
+        let counts = &self.counts;
+        for (name, count) in [
+            ("loads", &counts.loads),
+            ("checks", &counts.checks),
+            ("writes", &counts.writes),
+            ("commits", &counts.commits),
+            ("storeFailures", &counts.store_failures),
+            ("conflicts", &counts.conflicts),
+            ("repeats", &counts.repeats),
+            ("alarms", &counts.alarms),
+            ("panics", &counts.panics),
+            ("failures", &counts.failures),
+            ("watchRuns", &counts.watch_runs),
+            ("lostPublications", &counts.lost_publications),
+        ] {
+            report.count(name, count.load(Relaxed));
+        }
+        let mut troubles: Vec<String> = self.troubles().values().map(|(what, _)| what.clone()).collect();
+        troubles.extend(self.stuck().troubles());
         if !troubles.is_empty() {
             report.trouble(troubles.join("; "));
         }

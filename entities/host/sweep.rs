@@ -3,11 +3,11 @@
 //! Every host reads a page of these rows in each period, and wakes those of its own keys, up to its share of the group's
 //! rate. The answers also tell the time of the store, and whether it works.
 
-use std::{cell::RefCell, collections::BTreeSet, rc::Rc, time::Duration};
+use std::{cell::RefCell, collections::BTreeSet, rc::Rc, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use super::{state::Host, status::PURGES};
+use super::{state::Host, status::PURGES, watchers::LEASE};
 use crate::{
     store::DueRow,
     wire::{Envelope, WAKE},
@@ -68,5 +68,14 @@ pub(super) async fn run(host: Rc<Host>) {
             next_purge =
                 Instant::now() + if purged.is_ok_and(|count| count >= MOST_PURGED) { PERIOD } else { PURGE_PERIOD };
         }
+    }
+}
+
+/// Forgets the watchers and the stuck messages that have gone elsewhere. This goes on while the store is slow.
+pub(super) async fn expire(host: Rc<Host>) {
+    loop {
+        sleep(LEASE).await;
+        host.setup.status.watches.store(host.watchers.expire(|key| host.answers.forget(key)), Relaxed);
+        host.setup.status.stuck().expire();
     }
 }

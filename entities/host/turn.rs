@@ -23,17 +23,20 @@ use super::{
     batches::Failure,
     confirmation, courier,
     job::{Call, Job},
+    publishing::Reserved,
     state::{Host, Run, changes},
     status::count,
 };
 use crate::{
     answer::is_refusal,
+    effects::Wanted,
     ledger::Known,
     method::{is_unreadable, unreadable},
+    outbox::Letter,
     record::Record,
     store::{Change, Write, Written},
     watermarks::Arrival,
-    wire::{Envelope, LETTER_TIME, Number, Posted, Reply, WAKE, bad_argument, brief},
+    wire::{DROP, Envelope, LETTER_TIME, Number, Posted, Reply, WAKE, bad_argument, brief},
 };
 
 /// After how many bytes of states a turn lets other tasks run. A guess: JSON takes about a millisecond for them.
@@ -62,6 +65,8 @@ struct Activation {
     jobs: VecDeque<Job>,
     /// The jobs that have run, each with its answer.
     gate: Vec<(Job, Option<Reply>)>,
+    /// The publications of the jobs at the gate.
+    publications: Vec<Reserved>,
     record: Record,
     /// Whether `record` is the row that the host has, with the changes of the jobs at the gate.
     is_loaded: bool,
@@ -82,12 +87,13 @@ struct Activation {
 
 impl Activation {
     fn new(host: Rc<Host>, key: Arc<str>) -> Activation {
-        let (jobs, gate, record) = Default::default();
+        let (jobs, gate, publications, record) = Default::default();
         Activation {
             host,
             key,
             jobs,
             gate,
+            publications,
             record,
             is_loaded: false,
             is_changed: false,
@@ -241,6 +247,7 @@ impl Activation {
         if is_wake {
             self.should_deliver = true;
             self.is_changed |= self.record.outbox.wake(now);
+            self.is_changed |= self.record.outbox.release(now, || self.host.number(now));
             if alarm.is_none() {
                 // a write also sets the times of a row that somebody has edited
                 self.is_changed |= self.record.due.is_some_and(|time| time <= now);
@@ -258,6 +265,9 @@ impl Activation {
             let why = format!("the {} {:?} was busy until the deadline", self.host.setup.sender.kind, self.key);
             return Some(Reply::Away { why, may_have_run: call.may_have_run });
         }
+        if envelope.method == DROP {
+            return Some(self.drop_message(&envelope, now).unwrap_or_else(Reply::Failed));
+        }
         let mut running = pin!(self.host.run(envelope.clone(), self.record.state.clone(), alarm, call.end));
         let run = match poll!(&mut running) {
             Poll::Ready(run) => run,
@@ -267,6 +277,18 @@ impl Activation {
         };
         call.may_have_run |= run.wanted.has_called();
         self.is_loaded.then(|| self.apply(call, run, is_wake, numbered))
+    }
+
+    /// Drops a one-way message for an operator, and answers whether it was there. This works also if the state cannot be read.
+    fn drop_message(&mut self, call: &Envelope, now: i64) -> Result<Reply, CallError> {
+        let id: String = call.message()?;
+        let was_there = self.record.outbox.remove(&id);
+        if was_there {
+            log::warn!("an operator drops the message {id} of the {} {:?}", self.host.setup.sender.kind, self.key);
+        }
+        self.record.ledger.add(call, &was_there.to_string(), now);
+        (self.is_changed, self.should_deliver) = (true, true);
+        Ok(Reply::Answer(was_there.to_string()))
     }
 
     /// Gives a one-way message its time. Returns the reply if it is not to begin now.
@@ -328,34 +350,44 @@ impl Activation {
         })
     }
 
+    /// Checks that the record can take the messages of a handler, and puts its publications at the gate. After an error, nothing has changed.
+    fn admit(&mut self, wanted: &mut Wanted) -> Result<(), CallError> {
+        if wanted.letters.iter().any(Letter::is_delayed) && !self.is_upgraded() {
+            let why = "a delayed message needs tables of version 2, so the handler has changed nothing; upgrade all hosts, and then the store";
+            return Err(CallError::new(ErrorKind::Unsupported, why));
+        }
+        self.record.outbox.check_room(&wanted.letters)?;
+        let reserve = |publication| self.host.publishing.reserve(&self.host.setup.status, publication);
+        self.publications.extend(wanted.publications.drain(..).map(reserve).collect::<Result<Vec<_>, _>>()?);
+        Ok(())
+    }
+
     /// Applies what a handler has done to the record.
     fn apply(
         &mut self,
         call: &Call,
-        Run { handled, wanted }: Run,
+        Run { handled, mut wanted }: Run,
         is_wake: bool,
         numbered: Option<(&str, Number)>,
     ) -> Reply {
         let (now, is_upgraded) = (self.now(), self.is_upgraded());
-        let (host, record) = (&self.host, &mut self.record);
         if wanted.is_cut_off {
             return Reply::Away { why: "the host is stopping".to_owned(), may_have_run: true };
         }
-        let handled = handled.and_then(|handled| match changes(&handled, &wanted) {
-            true => record.outbox.check_room(&wanted.letters).map(|()| handled),
-            false => Ok(handled),
-        });
+        let has_changed = handled.as_ref().is_ok_and(|handled| changes(handled, &wanted));
+        let handled = if has_changed { self.admit(&mut wanted).and(handled) } else { handled };
+        let (host, record) = (&self.host, &mut self.record);
         let handled = match handled {
             Ok(handled) => handled,
             Err(why) => {
                 // a row that cannot be read is not written
                 if is_wake && !is_unreadable(&why) {
+                    host.setup.status.note("entities", format!("the alarm of {:?} has failed: {why}", self.key));
                     (record.wake_again, self.is_changed) = (Some(now + ALARM_RETRY), true);
                 }
                 return call.failure(why);
             }
         };
-        let has_changed = changes(&handled, &wanted);
         if is_wake {
             count(&host.setup.status.counts.alarms);
             (record.alarm, record.wake_again, self.is_changed) = (None, None, true);
@@ -373,8 +405,7 @@ impl Activation {
         if has_changed {
             record.state = handled.state.or(record.state.take());
             if let Some(after) = wanted.alarm {
-                let millis = |after: Duration| after.as_micros().div_ceil(1_000).try_into().unwrap_or(i64::MAX);
-                let alarm = after.map(|after| host.setup.store.clock().latest().saturating_add(millis(after)));
+                let alarm = after.map(|after| host.setup.store.clock().after(after));
                 (record.alarm, record.wake_again) = (alarm, None);
             }
             if wanted.deletes {
@@ -403,6 +434,7 @@ impl Activation {
         self.host.keys.borrow_mut().doubt(&self.key);
         let (was_changed, waiting) = (self.is_changed, std::mem::take(&mut self.gate));
         (self.is_loaded, self.is_changed) = (false, false);
+        let unpublished = std::mem::take(&mut self.publications).len();
         let later = std::mem::replace(&mut self.jobs, waiting.into_iter().map(|(job, _)| job).collect());
         match outcome {
             Ok(Written::Refused(_)) if self.jobs.len() > 1 => self.is_one_by_one = true,
@@ -421,6 +453,10 @@ impl Activation {
                 self.refused = Some(self.record.token);
             }
             Err(Failure { why, was_sent }) => {
+                // if the commit has succeeded after all, the retries of its calls do not run
+                if was_sent && unpublished > 0 {
+                    self.host.setup.status.note_lost_publications(unpublished, &why);
+                }
                 self.end_jobs(|call| {
                     Call { may_have_run: call.may_have_run || was_sent && was_changed, ..call }.give_back(&why)
                 });
@@ -451,8 +487,22 @@ impl Activation {
             self.record.token = Some(row.token);
             host.keys.borrow_mut().set_stored(&self.key, Some(row));
             host.hindered.borrow_mut().remove(&self.key);
+            self.announce_commit();
         }
         Ok(written)
+    }
+
+    /// Tells subscribers, watchers and operators of the record that has just been committed. It waits for none of them.
+    fn announce_commit(&mut self) {
+        let (host, setup) = (&self.host, &self.host.setup);
+        for topic in self.publications.drain(..).filter_map(|publication| host.publishing.push(publication)) {
+            let own = host.clone();
+            host.spawn(async move { own.publishing.run(&topic, &own.setup.status).await });
+        }
+        for watcher in host.watchers.note_write(&self.key) {
+            host.spawn(watcher.notify(setup.sender.clone()));
+        }
+        setup.status.stuck().note(&setup.sender.kind, &self.key, &self.record.outbox, self.now());
     }
 
     fn open_gate(&mut self) {

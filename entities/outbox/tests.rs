@@ -29,7 +29,7 @@ fn deliver(lane: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now:
         }
         arrived.push(letter.clone());
     }
-    if arrived.is_empty() { Outcome::Failed(lane[0].clone()) } else { Outcome::Arrived(arrived) }
+    if arrived.is_empty() { Outcome::Failed(lane[0].clone(), String::new()) } else { Outcome::Arrived(arrived) }
 }
 
 #[test]
@@ -84,11 +84,12 @@ fn messages_run_once_and_in_order_whichever_version_of_the_row_is_sent_and_whene
 fn a_lane_that_fails_pauses_ever_longer_and_holds_up_no_other() {
     let mut outbox = Outbox::default();
     ["bob", "bob", "cleo"].into_iter().zip(1..).for_each(|(key, count)| outbox.add(letter(key, count, [1, count]), 0));
-    let [failing, other] = [0, 2].map(|index| outbox.0[index].clone());
-    outbox.apply(&Outcome::Failed(failing.clone()), 0);
+    let [failing, other] = [0, 2].map(|index| outbox.queued[index].clone());
+    outbox.apply(&Outcome::Failed(failing.clone(), String::new()), 0);
     assert_eq!(Vec::from_iter(outbox.lanes().map(|lane| lane[0].key.as_str())), ["cleo"]);
     outbox.apply(&Outcome::Arrived(vec![other]), 0);
-    let pauses = [0; 7].map(|now| outbox.apply(&Outcome::Failed(failing.clone()), now).then(|| outbox.due().unwrap()));
+    let pauses = [0; 7]
+        .map(|now| outbox.apply(&Outcome::Failed(failing.clone(), String::new()), now).then(|| outbox.due().unwrap()));
     assert_eq!(pauses.map(Option::unwrap), [1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
     assert!(!outbox.wake(29_999) && outbox.wake(30_000) && outbox.lanes().count() == 1);
 }

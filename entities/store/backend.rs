@@ -170,13 +170,22 @@ pub struct DueRows {
     pub rows: Vec<DueRow>,
 }
 
+/// A row in the answer of [`Backend::list_keys`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedKey {
+    /// Its key.
+    pub key: String,
+    /// Whether it has a [state](Row::state). The row of a deleted entity has none.
+    pub has_state: bool,
+}
+
 /// A table of rows, by kind and key, with a compare-and-set. [`check_backend`](super::check_backend) tests an implementation.
 ///
 /// The operations on one row must be linearizable, so a replica that lags cannot serve reads. A batch need not be atomic, and has no key
 /// twice. Results are in the order of the arguments.
 ///
-/// A backend with only the required methods has tables of version 1. For version 2, which the page "Entities" of the manual compares with
-/// it, also implement [`tables_version`](Backend::tables_version), [`load_entries`](Backend::load_entries) and
+/// A backend with only the required methods has tables of version 1. For version 2, which the page "Stores of entities" of the manual compares
+/// with it, also implement [`tables_version`](Backend::tables_version), [`load_entries`](Backend::load_entries) and
 /// [`commit_with_entries`](Backend::commit_with_entries).
 pub trait Backend: Send + Sync + 'static {
     /// Returns a number that all processes agree on that use the same data, and no others.
@@ -238,6 +247,13 @@ pub trait Backend: Send + Sync + 'static {
             let changes: Vec<Change> = writes.iter().map(alone).collect::<Result<_, _>>()?;
             Ok(self.commit(kind, &changes).await?.into_iter().map(Written::from).collect())
         })
+    }
+
+    /// Lists the first `most` rows whose keys are `from` or greater, ordered by the bytes of their keys. Rows without a state count, so that
+    /// the cost of a page depends on `most` alone. Returns `None` if the backend cannot list, which is the default.
+    fn list_keys<'a>(&'a self, kind: &'a str, from: &'a str, most: usize) -> Pending<'a, Option<Vec<ListedKey>>> {
+        let _ = (kind, from, most);
+        Box::pin(async { Ok(None) })
     }
 
     /// Leaves the store as a clean stop should. The last host calls this when it ends. A later operation has to open the store again.

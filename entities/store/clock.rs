@@ -3,7 +3,10 @@
 //! The store reads its clock at some moment between a request and its answer, so each answer gives a range. An alarm is set from the end
 //! of that range, and fires by its beginning. It is thus never early, however late an answer is.
 
-use std::sync::{Mutex, PoisonError};
+use std::{
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 
@@ -36,16 +39,19 @@ impl Clock {
         self.range().map_or(0, |[earliest, _]| earliest / 1_000)
     }
 
+    /// Returns a time that the store does not reach before this delay is over.
+    pub(crate) fn after(&self, delay: Duration) -> i64 {
+        self.latest().saturating_add(delay.as_micros().div_ceil(1_000).try_into().unwrap_or(i64::MAX))
+    }
+
     /// Returns a time that the store has not passed.
-    pub(crate) fn latest(&self) -> i64 {
+    fn latest(&self) -> i64 {
         self.range().map_or(0, |[_, latest]| latest.saturating_add(999) / 1_000)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use tokio::time::advance;
 
     use super::*;

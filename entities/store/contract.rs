@@ -28,6 +28,7 @@ pub async fn check_backend(store: &dyn Backend) -> Result<(), StoreError> {
     only_the_expected_token_writes(store).await?;
     one_of_many_writers_wins(store).await?;
     rows_are_due_and_expire(store).await?;
+    keys_are_listed_by_their_bytes(store).await?;
     if store.tables_version() > 1 {
         entries_are_written_and_purged_with_their_row(store).await?;
     }
@@ -142,6 +143,25 @@ async fn rows_are_due_and_expire(store: &dyn Backend) -> Result<(), StoreError> 
         [None, None, Some(22)],
         "only expired rows go"
     );
+    Ok(())
+}
+
+async fn keys_are_listed_by_their_bytes(store: &dyn Backend) -> Result<(), StoreError> {
+    let Some(first) = store.list_keys(KIND, "", 6).await? else { return Ok(()) };
+    let first: Vec<_> = first.into_iter().map(|row| row.key).collect();
+    assert_eq!(
+        first,
+        ["%", "'); DROP TABLE chinwag_entities; --", "1", "1.0", "Ada", "NULL"],
+        "keys are ordered by their bytes"
+    );
+    let last = store.list_keys(KIND, "z", 9).await?.unwrap_or_default();
+    let last: Vec<_> = last.iter().map(|row| (row.key.as_str(), row.has_state)).collect();
+    assert_eq!(
+        last,
+        [("z", false), ("{a,\"b\"}\\", true), ("é🛒", true)],
+        "a page begins at its key, and has rows without a state"
+    );
+    assert_eq!(store.list_keys("chinwag-another", "", 9).await?, Some(Vec::new()), "a page has the keys of one kind");
     Ok(())
 }
 

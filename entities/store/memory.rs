@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Bound,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -10,8 +11,8 @@ use chinwag::protocol::routing::{STEP, mix};
 use tokio::time::{Instant, sleep};
 
 use super::backend::{
-    Backend, Change, DueRow, DueRows, Entry, Pending, Row, StoreError, Write, Written, bytes_of_entries, bytes_of_row,
-    commit_alone, read_within,
+    Backend, Change, DueRow, DueRows, Entry, ListedKey, Pending, Row, StoreError, Write, Written, bytes_of_entries,
+    bytes_of_row, commit_alone, read_within,
 };
 
 /// The time of the store when it is created: the beginning of 2030.
@@ -206,6 +207,16 @@ impl Backend for MemoryStore {
             rows.sort_unstable();
             rows.truncate(most);
             Ok(DueRows { now, rows })
+        })
+    }
+
+    fn list_keys<'a>(&'a self, kind: &'a str, from: &'a str, most: usize) -> Pending<'a, Option<Vec<ListedKey>>> {
+        self.perform(move |memory| {
+            let rows = memory.rows(kind).range::<str, _>((Bound::Included(from), Bound::Unbounded)).take(most);
+            Ok(Some(
+                rows.map(|(key, (row, _))| ListedKey { key: key.to_string(), has_state: row.state.is_some() })
+                    .collect(),
+            ))
         })
     }
 

@@ -15,7 +15,9 @@ pub(crate) use self::{
     handle::{Identity, Use},
 };
 pub use self::{
-    backend::{Backend, Change, DueRow, DueRows, Entry, EntryChange, Pending, Row, StoreError, Write, Written},
+    backend::{
+        Backend, Change, DueRow, DueRows, Entry, EntryChange, ListedKey, Pending, Row, StoreError, Write, Written,
+    },
     contract::check_backend,
     handle::Store,
     memory::MemoryStore,

@@ -14,8 +14,8 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension, TransactionB
 use tokio::{sync::Mutex, task::spawn_blocking};
 
 use super::backend::{
-    Backend, Change, DueRow, DueRows, Entry, Pending, Row, StoreError, Write, Written, bytes_of_entries, bytes_of_row,
-    check_version, commit_alone, read_within,
+    Backend, Change, DueRow, DueRows, Entry, ListedKey, Pending, Row, StoreError, Write, Written, bytes_of_entries,
+    bytes_of_row, check_version, commit_alone, read_within,
 };
 
 const UPGRADE: &str = include_str!("upgrade/sqlite.sql");
@@ -41,6 +41,8 @@ const UPDATE: &str = "
     UPDATE chinwag_entities SET (token, state, calls, outbox, alarm, due, expires) = (?3, ?4, ?5, ?6, ?7, ?8, ?9)
     WHERE kind = ?1 AND key = ?2 AND token = ?10";
 const DUE: &str = "SELECT due, key FROM chinwag_entities WHERE kind = ? AND due <= ? AND (due, key) > (?, ?) ORDER BY due, key LIMIT ?";
+/// A key that somebody has inserted as a blob sorts after all texts, and no call can reach it.
+const KEYS: &str = "SELECT key, state IS NOT NULL FROM chinwag_entities WHERE kind = ? AND key >= ? AND key < x'' ORDER BY key LIMIT ?";
 const VERSION: &str = "SELECT version FROM chinwag_store";
 const ENTRIES: &str = "SELECT place, call FROM chinwag_calls WHERE kind = ? AND key = ?";
 const PUT_ENTRY: &str = "INSERT OR REPLACE INTO chinwag_calls VALUES (?, ?, ?, ?)";
@@ -373,6 +375,15 @@ impl Backend for Sqlite {
         })
     }
 
+    fn list_keys<'a>(&'a self, kind: &'a str, from: &'a str, most: usize) -> Pending<'a, Option<Vec<ListedKey>>> {
+        let (kind, from) = (kind.to_owned(), from.to_owned());
+        self.on_thread(&self.reader, move |connection| {
+            let mut statement = connection.prepare_cached(KEYS)?;
+            let read = |row: &rusqlite::Row<'_>| row.try_into().map(|(key, has_state)| ListedKey { key, has_state });
+            statement.query_map(params![kind, from, most as i64], read)?.collect::<Result<_, _>>().map(Some)
+        })
+    }
+
     fn purge<'a>(&'a self, kind: &'a str, most: usize) -> Pending<'a, usize> {
         let (kind, file) = (kind.to_owned(), self.file.clone());
         self.on_thread(&self.writer, move |connection| {
@@ -401,5 +412,27 @@ impl Backend for Sqlite {
             };
             spawn_blocking(close).await.map_err(StoreError::new)?.map_err(StoreError::new)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rusqlite::StatementStatus;
+
+    use super::*;
+
+    #[test]
+    fn a_page_of_keys_takes_the_same_steps_among_a_hundred_times_the_rows() {
+        let steps = |rows: u32| {
+            let mut file = Connection::open_in_memory().unwrap();
+            create_tables(&mut file).unwrap();
+            let fill = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?)
+                INSERT INTO chinwag_entities (kind, key) SELECT 'cart', i FROM n";
+            file.execute(fill, [rows]).unwrap();
+            let mut page = file.prepare(KEYS).unwrap();
+            assert_eq!(page.query_map(params!["cart", "5", 20], |_| Ok(())).unwrap().count(), 20);
+            page.get_status(StatementStatus::VmStep)
+        };
+        assert_eq!(steps(100), steps(10_000));
     }
 }

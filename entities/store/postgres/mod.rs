@@ -20,12 +20,13 @@ use tokio_postgres::{
 use self::{
     connection::{Fault, Values, described},
     pool::{Access, Pool},
-    statements::{COMMIT, COMMIT_WITH_ENTRIES, DUE, ENTRIES, LOAD, PURGE, STORE, TABLES, TOKENS, UPGRADE},
+    statements::{COMMIT, COMMIT_WITH_ENTRIES, DUE, ENTRIES, KEYS, LOAD, PURGE, STORE, TABLES, TOKENS, UPGRADE},
     tls::Tls,
     url::Options,
 };
 use super::backend::{
-    Backend, Change, DueRow, DueRows, Entry, Pending, Row, StoreError, Write, Written, check_version, commit_alone,
+    Backend, Change, DueRow, DueRows, Entry, ListedKey, Pending, Row, StoreError, Write, Written, check_version,
+    commit_alone,
 };
 
 const OPEN_TIME: Duration = Duration::from_secs(15);
@@ -261,6 +262,16 @@ impl Backend for Postgres {
             let due: Vec<_> = rows.iter().map(read).collect::<Read<_>>().map_err(described)?;
             let rows = due.into_iter().flatten().map(|(due, key)| DueRow { due, key }).collect();
             Ok(DueRows { now: first.try_get(2).map_err(described)?, rows })
+        })
+    }
+
+    fn list_keys<'a>(&'a self, kind: &'a str, from: &'a str, most: usize) -> Pending<'a, Option<Vec<ListedKey>>> {
+        Box::pin(async move {
+            let [kind, from] = [kind, from].map(|text| value(text.to_owned(), Type::TEXT));
+            let rows =
+                self.pool.query(Access::Read, KEYS, Some(vec![kind, from, value(most as i64, Type::INT8)])).await?;
+            let read = |row: &tokio_postgres::Row| Ok(ListedKey { key: row.try_get(0)?, has_state: row.try_get(1)? });
+            rows.iter().map(read).collect::<Read<_>>().map(Some).map_err(described)
         })
     }
 

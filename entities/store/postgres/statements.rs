@@ -55,6 +55,9 @@ pub(super) const ENTRIES: &str = "
 pub(super) const TOKENS: &str = "
     SELECT (SELECT token FROM chinwag_entities WHERE kind = $1 AND key = k.key) FROM unnest($2) WITH ORDINALITY k (key, place) ORDER BY place";
 
+pub(super) const KEYS: &str =
+    "SELECT key, state IS NOT NULL FROM chinwag_entities WHERE kind = $1 AND key >= $2 ORDER BY key LIMIT $3";
+
 /// Each commit asks to be durable, because a reload can change the setting of a session at any time.
 ///
 /// Hosts insert in the order of the keys, so no two wait for each other. An operator's open transaction must not hold up the batch: an

@@ -1,6 +1,11 @@
 //! An entity that does all that entities can, and simulated nodes that host it.
 
-use std::{cell::Cell, collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
 
 use chinwag::{NodeHandle, actors::metrics::Metrics};
 use chinwag_entities::{Context, Entities, Entity, EntityRef, GroupExt, Handle, Message, Store, store::MemoryStore};
@@ -54,7 +59,18 @@ pub(crate) enum Step {
     Repeat(usize, Box<Step>),
     Rates(HashMap<String, f64>),
     TellNan,
+    TellAfter(u64, String, Vec<Step>),
+    /// Publishes the balance and so many further bytes on a topic.
+    Publish(String, usize),
+    /// Deposits the resource [`Bonus`].
+    DepositBonus,
+    /// Deposits the milliseconds since 1970.
+    DepositTime,
+    /// Adds to [`TRACES`].
+    NoteTrace,
 }
+
+pub(crate) struct Bonus(pub u64);
 
 /// Performs steps. The answer is the balance, or why a step was refused.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -68,6 +84,8 @@ impl Message for Perform {
 thread_local! {
     /// How often `Perform` has been handled. A simulation has one thread.
     pub(crate) static RUNS: Cell<u32> = const { Cell::new(0) };
+    /// The key, the trace and the trace state of runs.
+    pub(crate) static TRACES: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
 impl Handle<Perform> for Account {
@@ -101,6 +119,23 @@ impl Handle<Perform> for Account {
                 Step::Add(amount) => self.balance += amount,
                 Step::Plan(steps) => self.plan = steps,
                 Step::Repeat(..) | Step::Rates(_) => {}
+                Step::TellAfter(delay, key, steps) => {
+                    context.entity::<Account>(key).tell_after(Duration::from_millis(delay), Perform(steps))
+                }
+                Step::Publish(topic, bytes) => context.publish(topic, (self.balance, "x".repeat(bytes))),
+                Step::DepositBonus => self.balance += context.resource::<Bonus>().0,
+                Step::DepositTime => {
+                    self.deposits.push(context.now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64)
+                }
+                Step::NoteTrace => {
+                    assert_eq!(
+                        context.group().node().trace_context(),
+                        context.trace().map(|trace| (trace, context.trace_state()))
+                    );
+                    let (trace, state) = (context.trace().map(|trace| trace.to_string()), context.trace_state());
+                    let note = [Some(context.key()), trace.as_deref(), state.as_ref().map(|state| state.as_str())];
+                    TRACES.with_borrow_mut(|traces| traces.push(Vec::from_iter(note.into_iter().flatten()).join(" ")));
+                }
                 Step::TellNan => {
                     context.entity::<Account>("bob").tell(Perform(vec![Step::Rates([("a".into(), f64::NAN)].into())]))
                 }

@@ -234,3 +234,24 @@ async fn a_node_whose_builder_has_the_kind_is_not_ready_while_its_store_is_away(
     let twice = accounts(Store::new(store)).takes::<crate::bank::Show>();
     assert_eq!(Node::builder().host("shop", twice).unwrap_err().kind, ErrorKind::BadArgument);
 }
+
+#[tokio::test]
+async fn a_page_of_keys_reads_only_its_own_rows_among_a_hundred_times_as_many() {
+    let Some(postgres) = Postgres::start().await else { return };
+    let (store, operator) = (Store::open(&postgres.url()).await.unwrap(), postgres.client().await);
+    // the store plans the statement now, while the table is empty
+    assert_eq!(store.backend().list_keys("k", "", 1).await.unwrap(), Some(Vec::new()));
+    for (rows, read) in [(200, 20), (20_000, 40)] {
+        let fill = format!("INSERT INTO chinwag_entities (kind, key) SELECT '{rows}', generate_series(1, {rows})");
+        operator.batch_execute(&fill).await.unwrap();
+        assert_eq!(store.backend().list_keys(&rows.to_string(), "5", 20).await.unwrap().unwrap().len(), 20);
+        // a session reports its statistics when it ends
+        store.backend().close_connections().await.unwrap();
+        let has_read = async |how| {
+            let table = "pg_stat_user_tables WHERE relname = 'chinwag_entities'";
+            count(&operator, &format!("{table} AND seq_tup_read + idx_tup_fetch {how} {read}")).await == 1
+        };
+        until("the page is counted", async || has_read(">=").await).await;
+        assert!(has_read("=").await, "among {rows} rows");
+    }
+}

@@ -12,12 +12,15 @@ use chinwag_entities::{Context, Entities, Entity, GroupExt, Handle, Message, Sto
 use porcupine_rs::{Model, Operation, check_operations};
 use serde::{Deserialize, Serialize};
 
-const KEYS: usize = 4;
+pub(crate) const KEYS: usize = 4;
+
+/// The topic on which a list publishes its key and each new digest.
+pub(crate) const DIGESTS: &str = "digests";
 
 /// The length and a hash of a list.
-type Digest = (usize, u64);
+pub(crate) type Digest = (usize, u64);
 
-fn extended((length, hash): Digest, entry: u64) -> Digest {
+pub(crate) fn extended((length, hash): Digest, entry: u64) -> Digest {
     (length + 1, mix(hash ^ entry))
 }
 
@@ -27,9 +30,9 @@ fn refuses((_, hash): Digest, entry: u64) -> bool {
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct List {
-    entries: Vec<u64>,
-    digest: Digest,
+pub(crate) struct List {
+    pub entries: Vec<u64>,
+    pub digest: Digest,
     /// The length at the last alarm.
     at_alarm: usize,
 }
@@ -59,6 +62,7 @@ impl Handle<Append> for List {
         self.digest = extended(self.digest, entry);
         context.entity::<List>(format!("copy of {}", context.key())).tell(Copy(entry));
         context.wake_after(Duration::from_millis(300));
+        context.publish(DIGESTS, (context.key(), self.digest));
         Ok(self.digest)
     }
 }
@@ -78,7 +82,7 @@ impl Handle<Copy> for List {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Read;
+pub(crate) struct Read;
 
 impl Message for Read {
     const NAME: &str = "read";
@@ -91,8 +95,28 @@ impl Handle<Read> for List {
     }
 }
 
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ReadDigest;
+
+impl Message for ReadDigest {
+    const NAME: &str = "digest";
+    type Reply = Digest;
+}
+
+impl Handle<ReadDigest> for List {
+    async fn handle(&mut self, _: ReadDigest, _: &mut Context<Self>) -> Digest {
+        self.digest
+    }
+}
+
 pub(crate) async fn host(store: Store, group: &Group) -> Result<(), chinwag::CallError> {
-    Entities::<List>::new(store).takes::<Append>().takes::<Copy>().takes::<Read>().host(group).await
+    Entities::<List>::new(store)
+        .takes::<Append>()
+        .takes::<Copy>()
+        .takes::<Read>()
+        .takes::<ReadDigest>()
+        .host(group)
+        .await
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -15,6 +15,8 @@ use tokio::time::sleep;
 
 const POPULAR: &str = "popular";
 
+const DELAY: Duration = Duration::from_secs(4);
+
 #[derive(Default, Serialize, Deserialize)]
 struct Writer {
     writes: u64,
@@ -42,7 +44,7 @@ impl Message for Write {
     type Reply = ();
 }
 
-/// The key of the sender, and which of its two notes this is.
+/// The key of the sender, and which of its three notes this is. The last one is told first, with a delay.
 #[derive(Serialize, Deserialize)]
 struct Note(String, u8);
 
@@ -55,6 +57,7 @@ impl Handle<Write> for Writer {
     async fn handle(&mut self, _: Write, context: &mut Context<Self>) {
         self.writes += 1;
         for to in [POPULAR, context.key()].into_iter().filter(|_| self.writes == 1) {
+            context.entity::<Reader>(to).tell_after(DELAY, Note(context.key().to_owned(), 2));
             (0..2).for_each(|index| context.entity::<Reader>(to).tell(Note(context.key().to_owned(), index)));
         }
     }
@@ -62,7 +65,7 @@ impl Handle<Write> for Writer {
 
 impl Handle<Note> for Reader {
     async fn handle(&mut self, note: Note, context: &mut Context<Self>) {
-        if context.key() != POPULAR {
+        if context.key() != POPULAR && note.1 < 2 {
             sleep(Duration::from_secs(3)).await;
         }
         self.notes.push(note);
@@ -126,8 +129,9 @@ impl Mail {
         for from in self.begun.clone().into_inner().iter().map(u64::to_string) {
             for reader in [&popular, &state(&self.readers, &from).await] {
                 let got = Vec::from_iter(reader.notes.iter().filter(|note| note.0 == from).map(|note| note.1));
-                if got != [0, 1] {
-                    let fault = if [0, 1].starts_with(&got) { "have not arrived" } else { "ran twice or out of order" };
+                if got != [0, 1, 2] {
+                    let fault =
+                        if [0, 1, 2].starts_with(&got) { "have not arrived" } else { "ran twice or out of order" };
                     return Err(format!("the notes of the writer {from} {fault}: {got:?}"));
                 }
             }

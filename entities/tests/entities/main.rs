@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod alarms;
+mod audience;
 mod bank;
 mod calls;
 #[cfg(unix)]
@@ -10,8 +11,11 @@ mod certificates;
 mod cluster;
 #[cfg(unix)]
 mod databases;
+mod delayed;
 mod failures;
+mod handlers;
 mod history;
+mod listing;
 mod mail;
 mod messages;
 mod observed;
@@ -21,8 +25,10 @@ mod plain;
 mod postgres;
 #[cfg(unix)]
 mod processes;
+mod publications;
 #[cfg(unix)]
 mod relay;
 #[cfg(unix)]
 mod stores;
 mod swarm;
+mod watches;

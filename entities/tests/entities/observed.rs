@@ -5,7 +5,9 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed},
 };
 
-use chinwag_entities::store::{Backend, Change, DueRow, DueRows, Entry, MemoryStore, Pending, Row, Write, Written};
+use chinwag_entities::store::{
+    Backend, Change, DueRow, DueRows, Entry, ListedKey, MemoryStore, Pending, Row, Write, Written,
+};
 use tokio::time::{Duration, sleep};
 
 /// A backend as it was written for the first release with entities.
@@ -88,6 +90,10 @@ impl Backend for Observed {
             }
             due
         })
+    }
+
+    fn list_keys<'a>(&'a self, kind: &'a str, from: &'a str, most: usize) -> Pending<'a, Option<Vec<ListedKey>>> {
+        self.0.list_keys(kind, from, most)
     }
 
     fn purge<'a>(&'a self, kind: &'a str, most: usize) -> Pending<'a, usize> {

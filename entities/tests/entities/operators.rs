@@ -9,11 +9,15 @@ use chinwag_entities::{
 };
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use futures_util::future::join_all;
+use serde_json::json;
 use tokio::time::sleep;
 
-use crate::bank::{Bank, Show, Step::*, accounts, as_it_is, deposit, in_bank, metrics};
+use crate::{
+    bank::{Bank, Show, Step::*, accounts, as_it_is, deposit, in_bank, metrics},
+    plain::call,
+};
 
-async fn held(bank: &Bank, name: &str) -> u64 {
+pub(crate) async fn held(bank: &Bank, name: &str) -> u64 {
     let loads = join_all((0..3).map(async |node| bank.net.node(node).status().load().await.unwrap())).await;
     loads.iter().map(|load| load[&format!("entities.{GROUP}.account.{name}")].held).sum()
 }
@@ -114,4 +118,33 @@ fn hosts_with_different_stores_that_meet_later_refuse_calls_until_one_is_gone() 
         assert!(show().await.is_ok());
     });
     run.unwrap();
+}
+
+#[test]
+fn a_message_that_has_failed_for_a_minute_is_named_also_by_the_next_host_and_can_be_dropped() {
+    in_bank(as_it_is, async |bank| {
+        let tell = |step| Tell("bob".into(), vec![step]);
+        bank.perform("ada", [tell(Panic), tell(Deposit(1))]).await.unwrap();
+        let inspect = async || call(&bank, 3, "@inspect", json!({"key": "ada"})).await.unwrap();
+        let id = inspect().await["messages"][0]["id"].as_str().unwrap().to_owned();
+        let is_named = async || {
+            let all = join_all((0..3).filter(|node| bank.net.is_up(*node)).map(|node| troubles(&bank.net, node))).await;
+            all.concat().contains(&format!(r#"perform with the id {id} from the account "ada" to the account "bob""#))
+        };
+        bank.net.advance(Duration::from_secs(59)).await;
+        assert!(!is_named().await);
+        bank.net.advance(Duration::from_secs(2)).await;
+        assert!(is_named().await);
+        bank.net.crash(bank.host_of("ada"));
+        bank.net.advance(Duration::from_secs(15)).await;
+        assert!(is_named().await);
+        assert!(inspect().await["messages"][0]["failing"]["error"].as_str().unwrap().contains("panicked"));
+
+        for was_there in [true, false] {
+            assert_eq!(call(&bank, 3, "@drop", json!({"key": "ada", "message": id})).await, Ok(json!(was_there)));
+        }
+        assert!(!is_named().await);
+        bank.until(async || inspect().await.is_null()).await;
+        assert_eq!(bank.show("bob").await.deposits, [1]);
+    });
 }

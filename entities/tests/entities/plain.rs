@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::bank::{Bank, Echo, as_it_is, in_bank};
 
-async fn call(bank: &Bank, node: usize, method: &str, body: Value) -> Result<Value, CallError> {
+pub(crate) async fn call(bank: &Bank, node: usize, method: &str, body: Value) -> Result<Value, CallError> {
     bank.net.node(node).group(GROUP).call("account", method, (body,)).await
 }
 

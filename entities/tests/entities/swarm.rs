@@ -13,6 +13,7 @@ use chinwag_simulation::{GROUP, Net, Swarm};
 use tokio::time::sleep;
 
 use crate::{
+    audience::Audience,
     bank::Database,
     history::{self, History},
     mail::{self, Mail},
@@ -61,6 +62,7 @@ async fn start(net: Net, index: usize, flaw: Option<Flaw>, end: Duration) {
     // it fails only if the node is stopped meanwhile
     let _ = history::host(store, &group).await;
     if flaw.is_none() {
+        net.state::<Audience>().start(&group, index);
         mail::start(net.clone(), index, end).await;
     }
     actix::spawn(async move {
@@ -91,19 +93,24 @@ async fn disturb_store(net: Net, index: usize) {
     store.set_latency(Duration::from_millis(2));
 }
 
-/// Runs a seed. Returns what is wrong, and the calls that were answered and that failed.
-fn run(seed: u64, flaw: Option<Flaw>) -> (Vec<String>, [usize; 2]) {
+/// Runs a seed. Returns what is wrong, and counts the answered calls, the failed ones, the answers of watches, and the publications.
+fn run(seed: u64, flaw: Option<Flaw>) -> (Vec<String>, [usize; 4]) {
     let swarm = Swarm::realistic().action("disturb the store", disturb_store);
     let scenario = swarm.scenario(seed);
-    let (end, calls) = (Duration::from_millis(scenario.events.last().unwrap().at), Rc::new(Cell::new([0; 2])));
+    let (end, calls) = (Duration::from_millis(scenario.events.last().unwrap().at), Rc::new(Cell::new([0; 4])));
     let counted = calls.clone();
     let check = move |net: Net| {
         let counted = counted.clone();
         async move {
             let is_ready = |node: &usize| net.is_up(*node) && net.node(*node).phase() == Phase::Ready;
-            let (node, history) = ((0..net.len()).find(is_ready).ok_or("no node is ready")?, net.state::<History>());
-            counted.set([history.answered.get(), history.failed.get()]);
-            history.check(&net.node(node).group(GROUP)).await
+            let (ready, history) = (Vec::from_iter((0..net.len()).filter(is_ready)), net.state::<History>());
+            let group = net.node(*ready.first().ok_or("no node is ready")?).group(GROUP);
+            history.check(&group).await?;
+            if flaw.is_none() {
+                let [watched, heard] = net.state::<Audience>().check(&group, &ready).await?;
+                counted.set([history.answered.get(), history.failed.get(), watched, heard]);
+            }
+            Ok::<(), String>(())
         }
     };
     let swarm = swarm.on_node_start(move |net, index| start(net, index, flaw, end)).check("entities", check);
@@ -121,10 +128,13 @@ fn seeds() -> Range<u64> {
 #[test]
 fn every_history_of_a_swarm_is_linearizable_and_its_messages_and_alarms_arrive() {
     let (wrong, calls): (Vec<_>, Vec<_>) = seeds().map(|seed| run(seed, None)).unzip();
-    let [answered, failed] = [0, 1].map(|index| calls.iter().map(|calls| calls[index]).sum::<usize>());
+    let [answered, failed, watched, heard] =
+        [0, 1, 2, 3].map(|index| calls.iter().map(|calls| calls[index]).sum::<usize>());
     println!("seeds {:?}: {answered} calls were answered, and {failed} failed", seeds());
+    println!("watchers got {watched} answers, and subscribers {heard} publications");
     assert_eq!(wrong.concat(), [""; 0]);
     assert!(answered > 100 * calls.len() && answered > 2 * failed);
+    assert!(watched > 20 * calls.len() && heard > 100 * calls.len());
 }
 
 fn is_found(flaw: Flaw) -> bool {

@@ -1,0 +1,145 @@
+//! Answers [queries](crate::query), and the questions of receivers about [waiting messages](super::confirmation).
+
+use std::{rc::Rc, sync::Arc};
+
+use chinwag::{CallError, ErrorKind, protocol::call::DEFAULT_DEADLINE};
+use futures_util::FutureExt;
+use serde::Serialize;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{
+    confirmation::lowest_counts,
+    snapshot::Snapshot,
+    state::Host,
+    status::{STORE, count},
+};
+use crate::{
+    method::unreadable,
+    outbox::{Letter, Outbox},
+    query::{ListKeys, MOST_LISTED, MOST_RENEWED, Observe, Observed, Page, Renew},
+    store::{StoreError, one_for_each},
+    wire::{Envelope, INSPECT, KEYS, OBSERVE, RENEW, Reply, bad_argument, brief, check_name, check_name_of_type},
+};
+
+/// The most bytes of a waiting message that an inspection has in full, so that a full outbox fits into its answer.
+const SHOWN_BYTES: usize = 1 << 10;
+
+#[derive(Debug, thiserror::Error)]
+enum Fault {
+    /// Another host would say the same.
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+pub(super) async fn answer(host: Rc<Host>, call: Envelope) -> Reply {
+    let answer = match &*call.method {
+        KEYS => write(list_keys(&host, &call).await),
+        INSPECT => write(inspect(&host, &call.key).await),
+        OBSERVE => write(observe(&host, call).await),
+        RENEW => write(renew(&host, &call).await),
+        _ => write(waiting(&host, &call).await),
+    };
+    match answer {
+        Ok(answer) => Reply::Answer(answer),
+        Err(Fault::Call(why)) => Reply::Failed(why),
+        Err(Fault::Store(why)) => Reply::Away { why: why.to_string(), may_have_run: false },
+    }
+}
+
+fn write(answer: Result<impl Serialize, Fault>) -> Result<String, Fault> {
+    Ok(serde_json::to_string(&answer?).map_err(|why| CallError::new(ErrorKind::BadAnswer, brief(why)))?)
+}
+
+async fn read(host: &Host, key: &str) -> Result<Rc<Snapshot>, StoreError> {
+    host.snapshots.ask(key.into(), 0).await.map_err(|failure| failure.why)
+}
+
+fn outbox_of<'a>(host: &Host, key: &str, snapshot: &'a Snapshot) -> Result<&'a Outbox, CallError> {
+    snapshot.outbox().map_err(|why| unreadable(&host.setup.sender.kind, key, why))
+}
+
+async fn waiting(host: &Host, call: &Envelope) -> Result<impl Serialize, Fault> {
+    let (receiver, snapshot) = (call.message()?, read(host, &call.key).await?);
+    Ok(lowest_counts(outbox_of(host, &call.key, &snapshot)?, &receiver))
+}
+
+async fn list_keys(host: &Host, call: &Envelope) -> Result<Page, Fault> {
+    let (setup, kind, ListKeys { prefix, after, most }) = (&host.setup, &host.setup.sender.kind, call.message()?);
+    let (after, most) = (after.unwrap_or_default(), most.unwrap_or(MOST_LISTED));
+    for (what, text) in [("prefix", &prefix), ("key", &after)].into_iter().filter(|(_, text)| !text.is_empty()) {
+        check_name(what, text)?;
+    }
+    if !(1..=MOST_LISTED).contains(&most) {
+        return Err(bad_argument(format!("a page has 1 to {MOST_LISTED} keys, not {most}")).into());
+    }
+    // no key has a NUL, so none is between these two
+    let from = (after + "\u{1}").max(prefix.clone());
+    let _turn = host.scans.acquire().await;
+    let Some(mut rows) = setup.ask(STORE, setup.store.backend().list_keys(kind, &from, most)).await? else {
+        let why = format!("the store of {kind} cannot list keys, because its backend does not implement list_keys");
+        return Err(CallError::new(ErrorKind::Unsupported, why).into());
+    };
+    rows.retain(|row| row.key.starts_with(&prefix));
+    let next = rows.last().filter(|_| rows.len() >= most).map(|last| last.key.clone());
+    Ok(Page { keys: rows.into_iter().filter(|row| row.has_state).map(|row| row.key).collect(), next })
+}
+
+/// Returns `null` for a key that has no state, no alarm and no messages.
+async fn inspect(host: &Host, key: &str) -> Result<Value, Fault> {
+    let snapshot = read(host, key).await?;
+    let row = snapshot.row.as_ref().filter(|row| row.state.is_some() || row.alarm.is_some() || row.outbox.is_some());
+    let Some(row) = row else { return Ok(Value::Null) };
+    // an operator needs to see a damaged text most of all
+    let shown = |text: &str| serde_json::from_str(text).unwrap_or_else(|_| Value::from(text));
+    let describe = |letter: &Letter| {
+        json!({
+            "id": letter.call_id(),
+            "kind": letter.kind,
+            "key": letter.key,
+            "method": letter.method,
+            "message": if letter.body.len() <= SHOWN_BYTES { shown(&letter.body) } else { brief(&letter.body).into() },
+            "delayedUntil": letter.delayed_until,
+            "failures": letter.failures,
+            "failing": letter.failing,
+        })
+    };
+    let messages: Vec<Value> = outbox_of(host, key, &snapshot)?.letters().map(describe).collect();
+    let now = host.setup.store.clock().now();
+    Ok(json!({"state": snapshot.state().map(shown), "alarm": row.alarm, "messages": messages, "now": now}))
+}
+
+async fn observe(host: &Host, call: Envelope) -> Result<Observed, Fault> {
+    let Observe { watcher, method, body } = call.message()?;
+    check_name_of_type(&method)?;
+    // this comes first, so that a commit which the read misses leads to a notification
+    host.watchers.add(&watcher, [&*call.key]);
+    let snapshot = read(host, &call.key).await?;
+    let call = Rc::new(Envelope { key: call.key, method, body, is_cached: true, ..Envelope::default() });
+    let run = || {
+        count(&host.setup.status.counts.watch_runs);
+        let (state, end) = (snapshot.state().map(str::to_owned), Instant::now() + DEFAULT_DEADLINE / 2);
+        host.run(call.clone(), state, None, end).map(|run| run.handled.map(|handled| handled.answer))
+    };
+    let (token, state) = (snapshot.row.as_ref().map(|row| row.token), snapshot.hash_of_state());
+    match host.answers.find_or_run(&call, state, run).await {
+        // these can pass without a change of the state, so the watcher has to ask again
+        Err(why) if matches!(why.kind, ErrorKind::DeadlineExceeded | ErrorKind::Crashed | ErrorKind::UnknownMethod) => {
+            Err(why.into())
+        }
+        answer => Ok(Observed { token, state, answer }),
+    }
+}
+
+async fn renew(host: &Host, call: &Envelope) -> Result<Vec<Option<i64>>, Fault> {
+    let (setup, Renew { watcher, keys }) = (&host.setup, call.message()?);
+    keys.iter().try_for_each(|key| check_name("key", key))?;
+    if keys.len() > MOST_RENEWED || !keys.is_sorted_by(|one, next| one < next) {
+        return Err(bad_argument(format!("a renewal has up to {MOST_RENEWED} keys, in ascending order")).into());
+    }
+    host.watchers.add(&watcher, keys.iter().map(String::as_str));
+    let (keys, _turn) = (Vec::from_iter(keys.into_iter().map(Arc::from)), host.scans.acquire().await);
+    Ok(one_for_each(setup.ask(STORE, setup.store.backend().tokens(&setup.sender.kind, &keys)).await?, keys.len())?)
+}

@@ -1,0 +1,77 @@
+//! [`Feed`]: the latest answer of one message on one key, for all its watchers on a node.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering::SeqCst},
+};
+
+use chinwag::CallError;
+use tokio::sync::{Notify, watch};
+
+use crate::query::Observed;
+
+/// An answer as JSON, or the reason why there is none.
+pub(crate) type Item = Result<Arc<str>, CallError>;
+
+#[derive(Default)]
+pub(super) struct Feed {
+    /// Has a receiver for each watcher.
+    pub latest: watch::Sender<Latest>,
+    /// Asks for another observation.
+    pub stale: Notify,
+    /// How many observations have begun, and how many have ended.
+    begun: AtomicU64,
+    ended: watch::Sender<u64>,
+}
+
+#[derive(Default)]
+pub(super) struct Latest {
+    /// `None` before the first observation, and once the feed has closed.
+    pub item: Option<Item>,
+    /// The token and the hash of the state, unless the last observation has failed.
+    seen: Option<(Option<i64>, u64)>,
+}
+
+impl Feed {
+    /// Waits for an observation that begins after this call. An earlier one may lack a write that a new watcher knows of.
+    pub(super) async fn refresh(&self) {
+        let begun = self.begun.load(SeqCst);
+        self.stale.notify_one();
+        // this cannot fail: the feed has the sender
+        drop(self.ended.subscribe().wait_for(|ended| *ended > begun).await);
+    }
+
+    /// Makes an observation. Wakes the watchers if it finds another state, or fails in another way than the last one.
+    pub(super) async fn observe(&self, observation: impl Future<Output = Result<Observed, CallError>>) {
+        let count = self.begun.fetch_add(1, SeqCst) + 1;
+        let next = match observation.await {
+            Ok(Observed { token, state, answer }) => {
+                Latest { item: Some(answer.map(Arc::from)), seen: Some((token, state)) }
+            }
+            Err(why) => Latest { item: Some(Err(why)), seen: None },
+        };
+        self.latest.send_if_modified(|latest| {
+            let is_same = match (&latest.item, &next.item) {
+                (Some(Ok(_)), Some(Ok(_))) => latest.seen.unzip().1 == next.seen.unzip().1,
+                (Some(Err(earlier)), Some(Err(why))) => earlier.kind == why.kind,
+                _ => false,
+            };
+            *latest = next;
+            !is_same
+        });
+        self.ended.send_replace(count);
+    }
+
+    /// Asks for an observation unless the last one has seen this token.
+    pub(super) fn compare(&self, token: Option<i64>) {
+        if self.latest.borrow().seen.is_none_or(|(seen, _)| seen != token) {
+            self.stale.notify_one();
+        }
+    }
+
+    /// Ends the watches.
+    pub(super) fn close(&self) {
+        self.latest.send_replace(Latest::default());
+        self.ended.send_replace(u64::MAX);
+    }
+}

@@ -1,0 +1,172 @@
+//! [`Feeds`]: the feeds of a node for one kind, and the tasks that keep them current.
+
+use std::{
+    collections::BTreeMap,
+    future::ready,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use chinwag::{AnyOffer, CallError, ErrorKind, Gid, Nid, Value, protocol::call::DEFAULT_DEADLINE};
+use futures_util::future::{join, join_all};
+use serde::{Serialize, de::DeserializeOwned};
+use tokio::{
+    sync::{Semaphore, watch},
+    time::sleep,
+};
+
+use super::feed::{Feed, Latest};
+use crate::{
+    answer,
+    query::{CHANGED, MOST_RENEWED, Observe, RENEW_PERIOD, Renew, watcher_name},
+    sender::Sender,
+    turns::in_turn,
+    wire::{Envelope, OBSERVE, RENEW, check_name_of_type},
+};
+
+/// The most feeds, and the most bytes of the message of each.
+const MOST_FEEDS: usize = 16_384;
+const MOST_MESSAGE_BYTES: usize = 4 << 10;
+
+/// How many observations begin at a time: a quarter of the calls that a node has under way to a peer by default.
+const AT_ONCE: usize = 64;
+
+/// The pause between two observations of a feed, which bounds what a hot key costs. It is about one frame of a screen.
+const PAUSE: Duration = Duration::from_millis(15);
+
+/// The key, the method and the message of a feed.
+type Name = [String; 3];
+
+pub(super) struct Feeds {
+    sender: Arc<Sender>,
+    open: Mutex<BTreeMap<Name, Arc<Feed>>>,
+    turns: Semaphore,
+}
+
+/// Closes a feed when its task ends, also if that is dropped with the node.
+struct Closing(Arc<Feed>);
+
+impl Drop for Closing {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+impl Feeds {
+    /// Returns the feeds for the kind of a sender.
+    pub(super) fn of(sender: &Arc<Sender>) -> Arc<Feeds> {
+        let all = sender.node.extension(|_| Mutex::<BTreeMap<(Gid, String), Arc<Feeds>>>::default());
+        let start = || {
+            let feeds =
+                Arc::new(Feeds { sender: sender.clone(), open: Mutex::default(), turns: Semaphore::new(AT_ONCE) });
+            // an error means that the node has ended, which each watch then finds
+            let _ = sender.node.spawn_task(feeds.clone().run());
+            feeds
+        };
+        let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
+        all.entry((sender.gid.clone(), sender.kind.clone())).or_insert_with(start).clone()
+    }
+
+    fn open(&self) -> MutexGuard<'_, BTreeMap<Name, Arc<Feed>>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the feed of a call, which stays open while the receiver exists.
+    pub(super) fn join(self: Arc<Feeds>, call: Envelope) -> Result<(Arc<Feed>, watch::Receiver<Latest>), CallError> {
+        call.check().and(check_name_of_type(&call.method))?;
+        if call.body.len() > MOST_MESSAGE_BYTES {
+            let why = format!(
+                "a watched message may have {MOST_MESSAGE_BYTES} bytes as JSON, and this one has {}",
+                call.body.len()
+            );
+            return Err(CallError::new(ErrorKind::BadArgument, why));
+        }
+        let (name, mut open) = ([call.key, call.method, call.body], self.open());
+        if let Some(feed) = open.get(&name) {
+            return Ok((feed.clone(), feed.latest.subscribe()));
+        }
+        if open.len() >= MOST_FEEDS {
+            let why = format!("this node has {MOST_FEEDS} different watches of {} already", self.sender.kind);
+            return Err(CallError::new(ErrorKind::Busy, why));
+        }
+        let feed = Arc::<Feed>::default();
+        let latest = feed.latest.subscribe();
+        self.sender.node.spawn_task(self.clone().follow(name.clone(), Closing(feed.clone())))?;
+        open.insert(name, feed.clone());
+        Ok((feed, latest))
+    }
+
+    /// Observes whenever the feed is stale, until it has no watchers or the node stops.
+    async fn follow(self: Arc<Feeds>, name: Name, closing: Closing) {
+        let (feed, node, [key, method, body]) = (&closing.0, &self.sender.node, name.clone());
+        let query = Observe { watcher: node.addr().bare(), method, body };
+        loop {
+            tokio::select! {
+                biased;
+                () = feed.latest.closed() => {}
+                () = feed.stale.notified() => {}
+            }
+            {
+                // watchers join under this lock
+                let mut open = self.open();
+                if feed.latest.is_closed() || node.is_stopping() {
+                    return drop(open.remove(&name));
+                }
+            }
+            // the box keeps the task of an idle feed small
+            Box::pin(in_turn(&self.turns, feed.observe(self.ask(&key, OBSERVE, &query)))).await;
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn ask<R: DeserializeOwned>(&self, key: &str, method: &str, query: &impl Serialize) -> Result<R, CallError> {
+        answer::read(&self.sender.clone().call(Envelope::new(key, method, query)?, DEFAULT_DEADLINE).await?)
+    }
+
+    fn each_of(&self, key: &str, visit: impl Fn(&Feed)) {
+        let first = [key, "", ""].map(str::to_owned);
+        self.open().range(first..).take_while(|([other, ..], _)| other == key).for_each(|(_, feed)| visit(feed));
+    }
+
+    /// Takes the notifications of hosts, and renews the watches.
+    async fn run(self: Arc<Feeds>) {
+        let (feeds, Sender { node, gid, kind, .. }) = (Arc::downgrade(&self), &*self.sender);
+        let offer = AnyOffer::from_fn(watcher_name(kind), [CHANGED], move |incoming| {
+            if let Some((feeds, keys)) = feeds.upgrade().zip(incoming.message.deserialize::<Vec<String>>().ok()) {
+                keys.iter().for_each(|key| feeds.each_of(key, |feed| feed.stale.notify_one()));
+            }
+            ready(Ok(Value::Null))
+        });
+        if let Err(why) = node.offer(offer.only_in(gid.clone())).await {
+            log::warn!("watchers of {kind} get no notifications, and see changes up to {RENEW_PERIOD:?} late: {why}");
+        }
+        loop {
+            let renewals = self.keys_by_host().into_values().map(|keys| self.renew(keys));
+            join(join_all(renewals), sleep(RENEW_PERIOD)).await;
+        }
+    }
+
+    fn keys_by_host(&self) -> BTreeMap<Option<Nid>, Vec<String>> {
+        let mut keys: Vec<String> = self.open().keys().map(|[key, ..]| key.clone()).collect();
+        keys.dedup();
+        let (hosts, mut by_host) = (self.sender.hosts(), BTreeMap::<_, Vec<_>>::new());
+        for key in keys {
+            by_host.entry(hosts.choose_for_query(&key).map(|host| host.key)).or_default().push(key);
+        }
+        by_host
+    }
+
+    /// Renews the keys of one host.
+    async fn renew(&self, keys: Vec<String>) {
+        for part in keys.chunks(MOST_RENEWED) {
+            let query = Renew { watcher: self.sender.node.addr().bare(), keys: part.to_vec() };
+            match self.ask::<Vec<Option<i64>>>(&part[0], RENEW, &query).await {
+                Ok(tokens) => {
+                    part.iter().zip(tokens).for_each(|(key, token)| self.each_of(key, |feed| feed.compare(token)))
+                }
+                // each feed finds out whether it can be served, and tells its watchers if not
+                Err(_) => return keys.iter().for_each(|key| self.each_of(key, |feed| feed.stale.notify_one())),
+            }
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! [`Watch`]: the answers of a feed, as one watcher reads them.
+
+use std::{
+    fmt,
+    marker::PhantomData,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use chinwag::CallError;
+use futures_util::{
+    Stream, StreamExt,
+    stream::{self, BoxStream},
+};
+use serde::de::DeserializeOwned;
+use tokio::sync::watch;
+
+use super::{
+    feed::{Feed, Item, Latest},
+    feeds::Feeds,
+};
+use crate::{answer, sender::Sender, wire::Envelope};
+
+/// One watcher's place in a feed.
+pub(crate) struct Watcher {
+    /// The feed, until the watcher has had its first answer.
+    new_in: Option<Arc<Feed>>,
+    latest: watch::Receiver<Latest>,
+}
+
+impl Watcher {
+    pub(crate) fn join(sender: &Arc<Sender>, call: Envelope) -> Result<Watcher, CallError> {
+        Feeds::of(sender).join(call).map(|(feed, latest)| Watcher { new_in: Some(feed), latest })
+    }
+
+    async fn next(mut self) -> Option<(Item, Watcher)> {
+        match self.new_in.take() {
+            Some(feed) => feed.refresh().await,
+            None => self.latest.changed().await.ok()?,
+        }
+        let item = self.latest.borrow_and_update().item.clone()?;
+        Some((item, self))
+    }
+
+    /// Returns the items of a watcher. If it could not join, the reason is the only one.
+    pub(crate) fn items(joined: Result<Watcher, CallError>) -> BoxStream<'static, Item> {
+        match joined {
+            Ok(watcher) => stream::unfold(watcher, Watcher::next).fuse().boxed(),
+            Err(why) => stream::iter([Err(why)]).boxed(),
+        }
+    }
+}
+
+/// The answers of a message while an entity changes. Returned by [`EntityRef::watch`](crate::EntityRef::watch), and also a `Stream`.
+///
+/// The first answer reflects every call that had returned before it was awaited. A watch may skip versions, never goes back, and always
+/// reaches the last one. An error stands in for an answer, for example while the store is away, and the watch goes on after it. Only a watch
+/// that is refused, because of its key or a limit, ends after its error.
+#[must_use = "the watch ends when this is dropped"]
+pub struct Watch<R>(BoxStream<'static, Item>, PhantomData<fn() -> R>);
+
+impl<R: DeserializeOwned> Watch<R> {
+    pub(crate) fn new(joined: Result<Watcher, CallError>) -> Watch<R> {
+        Watch(Watcher::items(joined), PhantomData)
+    }
+
+    /// Waits for the next answer. Returns `None` once this node stops. If the wait is cancelled, nothing is lost.
+    pub async fn next(&mut self) -> Option<Result<R, CallError>> {
+        StreamExt::next(self).await
+    }
+}
+
+impl<R: DeserializeOwned> Stream for Watch<R> {
+    type Item = Result<R, CallError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_next_unpin(task).map(|item| item.map(|json| answer::read(&json?)))
+    }
+}
+
+impl<R> fmt::Debug for Watch<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").finish_non_exhaustive()
+    }
+}
