@@ -7,6 +7,7 @@ mod backup;
 mod bench;
 mod chaos;
 mod doctor;
+mod entities;
 mod events;
 mod following;
 mod gossip;
@@ -88,6 +89,8 @@ pub(super) enum Verb {
     Map(map::MapArgs),
     /// Read a counter that the members of a group share, and add to it
     Counter(map::CounterArgs),
+    /// List the kinds and keys of entities, show one, and drop a message that is stuck
+    Entities(entities::EntitiesArgs),
     /// Print the maps and counters of a group as lines of JSON
     Export(backup::ExportArgs),
     /// Write such lines into the maps and counters of a group
@@ -120,6 +123,7 @@ pub(super) async fn run(verb: Verb) -> Ended {
         Verb::Map(args) => map::run(args).await,
         Verb::Counter(args) => map::count(args).await,
         Verb::Topics(args) => topics::list(args).await,
+        Verb::Entities(args) => entities::run(args).await,
         Verb::Export(args) => backup::export(args).await,
         Verb::Import(args) => backup::import(args).await,
         Verb::Tags(args) => tags::run(args).await,

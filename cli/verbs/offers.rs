@@ -68,7 +68,7 @@ pub(super) async fn run(args: OffersArgs) -> Result<(), Failure> {
     }
 }
 
-async fn offers(client: &Client) -> Result<Offers, Failure> {
+pub(super) async fn offers(client: &Client) -> Result<Offers, Failure> {
     let members = client.ask("status", "get", vec!["offers".into()]).await?;
     let mut offers = Offers::new();
     for (sid, offered) in members.as_object().into_iter().flat_map(Object::iter) {

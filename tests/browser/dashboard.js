@@ -35,6 +35,21 @@ const heard = (count) => document.querySelectorAll("#ring .heard").length === co
 const drawn = (count) => document.querySelectorAll("#ring .node").length === count;
 
 const tests = {
+  // a kind has its rate and its latency, and the outage of its store is a text and no full limit
+  async entities(page, url) {
+    await page.goto(url);
+    await page.waitForSelector('#troubles li:has-text("entities.shop.note: the store of note fails: it is away")');
+    await page.waitForSelector('#entities td:text-is("shop.note")');
+    await fetch(`${url}shop/note/read`, { method: "POST", body: '[{"key": "ada", "cached": true}]' });
+    await until(page, () => {
+      const [, rate, , median] = [...document.querySelectorAll("#entities td")].map((cell) => parseFloat(cell.textContent));
+      return rate > 0 && median > 0;
+    });
+    assert(!(await page.textContent("#holds")).includes("trouble"));
+    await page.locator("#entities").scrollIntoViewIfNeeded();
+    await picture(page, "entities");
+  },
+
   // all nodes are there, a message is seen on its way, and a node that is killed is shown as failed
   async cluster(page, url, count, sid, pid) {
     await page.goto(url);

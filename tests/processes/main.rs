@@ -14,6 +14,7 @@ mod deploy;
 mod doctor;
 mod documents;
 mod endings;
+mod entities;
 mod handout;
 mod interop;
 mod lifecycle;

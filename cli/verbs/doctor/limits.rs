@@ -71,6 +71,9 @@ fn remedy(limit: &str) -> &'static str {
         "postedBytes" => "Its actors send faster than their receivers take. Await `tell` in place of `do_send`.",
         "gossip.unroutedBytes" => "Rumors wait for a service that the node lacks. Its log names the service.",
         "gossip.performing" => "Its handlers of rumors are slow. Make them faster, or raise --max-gossip.",
+        _ if limit.starts_with("entities.") => {
+            "Add hosts of that kind, or look for a slow store, handler or subscriber."
+        }
         _ if limit.starts_with("gossip.") => {
             "Rumors come faster than members perform them. Send fewer or smaller ones. Every member gets all of them, so more nodes do not help."
         }

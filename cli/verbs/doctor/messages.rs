@@ -40,10 +40,14 @@ pub(super) fn examine(members: Vec<(String, Value)>, findings: &mut Findings) {
             }
         }
         for (part, what) in &metrics.troubles {
-            findings.wrong(
-                format!("{part} on {sid} has trouble: {what}"),
-                "It is a part of the application, whose log may say more.",
-            );
+            let advice = match part.starts_with("entities.") {
+                true => {
+                    "Repair the store or the handler; the host retries by itself. `chinwag entities show GROUP KIND KEY` lists the messages \
+                     that an entity has yet to deliver, and `chinwag entities drop GROUP KIND KEY ID` gives one up."
+                }
+                false => "It is a part of the application, whose log may say more.",
+            };
+            findings.wrong(format!("{part} on {sid} has trouble: {what}"), advice);
         }
         for (method, why) in &metrics.refusing {
             findings.wrong(

@@ -1,0 +1,221 @@
+//! `chinwag entities`: the kinds, keys and rows of entities. It asks their hosts, so this program needs no database.
+
+use chinwag::{Call, ErrorKind, Gid, Value};
+use clap::{Args, Subcommand};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::json;
+
+use super::{following, offers::offers};
+use crate::{
+    call::{print_value, written},
+    client::{Client, ConnectArgs, Failure, print, write},
+    escape::plain,
+    listing::{Listing, Tone, age, print_json},
+};
+
+#[derive(Debug, Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:
+  chinwag entities ls
+  chinwag entities keys shop cart --prefix 2027/
+  chinwag entities show shop cart ada
+
+Without a command, it lists the kinds. `chinwag call` calls and deletes entities."
+)]
+pub(crate) struct EntitiesArgs {
+    #[command(subcommand)]
+    verb: Option<EntitiesVerb>,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+#[derive(Debug, Args)]
+struct KindArgs {
+    /// Group
+    gid: Gid,
+    /// Kind of the entities
+    kind: String,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum EntitiesVerb {
+    /// List the kinds, with their messages and their hosts
+    #[command(after_help = "Examples:\n  chinwag entities ls --json")]
+    Ls {
+        #[command(flatten)]
+        connect: ConnectArgs,
+    },
+    /// Print the keys that have a state, one on each line
+    #[command(after_help = "Examples:\n  chinwag entities keys shop cart --prefix 2027/ --count 20")]
+    Keys {
+        #[command(flatten)]
+        kind: KindArgs,
+        /// Print only the keys that begin with this text
+        #[arg(long, value_name = "TEXT")]
+        prefix: Option<String>,
+        /// Begin after this key
+        #[arg(long, value_name = "KEY")]
+        after: Option<String>,
+        /// Exit after this many keys
+        #[arg(long, value_name = "N")]
+        count: Option<usize>,
+    },
+    /// Show the state of an entity, its alarm, and the one-way messages that it has yet to deliver
+    #[command(alias = "get", after_help = "Examples:\n  chinwag entities show shop cart ada")]
+    Show {
+        #[command(flatten)]
+        kind: KindArgs,
+        /// Key
+        key: String,
+    },
+    /// Drop a one-way message, so that the later ones to its receiver go on
+    #[command(after_help = "Examples:\n  chinwag entities drop shop cart ada 9c41d07be2a35f18.6ba1694472000")]
+    Drop {
+        #[command(flatten)]
+        kind: KindArgs,
+        /// Key of the entity that has sent the message
+        key: String,
+        /// Id of the message, as `show` and `chinwag doctor` print it
+        id: String,
+    },
+}
+
+#[derive(Deserialize)]
+struct Page {
+    keys: Vec<String>,
+    next: Option<String>,
+}
+
+/// What a host says of an entity beside its state. Times are in milliseconds, by the clock of the store.
+#[derive(Deserialize)]
+struct Inspection {
+    now: f64,
+    alarm: Option<f64>,
+    messages: Vec<Waiting>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Waiting {
+    id: String,
+    kind: String,
+    key: String,
+    method: String,
+    message: Value,
+    delayed_until: Option<f64>,
+    failing: Option<Failing>,
+}
+
+#[derive(Deserialize)]
+struct Failing {
+    since: f64,
+    error: String,
+}
+
+pub(super) async fn run(EntitiesArgs { verb, connect }: EntitiesArgs) -> Result<(), Failure> {
+    match verb.unwrap_or(EntitiesVerb::Ls { connect }) {
+        EntitiesVerb::Ls { connect } => list_kinds(connect).await,
+        EntitiesVerb::Keys { kind, prefix, after, count } => {
+            Hosts::of(kind)?.list_keys(&prefix.unwrap_or_default(), after, count.unwrap_or(usize::MAX)).await
+        }
+        EntitiesVerb::Show { kind, key } => Hosts::of(kind)?.show(&key).await,
+        EntitiesVerb::Drop { kind, key, id } => Hosts::of(kind)?.drop_message(&key, &id).await,
+    }
+}
+
+async fn list_kinds(connect: ConnectArgs) -> Result<(), Failure> {
+    let (is_json, offers) = (connect.json, offers(&Client::new(connect)?).await?);
+    let mut listing = Listing::new(&[("GROUP", 0), ("KIND", 0), ("MESSAGES", 1), ("HOSTS", 0)]);
+    for ((kind, gid), (_, methods)) in &offers {
+        let Some((hosts, _)) = offers.get(&(format!("{kind}.host"), gid.clone())) else { continue };
+        let messages: Vec<&str> = methods.iter().map(String::as_str).filter(|name| !name.starts_with('@')).collect();
+        match is_json {
+            true => print_json(&json!({"gid": gid, "kind": kind, "messages": messages, "hosts": hosts}))?,
+            false => listing.row(Tone::Plain, [gid.clone(), kind.clone(), messages.join(" "), hosts.join(" ")]),
+        }
+    }
+    if is_json { Ok(()) } else { listing.print() }
+}
+
+fn read<T: DeserializeOwned>(answer: Value) -> Result<T, Failure> {
+    answer.deserialize().map_err(|why| Failure::Refused(format!("the answer of the host cannot be read: {why}")))
+}
+
+/// The hosts of one kind, which any member of their group reaches.
+struct Hosts {
+    client: Client,
+    gid: Gid,
+    kind: String,
+    is_json: bool,
+}
+
+impl Hosts {
+    fn of(KindArgs { gid, kind, connect }: KindArgs) -> Result<Hosts, Failure> {
+        Ok(Hosts { gid, kind, is_json: connect.json, client: Client::new(connect)? })
+    }
+
+    async fn ask(&self, method: &str, message: serde_json::Value) -> Result<Value, Failure> {
+        let Hosts { client, gid, kind, .. } = self;
+        let call = Call::new(gid.clone(), kind.as_str(), method, vec![Value::from_json(message)]);
+        match client.try_call(call, client.timeout).await {
+            Ok(answer) => Ok(answer.into_value()),
+            Err(why) if why.kind == ErrorKind::UnknownService => Err(Failure::Refused(format!(
+                "no member of {gid} hosts {kind:?}; `chinwag entities ls` lists the kinds"
+            ))),
+            Err(why) if why.kind == ErrorKind::UnknownMethod => Err(Failure::Refused(format!(
+                "{kind:?} is not a kind of entities, or its host runs an earlier release"
+            ))),
+            Err(why) => Err(client.failure(&why).await),
+        }
+    }
+
+    async fn list_keys(&self, prefix: &str, mut after: Option<String>, mut left: usize) -> Result<(), Failure> {
+        let line =
+            |key: &String| if self.is_json { following::json(Some(&key.as_str().into())) } else { plain(key) } + "\n";
+        loop {
+            let Page { keys, next } = read(self.ask("@keys", json!({"prefix": prefix, "after": after})).await?)?;
+            write(&keys.iter().take(left).map(line).collect::<String>())?;
+            (after, left) = (next, left.saturating_sub(keys.len()));
+            if after.is_none() || left == 0 {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn show(&self, key: &str) -> Result<(), Failure> {
+        let answer = self.ask("@inspect", json!({"key": key})).await?;
+        let Some(state) = answer.get("state") else {
+            return Err(Failure::Refused(format!("the {} {key:?} has no state, no alarm and no messages", self.kind)));
+        };
+        if self.is_json {
+            return print_value(&answer, true);
+        }
+        let (state, Inspection { now, alarm, messages }) = (written(state, false)?, read(answer)?);
+        let due = |time: f64| {
+            if time > now { format!("due in {}", age(time - now)) } else { format!("overdue by {}", age(now - time)) }
+        };
+        print(&format!(
+            "state: {state}\nalarm: {}\nwaiting messages: {}",
+            alarm.map_or("none".to_owned(), due),
+            messages.len()
+        ))?;
+        for Waiting { id, kind, key, method, message, delayed_until, failing } in messages {
+            let failed =
+                failing.map(|Failing { since, error }| format!("has failed for {}: {error}", age(now - since)));
+            let standing = failed.or(delayed_until.map(due)).unwrap_or_else(|| "queued".to_owned());
+            let what = format!("{id}  {method} {} to the {kind} {key:?}", following::json(Some(&message)));
+            print(&format!("  {}\n    {}", plain(&what), plain(&standing)))?;
+        }
+        Ok(())
+    }
+
+    async fn drop_message(&self, key: &str, id: &str) -> Result<(), Failure> {
+        let missing =
+            || format!("the {} {key:?} has no waiting message with the id {id:?}; it may have arrived", self.kind);
+        let was_there: bool = read(self.ask("@drop", json!({"key": key, "message": id})).await?)?;
+        was_there.then_some(()).ok_or_else(|| Failure::Refused(missing()))
+    }
+}

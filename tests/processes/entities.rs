@@ -1,0 +1,206 @@
+//! Entities from outside: `chinwag entities`, the doctor, the dashboard, watches over HTTP, and who may do what.
+
+use std::{
+    fs,
+    io::{BufReader, Write as _},
+    net::TcpStream,
+    time::Duration,
+};
+
+use chinwag::{Builder, DashboardMode, Node};
+use chinwag_entities::{BuilderExt, Context, Entities, Entity, GroupExt, Handle, Message, Store, store::MemoryStore};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::{
+    dashboard::{browse, browser},
+    sharing::{Events, send},
+    support::{PATIENCE, folder::Folder, process::Process, raw, wait_for},
+    verbs::{succeeds, typed},
+};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Note(String);
+
+impl Entity for Note {
+    const KIND: &str = "note";
+}
+
+/// Sets the text. The text `stuck` also sets an alarm, and tells a message that no host takes.
+#[derive(Serialize, Deserialize)]
+struct Write(String);
+
+impl Message for Write {
+    const NAME: &str = "write";
+    type Reply = ();
+}
+
+impl Handle<Write> for Note {
+    async fn handle(&mut self, Write(text): Write, context: &mut Context<Self>) {
+        if text == "stuck" {
+            context.wake_after(Duration::from_secs(7_200));
+            context.entity::<Note>("bob").tell(Untaken);
+        }
+        self.0 = text;
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Untaken;
+
+impl Message for Untaken {
+    const NAME: &str = "untaken";
+    type Reply = ();
+}
+
+impl Handle<Untaken> for Note {
+    async fn handle(&mut self, _: Untaken, _: &mut Context<Self>) {}
+}
+
+#[derive(Serialize, Deserialize)]
+struct Read;
+
+impl Message for Read {
+    const NAME: &str = "read";
+    type Reply = Result<String, String>;
+}
+
+impl Handle<Read> for Note {
+    async fn handle(&mut self, _: Read, _: &mut Context<Self>) -> Result<String, String> {
+        if self.0.is_empty() { Err("empty".to_owned()) } else { Ok(self.0.clone()) }
+    }
+}
+
+/// Starts a host on a thread of its own, so that the test may block.
+async fn host(builder: Builder) -> (Node, MemoryStore) {
+    let store = MemoryStore::new(1);
+    let notes = Entities::<Note>::new(Store::new(store.clone())).takes::<Write>().takes::<Read>();
+    let node = builder.port(0).scripts(false).host("shop", notes).unwrap().start().await.unwrap();
+    node.ready().await.unwrap();
+    (node, store)
+}
+
+async fn write(node: &Node, key: &str, text: &str) {
+    node.group("shop").entity::<Note>(key).with_deadline(PATIENCE).send(Write(text.to_owned())).await.unwrap();
+}
+
+fn request(node: &Node, line: &str, headers: &str, body: &str) -> String {
+    let head = format!("{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}");
+    raw(node.server().address(), format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())
+}
+
+fn until_it_has(part: &str, look: impl Fn() -> String) -> String {
+    wait_for(|| {
+        let text = look();
+        if text.contains(part) { Ok(text) } else { Err(text) }
+    })
+}
+
+#[tokio::test]
+async fn an_operator_lists_and_shows_entities_and_drops_a_stuck_message_through_a_member_that_hosts_none() {
+    let (node, store) = host(Node::builder()).await;
+    let member = Process::start(&["--port", "0", "--group", "shop", "--join", &node.addr().to_string()]);
+    let command = |words: &str| format!("{words} --connect {}", member.node);
+    let prints = |words: &str, part: &str| until_it_has(part, || typed(&command(words), 200).out);
+    for (key, text) in [("ada", "stuck"), ("b/1", "one"), ("b/2\n\u{1b}[2J", "two")] {
+        write(&node, key, text).await;
+    }
+    assert!(prints("entities ls", "write read delete  ").contains(node.addr().sid().as_str()));
+    assert_eq!(prints("entities keys shop note --after ada --count 1", "b/1"), "b/1\n");
+    let keys = succeeds(&command("entities keys shop note --prefix b/"));
+    assert!(keys.lines().count() == 2 && !keys.contains('\u{1b}'), "{keys}");
+    let refused = send(&member, "GET /shop/note/read/watch?key=ada HTTP/1.1", "");
+    assert!(refused.contains(&format!("ask a host, such as {}", node.addr())), "{refused}");
+
+    let shown = prints("entities show shop note ada", "does not take untaken");
+    assert!(shown.starts_with("state: \"stuck\"\nalarm: due in ") && shown.contains("to the note \"bob\""), "{shown}");
+    let row: Value = serde_json::from_str(&succeeds(&command("entities show shop note ada --json"))).unwrap();
+    let id = row["messages"][0]["id"].as_str().unwrap();
+    store.advance_clock(Duration::from_secs(60));
+    assert!(prints("doctor --json", id).contains("chinwag entities drop"));
+    let dropping = format!("entities drop shop note ada {id}");
+    succeeds(&command(&dropping));
+    assert!(!typed(&command("doctor --json"), 200).out.contains(id));
+    for (words, why) in [
+        (&*dropping, "no waiting message"),
+        ("entities show shop note eve", "no state"),
+        ("entities keys shop nte", "lists the kinds"),
+    ] {
+        let printed = typed(&command(words), 200);
+        assert!(printed.code == Some(1) && printed.err.contains(why), "{words}: {}", printed.err);
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_watch_over_http_streams_answers_and_refusals_and_a_bad_request_gets_its_status() {
+    let (node, _) = host(Node::builder()).await;
+    let mut socket = TcpStream::connect(node.server().address()).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    write!(socket, "GET /shop/note/read/watch?key=a%2Fb HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+    let mut events = Events(BufReader::new(socket));
+    let first = events.next();
+    assert_eq!([&first["event"], &first["error"]["cause"]], ["failed", "empty"]);
+    write(&node, "a/b", "one\n\ndata: two").await;
+    assert_eq!(events.next(), json!({"event": "answer", "answer": "one\n\ndata: two"}));
+    for (path, status) in [
+        ("note/read/watch", 400),
+        ("note/read/watch?key=a&message=nul", 400),
+        ("note/read/watch?key=a&message=1", 400),
+        ("note/write/watch?key=a&message=%22x%22", 400),
+        ("note/@delete/watch?key=a", 400),
+        ("note/red/watch?key=a", 404),
+        ("nte/read/watch?key=a", 404),
+    ] {
+        let response = request(&node, &format!("GET /shop/{path}"), "", "");
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {response}");
+    }
+    node.drain().await;
+}
+
+#[tokio::test]
+async fn a_tool_may_call_list_inspect_and_delete_entities_and_a_reader_may_not_even_watch() {
+    let folder = Folder::new("entity-rights");
+    let file = |name: &str| {
+        let path = folder.0.join(name);
+        fs::write(&path, name.repeat(8)).map(|()| path).unwrap()
+    };
+    let builder = Node::builder().secret("node".repeat(8)).tool_secret_file(file("tool"));
+    let (node, _) = host(builder.reader_secret_file(file("reader"))).await;
+    let ask = |who: &str, line: &str, body| {
+        request(&node, line, &format!("Authorization: Bearer {}\r\n", who.repeat(8)), body)
+    };
+    let (key, with_message) = (r#"[{"key": "ada"}]"#, r#"[{"key": "ada", "message": "text"}]"#);
+    for (method, body) in [
+        ("write", with_message),
+        ("read", key),
+        ("@keys", "[]"),
+        ("@inspect", key),
+        ("@drop", with_message),
+        ("delete", key),
+    ] {
+        let [tool, reader] = ["tool", "reader"].map(|who| ask(who, &format!("POST /shop/note/{method}"), body));
+        assert!(tool.contains("\r\n[null,") && reader.contains("Forbidden"), "{method}: {tool}\n{reader}");
+    }
+    assert!(ask("reader", "POST /shop/note.host/call", key).contains("Forbidden"));
+    assert!(ask("reader", "GET /shop/note/read/watch?key=ada", "").starts_with("HTTP/1.1 403"));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn an_outage_of_the_store_is_a_trouble_with_its_text_and_no_full_limit() {
+    let (node, store) = host(Node::builder().dashboard(DashboardMode::Read)).await;
+    write(&node, "ada", "text").await;
+    store.set_away(true);
+    let metrics =
+        until_it_has("chinwag_part_trouble{part=\"entities.shop.note\"} 1", || request(&node, "GET /metrics", "", ""));
+    assert!(metrics.contains("chinwag_part_call_duration_seconds_count{part=\"entities.shop.note\"} 1\n"), "{metrics}");
+    assert!(
+        !metrics.lines().any(|line| line.starts_with("chinwag_load_ratio") && line.contains("trouble")),
+        "{metrics}"
+    );
+    if let Some(browser) = browser() {
+        browse(&["dashboard.js", &browser, "entities", &format!("http://{}/", node.addr())]);
+    }
+    node.stop().await;
+}
