@@ -1,6 +1,7 @@
 //! The program, and nodes in processes of their own.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod auction;
 mod auth;
 mod backup;
 mod chaos;
