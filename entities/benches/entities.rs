@@ -1,28 +1,36 @@
-//! Entities on real processes: durable writes beside a bare loop, one-way messages, calls while hosts fail, and the memory of idle entities.
+//! Entities on real processes: durable writes beside a bare loop and beside other systems, the latency of calls, one-way messages, calls
+//! while hosts fail, listings, and the memory of idle entities.
 //!
-//! `cargo bench --bench entities -- [--quick] [--json] [writes] [messages] [failures] [idle]`
+//! `cargo bench --bench entities -- [--quick] [--json] [writes] [latency] [http] [messages] [failures] [listing] [idle]`
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 #[path = "../tests/entities/cluster.rs"]
 mod cluster;
+mod http;
 #[path = "../tests/entities/postgres.rs"]
 mod postgres;
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     time::{Duration, Instant},
 };
 
 use chinwag::{CallError, Group, Node, actors::metrics::Metrics, protocol::routing::mix};
-use chinwag_entities::{Context, Entities, Entity, GroupExt, Handle, Message, Store};
+use chinwag_entities::{
+    Context, Entities, Entity, GroupExt, Handle, Message, Store,
+    store::{Change, Row},
+};
 use futures_util::{StreamExt, future::join, stream::FuturesUnordered};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use self::{
     cluster::{GROUP, Host},
+    http::Server,
     postgres::Postgres,
 };
+
+const PARTS: [&str; 7] = ["writes", "latency", "http", "messages", "failures", "listing", "idle"];
 
 /// A state of about 100 bytes.
 #[derive(Default, Serialize, Deserialize)]
@@ -71,12 +79,30 @@ async fn host(store: Store, group: &Group) -> Result<(), CallError> {
     Entities::<Tally>::new(store).takes::<Add>().takes::<Pass>().idle_after(Duration::MAX).host(group).await
 }
 
+/// Starts a client and hosts in other processes. With none of these, the client is the host.
+async fn start(url: &str, hosts: usize) -> (Node, Vec<Host>) {
+    let (node, mut processes) = (cluster::node(0, None).await, Vec::new());
+    for _ in 0..hosts {
+        processes.push(Host::start(&node, url, Tally::KIND, None).await);
+    }
+    if hosts == 0 {
+        host(Store::open(url).await.unwrap(), &node.group(GROUP)).await.unwrap();
+    }
+    (node, processes)
+}
+
+/// Returns the median and the 99th percentile, in milliseconds.
+fn percentiles(mut times: Vec<Duration>) -> [String; 2] {
+    times.sort_unstable();
+    [50, 99].map(|percent| format!("{:.2}", times[times.len() * percent / 100].as_secs_f64() * 1e3))
+}
+
 /// What clients have seen.
 #[derive(Default)]
 struct Calls {
     answered: Cell<u64>,
     failed: Cell<u64>,
-    longest: Cell<Duration>,
+    times: RefCell<Vec<Duration>>,
     /// The sum of the answers.
     sum: Cell<u64>,
 }
@@ -94,7 +120,7 @@ async fn load(group: &Group, in_flight: usize, add: u64, next: impl Fn() -> Opti
                 }
                 Err(_) => calls.failed.update(|failed| failed + 1),
             }
-            calls.longest.update(|longest| longest.max(began.elapsed()));
+            calls.times.borrow_mut().push(began.elapsed());
         }
     };
     (0..in_flight).map(client).collect::<FuturesUnordered<_>>().count().await;
@@ -203,14 +229,8 @@ impl Bench {
 
     /// Measures one store with hosts in other processes, or with none and the client as the host. Returns the median of three turns.
     async fn writes(&self, (name, url): (&str, &str), bare: &Bare, hosts: usize) -> Vec<String> {
-        let node = cluster::node(0, None).await;
-        let (group, mut processes, mut turns) = (node.group(GROUP), Vec::new(), Vec::new());
-        for _ in 0..hosts {
-            processes.push(Host::start(&node, url, Tally::KIND, None).await);
-        }
-        if hosts == 0 {
-            host(Store::open(url).await.unwrap(), &group).await.unwrap();
-        }
+        let (node, _processes) = start(url, hosts).await;
+        let (group, mut turns) = (node.group(GROUP), Vec::new());
         each_key(&group, self.keys, 1).await;
         let rate = async |keys, in_flight| {
             let (began, calls) = (Instant::now(), writes(&group, keys, in_flight, sleep(self.time)).await);
@@ -230,16 +250,46 @@ impl Bench {
         [shown(name, hosts)].into_iter().chain(many.map(|figure| format!("{figure:.0}"))).chain(rest).collect()
     }
 
+    /// Times the writes of a client that makes one at a time, and of one that has 64 in flight.
+    async fn latency(&self, (name, url): (&str, &str), hosts: usize) -> Vec<String> {
+        const KEYS: u64 = 1_000;
+        let (node, _processes) = start(url, hosts).await;
+        let (group, mut row) = (node.group(GROUP), vec![shown(name, hosts)]);
+        each_key(&group, KEYS, 1).await;
+        for in_flight in [1, 64] {
+            let calls = writes(&group, KEYS, in_flight, sleep(self.time)).await;
+            assert_eq!(calls.failed.get(), 0);
+            row.extend(percentiles(calls.times.take()));
+        }
+        node.stop().await;
+        row
+    }
+
+    /// Measures one system after the other.
+    async fn http(&self) {
+        if std::process::Command::new("wrk").arg("--version").output().is_err() {
+            return eprintln!("SKIPPED: wrk is not on the path");
+        }
+        // workerd keeps several files open for each key
+        let _ = chinwag::tools::raise_file_limit();
+        let folder = tempfile::tempdir().unwrap();
+        let (node, hosts) = start(&format!("sqlite:{}/http.db", folder.path().display()), 1).await;
+        let mut rows = Vec::from(Server::chinwag(hosts[0].addr.port()).measure(self.time).await);
+        node.stop().await;
+        drop(hosts);
+        if let Some(workerd) = Server::workerd(folder.path()) {
+            rows.extend(workerd.measure(self.time).await);
+        }
+        if let Some(restate) = Server::restate(folder.path()).await {
+            rows.extend(restate.measure(self.time).await);
+        }
+        self.table(&http::COLUMNS, &rows);
+    }
+
     /// Lets 100 entities tell one, with a call for each message. The time ends when the last one has been committed.
     async fn messages(&self, (name, url): (&str, &str), hosts: usize) -> Vec<String> {
-        let node = cluster::node(0, None).await;
-        let (group, mut processes, to) = (node.group(GROUP), Vec::new(), format!("all of {hosts}"));
-        for _ in 0..hosts {
-            processes.push(Host::start(&node, url, Tally::KIND, None).await);
-        }
-        if hosts == 0 {
-            host(Store::open(url).await.unwrap(), &group).await.unwrap();
-        }
+        let (node, _processes) = start(url, hosts).await;
+        let (group, to) = (node.group(GROUP), format!("all of {hosts}"));
         let (began, told) = (Instant::now(), Cell::new(0));
         let caller = async |number: usize| {
             while began.elapsed() < self.time {
@@ -293,7 +343,8 @@ impl Bench {
             };
             let calls = writes(&group, self.keys, 64, happen).await;
             let before = std::mem::replace(&mut sum, each_key(&group, self.keys, 0).await);
-            let (answered, longest) = (calls.answered.get(), calls.longest.get().as_millis() as u64);
+            let (answered, longest) =
+                (calls.answered.get(), calls.times.take().into_iter().max().unwrap().as_millis() as u64);
             let figures = [answered, calls.failed.get(), answered.abs_diff(sum - before), longest];
             rows.push([what.to_owned()].into_iter().chain(figures.map(|figure| figure.to_string())).collect());
             if hosts.len() < 3 {
@@ -303,6 +354,33 @@ impl Bench {
         node.stop().await;
         rows
     }
+}
+
+/// Fills a store up to each size, and returns the median time in which it lists 100 keys from a random one on.
+async fn listing((name, url): (&str, &str), sizes: [u64; 2]) -> Vec<String> {
+    let (store, mut row) = (Store::open(url).await.unwrap(), vec![name.to_owned()]);
+    let insert = |key: u64| {
+        let state = Some(format!("{:?}", "n".repeat(STATE_BYTES)));
+        Change {
+            key: format!("{key:08}").into(),
+            expected: None,
+            row: Row { token: key as i64, state, ..Row::default() }.into(),
+        }
+    };
+    for keys in [0..sizes[0], sizes[0]..sizes[1]] {
+        for first in keys.clone().step_by(1_000) {
+            store.backend().commit("listed", &Vec::from_iter((first..first + 1_000).map(insert))).await.unwrap();
+        }
+        let mut times = Vec::new();
+        for from in (0..500).map(|draw| format!("{:08}", mix(draw) % (keys.end - 100))) {
+            let began = Instant::now();
+            assert_eq!(store.backend().list_keys("listed", &from, 100).await.unwrap().unwrap().len(), 100);
+            times.push(began.elapsed());
+        }
+        times.sort_unstable();
+        row.push(times[times.len() / 2].as_micros().to_string());
+    }
+    row
 }
 
 /// Creates entities on one host. Returns the seconds, and by how many bytes the host has grown.
@@ -334,11 +412,9 @@ async fn main() {
         return;
     }
     if has("--help") {
-        return println!(
-            "usage: cargo bench --bench entities -- [--quick] [--json] [writes] [messages] [failures] [idle]"
-        );
+        return println!("usage: cargo bench --bench entities -- [--quick] [--json] [{}]", PARTS.join("] ["));
     }
-    let wants = |part| has(part) || !["writes", "messages", "failures", "idle"].into_iter().any(has);
+    let wants = |part| has(part) || !PARTS.into_iter().any(has);
     let (keys, seconds) = if has("--quick") { (10_000, 1) } else { (100_000, 3) };
     let bench = Bench { keys, time: Duration::from_secs(seconds), is_json: has("--json") };
     let (postgres, folder) = (Postgres::start().await, tempfile::tempdir().unwrap());
@@ -361,9 +437,21 @@ async fn main() {
         bench
             .table(&["store", "writes/s", "rows of a batch", "bare loop", "ratio", "on one key", "of all keys"], &rows);
     }
+    let stores = || of_postgres.iter().map(|url| ("PostgreSQL", &**url)).chain([("SQLite", &*sqlite)]);
+    if wants("latency") {
+        let mut rows = Vec::new();
+        for (store, hosts) in stores().flat_map(|store| [(store, 0), (store, 3)]) {
+            rows.push(bench.latency(store, hosts).await);
+        }
+        bench
+            .table(&["store", "alone: median, ms", "alone: 99th", "64 in flight: median", "64 in flight: 99th"], &rows);
+    }
+    if wants("http") {
+        bench.http().await;
+    }
     if wants("messages") {
         let mut rows = Vec::new();
-        for (name, url) in of_postgres.iter().map(|url| ("PostgreSQL", url)).chain([("SQLite", &sqlite)]) {
+        for (name, url) in stores() {
             for hosts in [0, 3] {
                 rows.push(bench.messages((name, url), hosts).await);
             }
@@ -373,6 +461,14 @@ async fn main() {
     if wants("failures") {
         let rows = bench.failures(of_postgres.as_ref().unwrap_or(&sqlite)).await;
         bench.table(&["what happens", "calls", "failed", "lost or twice", "longest, ms"], &rows);
+    }
+    if wants("listing") {
+        let (sizes, mut rows) = ([keys / 10, 10 * keys], Vec::new());
+        for store in stores().chain([("memory", "memory:")]) {
+            rows.push(listing(store, sizes).await);
+        }
+        let [few, many] = sizes.map(|size| format!("a page among {size} rows, µs"));
+        bench.table(&["store", &few, &many], &rows);
     }
     if wants("idle") {
         let (few, many) = (idle(keys).await, idle(10 * keys).await);
