@@ -5,8 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering::SeqCst},
 };
 
-use chinwag::CallError;
-use tokio::sync::{Notify, watch};
+use chinwag::{CallError, ErrorKind};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::query::Observed;
 
@@ -30,6 +30,17 @@ pub(super) struct Latest {
     pub item: Option<Item>,
     /// The token and the hash of the state, unless the last observation has failed.
     seen: Option<(Option<i64>, u64)>,
+    /// The bytes of the answer, out of those for all feeds.
+    room: Option<OwnedSemaphorePermit>,
+}
+
+impl Latest {
+    fn new(Observed { token, state, answer }: Observed, memory: &Arc<Semaphore>) -> Result<Latest, CallError> {
+        let full = |_| CallError::new(ErrorKind::Busy, "the answers of the watches on this node take too much memory");
+        let room =
+            memory.clone().try_acquire_many_owned(answer.as_ref().map_or(0, String::len) as u32).map_err(full)?;
+        Ok(Latest { item: Some(answer.map(Arc::from)), seen: Some((token, state)), room: Some(room) })
+    }
 }
 
 impl Feed {
@@ -42,15 +53,17 @@ impl Feed {
     }
 
     /// Makes an observation. Wakes the watchers if it finds another state, or fails in another way than the last one.
-    pub(super) async fn observe(&self, observation: impl Future<Output = Result<Observed, CallError>>) {
+    pub(super) async fn observe(
+        &self,
+        memory: &Arc<Semaphore>,
+        observation: impl Future<Output = Result<Observed, CallError>>,
+    ) {
         let count = self.begun.fetch_add(1, SeqCst) + 1;
-        let next = match observation.await {
-            Ok(Observed { token, state, answer }) => {
-                Latest { item: Some(answer.map(Arc::from)), seen: Some((token, state)) }
-            }
-            Err(why) => Latest { item: Some(Err(why)), seen: None },
-        };
+        let observed = observation.await;
         self.latest.send_if_modified(|latest| {
+            drop(latest.room.take());
+            let next = observed.and_then(|observed| Latest::new(observed, memory));
+            let next = next.unwrap_or_else(|why| Latest { item: Some(Err(why)), ..Latest::default() });
             let is_same = match (&latest.item, &next.item) {
                 (Some(Ok(_)), Some(Ok(_))) => latest.seen.unzip().1 == next.seen.unzip().1,
                 (Some(Err(earlier)), Some(Err(why))) => earlier.kind == why.kind,
@@ -73,5 +86,25 @@ impl Feed {
     pub(super) fn close(&self) {
         self.latest.send_replace(Latest::default());
         self.ended.send_replace(u64::MAX);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_answer_without_room_is_busy_until_another_feed_closes() {
+        let (memory, [first, second]) = (Arc::new(Semaphore::new(6)), <[Feed; 2]>::default());
+        let observe = async |feed: &Feed| {
+            feed.observe(&memory, async { Ok(Observed { token: None, state: 0, answer: Ok("1234".into()) }) }).await;
+            feed.latest.borrow().item.clone().unwrap().err().map(|why| why.kind)
+        };
+        assert_eq!(
+            [observe(&first).await, observe(&first).await, observe(&second).await],
+            [None, None, Some(ErrorKind::Busy)]
+        );
+        first.close();
+        assert_eq!(observe(&second).await, None);
     }
 }

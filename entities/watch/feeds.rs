@@ -28,6 +28,9 @@ use crate::{
 const MOST_FEEDS: usize = 16_384;
 const MOST_MESSAGE_BYTES: usize = 4 << 10;
 
+/// The most bytes of the latest answers of all feeds, unless the node has little memory.
+const MOST_ANSWER_BYTES: usize = 128 << 20;
+
 /// How many observations begin at a time: a quarter of the calls that a node has under way to a peer by default.
 const AT_ONCE: usize = 64;
 
@@ -41,6 +44,8 @@ pub(super) struct Feeds {
     sender: Arc<Sender>,
     open: Mutex<BTreeMap<Name, Arc<Feed>>>,
     turns: Semaphore,
+    /// Has a permit for each byte that the answers may still take.
+    memory: Arc<Semaphore>,
 }
 
 /// Closes a feed when its task ends, also if that is dropped with the node.
@@ -57,8 +62,9 @@ impl Feeds {
     pub(super) fn of(sender: &Arc<Sender>) -> Arc<Feeds> {
         let all = sender.node.extension(|_| Mutex::<BTreeMap<(Gid, String), Arc<Feeds>>>::default());
         let start = || {
-            let feeds =
-                Arc::new(Feeds { sender: sender.clone(), open: Mutex::default(), turns: Semaphore::new(AT_ONCE) });
+            let bytes = sender.node.memory().map_or(MOST_ANSWER_BYTES, |bytes| MOST_ANSWER_BYTES.min(bytes / 32));
+            let (turns, memory) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(bytes)));
+            let feeds = Arc::new(Feeds { sender: sender.clone(), open: Mutex::default(), turns, memory });
             // an error means that the node has ended, which each watch then finds
             let _ = sender.node.spawn_task(feeds.clone().run());
             feeds
@@ -114,7 +120,7 @@ impl Feeds {
                 }
             }
             // the box keeps the task of an idle feed small
-            Box::pin(in_turn(&self.turns, feed.observe(self.ask(&key, OBSERVE, &query)))).await;
+            Box::pin(in_turn(&self.turns, feed.observe(&self.memory, self.ask(&key, OBSERVE, &query)))).await;
             sleep(PAUSE).await;
         }
     }
