@@ -10,10 +10,10 @@
 //! ```text
 //! runtime/       the node's clock, time limits, tasks, supervision, and the errors that they cause
 //! settings/      the settings of a node, and the table of defaults
-//! lifecycle/     Part: how whatever holds state takes part in the start and the end of a node
 //! limits/        Limiter and Permit; the limiters of calls and of messages; how full they are
 //! platform/      what the program gives a node: Transport, Storage, Launcher
 //! telemetry/     counts of calls, metrics, and reports of messages that have failed
+//! lifecycle/     Part: how whatever holds state takes part in the start and the end of a node
 //! request/       Request, Response, and Invoke: the interface of every service; the arguments of `send`
 //! link/          both ends of the links between nodes, over any socket
 //! scripts/       Interpreter: the trait behind which shipped code runs, and what the node holds for it
