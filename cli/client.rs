@@ -208,7 +208,8 @@ impl Client {
         let mut context = CallContext::new(time_left);
         context.rights = self.rights;
         let call = call.within(context);
-        let is_data = ["maps", "counters", "topics"].contains(&call.service.as_str()) && !call.gid.is_local();
+        let is_shared = ["maps", "counters", "topics"].contains(&call.service.as_str());
+        let is_data = (is_shared || call.method == "@inspect") && !call.gid.is_local();
         // plain JSON holds whatever a client of HTTP can send and read
         match is_data || wire::encode_arguments(&call.arguments, &Limits::default()).is_err() {
             true => self.transport.call_plain(&self.node, &call).await,
