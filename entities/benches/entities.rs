@@ -271,7 +271,7 @@ impl Bench {
             return eprintln!("SKIPPED: wrk is not on the path");
         }
         // workerd keeps several files open for each key
-        let _ = chinwag::tools::raise_file_limit();
+        chinwag::tools::raise_file_limit();
         let folder = tempfile::tempdir().unwrap();
         let (node, hosts) = start(&format!("sqlite:{}/http.db", folder.path().display()), 1).await;
         let mut rows = Vec::from(Server::chinwag(hosts[0].addr.port()).measure(self.time).await);
