@@ -46,7 +46,7 @@ pub enum Operation {
     Add,
     /// It reads that map and that counter, as a client over HTTP does.
     Read,
-    /// It reads a key that other clients use at the same time, and replaces its value.
+    /// It reads a key that all such clients use for three seconds, and replaces its value.
     Replace,
     /// It publishes five messages on a topic.
     Publish,

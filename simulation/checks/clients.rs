@@ -1,6 +1,20 @@
 //! Checks of what the clients of a cluster with seeds have seen. They run after healing, when every node is up.
 //!
 //! Each promise of the documents holds without exception, unless the [`Timeline`] has a fault for which the documents allow its breach.
+//!
+//! | statement | unless |
+//! |---|---|
+//! | Every node becomes ready, within 10 s if a seed is ready. | there is a fault other than one member that hangs |
+//! | A node that drains ends within 10 s. | it is paused |
+//! | No member performs a rumor from before its start. | it has a disk, and the rumor is from after its first start |
+//! | The rumors of a client keep their order, also through a restart with a disk. | |
+//! | A member performs each rumor that was sent after it was ready. | it has reported a gap or has left; a crash has lost the rumor; all that had it have ended |
+//! | `gossip.send` takes less than a second. | there is a fault other than one link that has been cut for 5 s |
+//! | No call by key fails. | there is a fault other than drains of other nodes, or a caller that pauses for less than 2 s |
+//! | A read fails, or has each write that has had time to spread. | no seed was ready at some time since the write |
+//! | No acknowledged write is lost. | its writer had no disk, and ended during a fault; no seed was ready, and all nodes have forgotten their state |
+//! | The later of two writes wins. One that has read the other always wins. | a wrong clock has stamped a write to the key |
+//! | Within the stall time and 3 s, a subscriber has a message, a gap, or the end of its stream. | it is paused, or has never heard of the publisher |
 
 use std::{
     collections::{BTreeMap, BTreeSet},
