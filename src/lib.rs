@@ -201,7 +201,7 @@ pub use tls::{TlsError, TlsFiles};
 #[doc = include_str!("../README.md")]
 struct Readme;
 
-/// The guide's first program. A test compares its other code with the example `shop`.
+/// The programs of the book. A test compares the guide's other code with the example `shop`.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide.md")]
 #[doc = include_str!("../docs/topics.md")]
