@@ -1,7 +1,7 @@
 //! A chat with rooms and presence. Each process serves the page, and users of different processes meet in the same rooms.
 //!
 //! ```text
-//! cargo run --example chat -- 127.0.0.1:8080
+//! cargo run --example chat -- 127.0.0.1:8080 127.0.0.1:8081
 //! cargo run --example chat -- 127.0.0.1:8081 127.0.0.1:8080
 //! cargo run --example chat -- 127.0.0.1:8082 127.0.0.1:8080
 //! ```

@@ -34,16 +34,17 @@ use self::{
 fn main() -> Result<(), Box<dyn Error>> {
     match &env::args().skip(1).collect::<Vec<_>>()[..] {
         [] => run_three(),
-        [address, city, seed @ ..] => run(address, city, seed.first()),
-        _ => Err("usage: shop [HOST:PORT CITY [HOST:PORT of another process]]".into()),
+        [address, city, seeds @ ..] => run(address, city, seeds),
+        _ => Err("usage: shop [HOST:PORT CITY [HOST:PORT of a seed]...]".into()),
     }
 }
 
 /// Starts this program three times. Ctrl-C ends them all.
 fn run_three() -> Result<(), Box<dyn Error>> {
     let mut processes = Vec::new();
-    for (address, city) in [("127.0.0.1:8080", "bern"), ("127.0.0.1:8081", "basel"), ("127.0.0.1:8082", "chur")] {
-        let seeds = ["127.0.0.1:8080"].into_iter().filter(|seed| *seed != address);
+    // The first process has seeds, too, so that it finds the others again after a restart. A node skips its own address.
+    let seeds = ["127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082"];
+    for (address, city) in seeds.into_iter().zip(["bern", "basel", "chur"]) {
         let process = Command::new(env::current_exe()?).args([address, city]).args(seeds).spawn()?;
         println!("process {} serves {city} at {address}", process.id());
         processes.push(process);
@@ -52,10 +53,10 @@ fn run_three() -> Result<(), Box<dyn Error>> {
 }
 
 /// Runs one process of the shop until it is told to stop.
-pub fn run(address: &str, city: &str, seed: Option<&String>) -> Result<(), Box<dyn Error>> {
+pub fn run(address: &str, city: &str, seeds: &[String]) -> Result<(), Box<dyn Error>> {
     actix_web::rt::System::new().block_on(async {
         let mut builder = Node::builder().mounted(address).group("shop");
-        if let Some(seed) = seed {
+        for seed in seeds {
             builder = builder.join(seed);
         }
         let store = Store::open(env::var("SHOP_STORE").as_deref().unwrap_or("sqlite:shop.db")).await?;

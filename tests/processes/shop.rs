@@ -28,7 +28,7 @@ const SHOP: &str = "CHINWAG_TEST_SHOP";
 fn process() {
     if let Ok(arguments) = std::env::var(SHOP) {
         let arguments: Vec<String> = arguments.split(' ').map(str::to_owned).collect();
-        example::run(&arguments[0], &arguments[1], arguments.get(2)).unwrap();
+        example::run(&arguments[0], &arguments[1], &arguments[2..]).unwrap();
     }
 }
 
@@ -40,10 +40,10 @@ struct Shop {
 
 impl Shop {
     /// Starts a process, and waits until it is ready.
-    async fn start(at: &NodeAddr, city: &str, seed: Option<&NodeAddr>, store: &str) -> Shop {
-        let seed = seed.map(|seed| format!(" {seed}")).unwrap_or_default();
+    async fn start(at: &NodeAddr, city: &str, seeds: [&NodeAddr; 2], store: &str) -> Shop {
+        let seeds = seeds.map(NodeAddr::to_string).join(" ");
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", "shop::process", "--ignored"]).env(SHOP, format!("{at} {city}{seed}"));
+        command.args(["--exact", "shop::process", "--ignored"]).env(SHOP, format!("{at} {city} {seeds}"));
         let child = command.env("SHOP_STORE", store).stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
         let process = Shop { child: child.into(), at: at.to_string().parse().unwrap() };
         until("it is ready", async || {
@@ -99,8 +99,9 @@ fn the_guide_quotes_the_example_as_it_is() {
 async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
     let (in_bern, in_basel, folder) = (free(), free(), Folder::new("shop"));
     let store = format!("sqlite:{}/shop.db", folder.path());
-    let mut bern = Shop::start(&in_bern, "bern", None, &store).await;
-    let basel = Shop::start(&in_basel, "basel", Some(&in_bern), &store).await;
+    let seeds = [&in_bern, &in_basel];
+    let mut bern = Shop::start(&in_bern, "bern", seeds, &store).await;
+    let basel = Shop::start(&in_basel, "basel", seeds, &store).await;
     bern.until_stock(20).await;
     basel.until_stock(20).await;
 
@@ -136,7 +137,7 @@ async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
     // the numbers go on, whichever process had the actor
     invoices.push(basel.invoice().await);
     // it joins again at the same address, with a new stock
-    let bern = Shop::start(&in_bern, "bern", Some(&in_basel), &store).await;
+    let bern = Shop::start(&in_bern, "bern", seeds, &store).await;
     bern.until_stock(19).await;
     basel.until_stock(19).await;
     invoices.extend([bern.invoice().await, basel.invoice().await]);
