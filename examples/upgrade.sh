@@ -5,6 +5,7 @@
 #     CHINWAG=target/release/chinwag examples/upgrade.sh
 set -euo pipefail
 chinwag=${CHINWAG:-chinwag}
+hash curl
 folder=$(mktemp -d)
 export CHINWAG_SECRET_FILE=$folder/secret CHINWAG_ADDR=127.0.0.1:8180
 trap 'touch "$folder/stop"; kill $(jobs -p) 2> /dev/null || true; wait; rm -r "$folder"' EXIT
@@ -20,11 +21,22 @@ alive() {
     until [[ $("$chinwag" members --status alive --json 2> /dev/null | wc -l) == "$1" ]]; do sleep 0.1; done
 }
 
+# Waits until a node has caught up. Members list it as alive before that.
+ready() {
+    until curl --silent --fail --noproxy '*' --output /dev/null "http://127.0.0.1:$1/readyz"; do
+        # ends the script if the node has died
+        kill -0 "${programs[$1]}"
+        sleep 0.1
+    done
+}
+
 "$chinwag" keys generate "$CHINWAG_SECRET_FILE"
 start 8180 --group town
-alive 1
+ready 8180
 start 8181 --group town --join "$CHINWAG_ADDR"
 start 8182 --group town --join "$CHINWAG_ADDR"
+ready 8181
+ready 8182
 alive 3
 "$chinwag" offers put greeting 'hello=(name) => "hello " + name' --group all --permanent
 
@@ -39,6 +51,7 @@ for port in 8181 8182; do
     alive 2
     # here you would replace the program; the data directory knows the cluster, the group and the function
     start "$port"
+    ready "$port"
     alive 3
     echo "127.0.0.1:$port is back"
 done
