@@ -216,11 +216,8 @@ fn run(page: &str) {
     if !is_unshared() {
         return;
     }
-    for arguments in
-        ["link set lo up", "addr add 10.0.0.1/32 dev lo", "addr add 10.0.0.2/32 dev lo", "addr add 10.0.0.3/32 dev lo"]
-    {
-        assert!(Command::new("ip").args(arguments.split(' ')).status().unwrap().success());
-    }
+    // only loopback, as on a reader's laptop
+    assert!(Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap().success());
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("book-{page}"));
     let _ = fs::remove_dir_all(&folder);
     fs::create_dir_all(&folder).unwrap();
