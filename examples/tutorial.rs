@@ -1,4 +1,4 @@
-//! The examples of `docs/tutorial.md` in Rust, in the same order.
+//! The examples of `docs/course.md` in Rust, in the same order.
 //!
 //! ```text
 //! cargo run --example tutorial

@@ -4,7 +4,7 @@
 //! ```console           commands after `$ `, and what they print
 //! ```console again     the same, for a command that prints it after a moment: it is repeated until then
 //! ```js                typed at the prompt that `chinwag repl` has opened; the next ```text is what it prints
-//! ```rust,ignore       lines of a file in `examples/`
+//! ```rust,ignore       lines of a file in `examples/`, or of `board.rs` for the tutorial
 //! ```
 //!
 //! Order, log lines and long numbers do not count.
@@ -13,6 +13,7 @@ use std::{
     collections::BTreeSet,
     fs,
     io::Write as _,
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::{ChildStdin, Command, Stdio},
     time::{Duration, Instant},
@@ -94,7 +95,7 @@ pub(crate) fn unindented(text: &str) -> String {
 #[test]
 fn the_rust_of_the_book_is_that_of_the_examples() {
     let examples: Vec<String> = sources(&["examples"]).iter().map(|(_, source)| unindented(source)).collect();
-    for page in ["docs/tutorial.md", "docs/cookbook.md"] {
+    for page in ["docs/course.md", "docs/cookbook.md"] {
         let text = read(page);
         let quotes: Vec<_> = blocks(&text).into_iter().filter(|block| block.kind == "rust,ignore").collect();
         assert!(quotes.len() >= 5, "{page} has {} quotes", quotes.len());
@@ -103,6 +104,14 @@ fn the_rust_of_the_book_is_that_of_the_examples() {
             assert!(examples.iter().any(|example| example.contains(&quote)), "{page}: no example has\n{quote}");
         }
     }
+}
+
+#[test]
+fn the_tutorial_shows_the_whole_program_that_its_test_runs() {
+    let text = read("docs/tutorial.md");
+    let shown = blocks(&text).into_iter().find(|block| block.kind == "rust,ignore").unwrap().text;
+    let (_comment, code) = include_str!("board.rs").split_once("\n\n").unwrap();
+    assert_eq!(shown, code.split_once("\n\n#[test]").unwrap().0);
 }
 
 /// The pages of the operating guide, in the order of the book. Their examples share one cluster.
@@ -135,6 +144,11 @@ fn the_commands_of_the_tutorial_print_what_it_shows() {
 }
 
 #[test]
+fn the_commands_of_the_page_on_the_course_print_what_it_shows() {
+    check("course");
+}
+
+#[test]
 fn the_commands_of_the_page_on_operating_print_what_it_shows() {
     check("operating");
 }
@@ -163,6 +177,12 @@ fn the_commands_of_the_page_on_http_print_what_it_shows() {
 #[ignore = "another test starts it in a network of its own"]
 fn tutorial() {
     run("tutorial");
+}
+
+#[test]
+#[ignore = "another test starts it in a network of its own"]
+fn course() {
+    run("course");
 }
 
 #[test]
@@ -221,6 +241,9 @@ fn run(page: &str) {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("book-{page}"));
     let _ = fs::remove_dir_all(&folder);
     fs::create_dir_all(&folder).unwrap();
+    if page == "tutorial" {
+        install_board(&folder.join("target/debug"));
+    }
     let text = text_of(page);
     let blocks = blocks(&text);
     let mut shell = Session::open(&["bash", "--norc"], &folder);
@@ -246,6 +269,17 @@ fn run(page: &str) {
         }
     }
     fs::remove_dir_all(&folder).unwrap();
+}
+
+/// Stands in for the tutorial's `cargo build`: writes a script that runs its program, without the lines of the test harness.
+fn install_board(folder: &Path) {
+    let script = format!(
+        "#!/usr/bin/env bash\nexec {:?} --exact board::process --ignored --nocapture --quiet > >(grep --line-buffered -v running)\n",
+        std::env::current_exe().unwrap()
+    );
+    fs::create_dir_all(folder).unwrap();
+    fs::write(folder.join("board"), script).unwrap();
+    fs::set_permissions(folder.join("board"), fs::Permissions::from_mode(0o755)).unwrap();
 }
 
 /// Waits until a command in the background has written something to its file.

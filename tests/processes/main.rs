@@ -4,6 +4,7 @@
 mod auction;
 mod auth;
 mod backup;
+mod board;
 mod chaos;
 mod chat;
 mod clocks;
