@@ -196,7 +196,7 @@ pub use server_handle::ServerHandle;
 #[cfg(feature = "tls")]
 pub use tls::{TlsError, TlsFiles};
 
-/// The README's example, run with the other examples.
+/// The README's programs, run with the other examples.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;
