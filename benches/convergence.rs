@@ -28,7 +28,7 @@ use support::{Cell, Options, Report, count, figure, none, proc, words};
 const RUNS: u64 = 50;
 
 const COLUMNS: [&str; 9] =
-    ["nodes", "overlay", "fan-out", "wall ms", "virtual ms", "payloads", "requests", "MB", "incomplete"];
+    ["nodes", "overlay", "fan-out", "wall ms", "virtual ms", "payloads", "requests", "MiB", "incomplete"];
 
 fn main() -> ExitCode {
     support::main("One rumor to all nodes of one process, by overlay and fan-out.", measure)
@@ -71,7 +71,7 @@ fn measure(options: Options) -> Report {
     report.table("broadcasts", &["fan-out", "round ms", "messages per operation", "median ms", "most ms"], &broadcasts);
     report.line("one rumor and one sum, 25 ms a message; with faults, 1% of the members are dead, half of them silent, and 1% is lost");
 
-    report.table("sums", &["nodes", "faults", "virtual ms", "exact", "wall s", "MB"], &sums);
+    report.table("sums", &["nodes", "faults", "virtual ms", "exact", "wall s", "MiB"], &sums);
     report.line("a rumor of 4 kB to all nodes of one process, over 1 ms a message and without loss; payloads and requests by node");
     report.table("runs", &COLUMNS, &rows);
     report

@@ -17,7 +17,7 @@ use std::{
 use support::{Cell, Options, Report, count, figure, proc, program};
 
 const COLUMNS: [&str; 8] =
-    ["members", "join s", "MB", "requests/s at rest", "bytes/s", "processor ms/s", "second join s", "its MB"];
+    ["members", "join s", "MiB", "requests/s at rest", "bytes/s", "processor ms/s", "second join s", "its MiB"];
 
 fn main() -> ExitCode {
     support::main("One real node among many members.", |Options { quick, most, .. }| {

@@ -98,8 +98,8 @@ async fn measure(Options { nodes, quick, .. }: Options) -> Report {
         row(format!("{up} --once: the whole command, ms"), launch.whole, 0, None),
         row(format!("up {} --once: the whole command, ms", 3 * nodes), thrice.whole, 0, Some((&up, launch.whole))),
         row("an idle node: processor time, ms a second".to_owned(), ours.cpu, 2, of_serf(|serf| serf.idle.cpu)),
-        row("an idle node: proportional memory, MB".to_owned(), ours.memory, 2, of_bare(bare.memory)),
-        row("the same with links to all others, MB".to_owned(), linked.memory, 2, of_bare(bare.memory)),
+        row("an idle node: proportional memory, MiB".to_owned(), ours.memory, 2, of_bare(bare.memory)),
+        row("the same with links to all others, MiB".to_owned(), linked.memory, 2, of_bare(bare.memory)),
         row("a killed node is out of all views, ms".to_owned(), median(&removals), 0, of_serf(|serf| serf.removal)),
     ];
     report.table("rows", &["what", "chinwag", "beside", "its figure", "ratio"], &rows);

@@ -66,9 +66,9 @@ async fn measure(options: Options) -> Report {
         launch(options.nodes, round + 1 == rounds, &mut ours).await;
     }
     report.line(format!("{} processes started at once, {rounds} rounds", options.nodes));
-    let columns = ["what", "up s", "standing s", "worst s", "RSS MB", "worst MB", "PSS MB", "threads"];
+    let columns = ["what", "up s", "standing s", "worst s", "RSS MiB", "worst MiB", "PSS MiB", "threads"];
     let mut rows = vec![row("chinwag nodes", &ours), row("bare actix-web", &floor)];
-    // the reference uses 50 MB and 0.2 s per node
+    // the reference uses 50 MiB and 0.2 s per node
     let nodes = if options.quick { options.nodes.min(10) } else { options.nodes };
     match reference::run("launch", &[nodes.to_string()]) {
         Ok(said) => {

@@ -84,7 +84,7 @@ async fn sustained(report: &mut Report, time: Duration) {
     }
     report.table(
         "sustained",
-        &["seconds of gossip to 20", "messages/s", "payloads per member", "largest member, MB"],
+        &["seconds of gossip to 20", "messages/s", "payloads per member", "largest member, MiB"],
         &rows,
     );
 }

@@ -227,10 +227,10 @@ async fn measure(common: Common, options: Options) -> Report {
             "CPU ms/s",
             "mean",
             "worst",
-            "RSS MB",
-            "worst MB",
-            "PSS MB",
-            "worst PSS MB",
+            "RSS MiB",
+            "worst MiB",
+            "PSS MiB",
+            "worst PSS MiB",
             "switches",
         ];
         report.table("idle", &columns, &idle.iter().map(Idle::row).collect::<Vec<_>>());

@@ -263,7 +263,7 @@ async fn measure(common: Common, soak: Soak) -> Report {
         "p50 ms",
         "p99 ms",
         "max ms",
-        "RSS MB",
+        "RSS MiB",
         "files",
         "threads",
         "tasks",

@@ -479,7 +479,7 @@ async fn main() {
         let ratios =
             vec!["ratio".to_owned(), format!("{:.1}", many.0 / few.0), format!("{:.1}", many.1 / few.1), String::new()];
         bench.table(
-            &["idle entities", "created in, s", "memory, MB", "bytes of each beside its state"],
+            &["idle entities", "created in, s", "memory, MiB", "bytes of each beside its state"],
             &[row(keys, few), row(10 * keys, many), ratios],
         );
     }
