@@ -65,6 +65,7 @@ fn top_sorts_chooses_and_fits_the_screen_until_q() {
     terminal.shows("the node of the methods", |lines| has(lines, &format!("methods and limits of {at}"), &[]));
     terminal.presses("sssm");
     terminal.shows("what they are sorted by", |lines| has(lines, "q quit", &["members: RTT", "methods: ERRORS/S"]));
+    terminal.shows("both members", |lines| has(lines, &at, &["2 of 2 members"]));
     // by their SIDs, so that the first one is known
     terminal.presses("s");
     terminal.shows("what they are sorted by", |lines| has(lines, "q quit", &["members: SID"]));
