@@ -9,7 +9,7 @@ use super::{following, offers::offers};
 use crate::{
     call::{print_value, written},
     client::{Client, ConnectArgs, Failure, print, write},
-    escape::plain,
+    escape::{OneLine, plain},
     listing::{Listing, Tone, age, print_json},
 };
 
@@ -163,7 +163,7 @@ impl Hosts {
         match client.try_call(call, client.timeout).await {
             Ok(answer) => Ok(answer.into_value()),
             Err(why) if why.kind == ErrorKind::UnknownService => Err(Failure::Refused(format!(
-                "no member of {gid} hosts {kind:?}; `chinwag entities ls` lists the kinds"
+                "no living member of {gid} hosts {kind:?}; `chinwag entities ls` lists the kinds"
             ))),
             Err(why) if why.kind == ErrorKind::UnknownMethod => Err(Failure::Refused(format!(
                 "{kind:?} is not a kind of entities, or its host runs an earlier release"
@@ -173,8 +173,10 @@ impl Hosts {
     }
 
     async fn list_keys(&self, prefix: &str, mut after: Option<String>, mut left: usize) -> Result<(), Failure> {
-        let line =
-            |key: &String| if self.is_json { following::json(Some(&key.as_str().into())) } else { plain(key) } + "\n";
+        let line = |key: &String| match self.is_json {
+            true => following::json(Some(&key.as_str().into())) + "\n",
+            false => format!("{}\n", OneLine(key)),
+        };
         loop {
             let Page { keys, next } = read(self.ask("@keys", json!({"prefix": prefix, "after": after})).await?)?;
             write(&keys.iter().take(left).map(line).collect::<String>())?;
@@ -213,8 +215,12 @@ impl Hosts {
     }
 
     async fn drop_message(&self, key: &str, id: &str) -> Result<(), Failure> {
-        let missing =
-            || format!("the {} {key:?} has no waiting message with the id {id:?}; it may have arrived", self.kind);
+        let missing = || {
+            format!(
+                "the {} {key:?} has no waiting message with the id {id:?}; it has arrived, or another key has sent it",
+                self.kind
+            )
+        };
         let was_there: bool = read(self.ask("@drop", json!({"key": key, "message": id})).await?)?;
         was_there.then_some(()).ok_or_else(|| Failure::Refused(missing()))
     }

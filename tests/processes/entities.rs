@@ -108,7 +108,7 @@ async fn an_operator_lists_and_shows_entities_and_drops_a_stuck_message_through_
     assert!(prints("entities ls", "write read delete  ").contains(node.addr().sid().as_str()));
     assert_eq!(prints("entities keys shop note --after ada --count 1", "b/1"), "b/1\n");
     let keys = succeeds(&command("entities keys shop note --prefix b/"));
-    assert!(keys.lines().count() == 2 && !keys.contains('\u{1b}'), "{keys}");
+    assert_eq!(keys, "b/1\nb/2\\n\\u{1b}[2J\n");
     let refused = send(&member, "GET /shop/note/read/watch?key=ada HTTP/1.1", "");
     assert!(refused.contains(&format!("ask a host, such as {}", node.addr())), "{refused}");
 
@@ -145,6 +145,7 @@ async fn a_watch_over_http_streams_answers_and_refusals_and_a_bad_request_gets_i
     assert_eq!(events.next(), json!({"event": "answer", "answer": "one\n\ndata: two"}));
     for (path, status) in [
         ("note/read/watch", 400),
+        ("note/read/watch?key=%FF", 400),
         ("note/read/watch?key=a&message=nul", 400),
         ("note/read/watch?key=a&message=1", 400),
         ("note/write/watch?key=a&message=%22x%22", 400),

@@ -2,6 +2,7 @@
 
 use actix_web::web::Query;
 use chinwag_protocol::call::{CallError, ErrorKind};
+use percent_encoding::percent_decode_str;
 
 use crate::http::request::Head;
 
@@ -16,7 +17,10 @@ impl Parameters {
     /// Reads the parameters with these names. Others are ignored, because libraries add their own to get past caches, unless they look
     /// like a misspelling.
     pub(super) fn of(request: Head<'_>, known: &[&str]) -> Result<Parameters, CallError> {
-        let given = Query::<Vec<(String, String)>>::from_query(request.uri().query().unwrap_or_default());
+        let query = request.uri().query().unwrap_or_default();
+        // the parser replaces invalid bytes, and would so name another key, topic or map
+        let is_lossy = percent_decode_str(query).decode_utf8().is_err();
+        let given = Query::<Vec<(String, String)>>::from_query(query);
         let given = given.map_err(|why| bad(format!("the parameters of {}: {why}", request.path())))?;
         let mut kept: Vec<(String, String)> = Vec::new();
         for (name, value) in given.into_inner() {
@@ -28,6 +32,9 @@ impl Parameters {
                 None => {}
                 Some(known) if *known != name => {
                     return Err(bad(format!("there is no parameter {name:?}; did you mean {known}?")));
+                }
+                Some(_) if is_lossy && value.contains(char::REPLACEMENT_CHARACTER) => {
+                    return Err(bad(format!("the parameter {name} is not UTF-8")));
                 }
                 // libraries that resume append the id, even if the URL has one
                 Some(&"lastEventId") => kept.insert(0, (name, value)),
