@@ -607,11 +607,11 @@ impl Topics {
     pub fn answered(&mut self, now: Duration, member: Nid, token: u64, answer: Result<Answer, Failure>) {
         let is_current =
             |topics: &Topics| topics.peers.get(&member).is_some_and(|peer| peer.feed.asking == Some(token));
-        if let Some(answer) =
-            answer.as_ref().ok().filter(|answer| is_current(self) && !matches!(answer.outcome, Outcome::Refused))
-        {
-            // this gives the feed up if the member is another process now
-            self.meet(now, member, answer.sender, false);
+        match answer.as_ref().ok().filter(|_| is_current(self)) {
+            // a member that has restarted with another view may refuse this node permanently
+            Some(Answer { sender, outcome: Outcome::Refused }) => self.note_process(now, member, sender.process),
+            Some(answer) => self.meet(now, member, answer.sender, false),
+            None => {}
         }
         let Some(Peer { feed, .. }) = self.peers.get_mut(&member).filter(|peer| peer.feed.asking == Some(token)) else {
             return;
@@ -645,14 +645,19 @@ impl Topics {
         }
     }
 
-    /// Takes what a member says of itself in a request or an answer.
-    fn meet(&mut self, now: Duration, member: Nid, sender: Sender, is_request: bool) {
+    /// Drops the feeds to and from a member if it is another process now.
+    fn note_process(&mut self, now: Duration, member: Nid, process: u64) {
         let Some(peer) = self.peers.get_mut(&member) else { return };
         self.busy.0.insert(member);
-        if peer.process.replace(sender.process).is_some_and(|former| former != sender.process) {
+        if peer.process.replace(process).is_some_and(|former| former != process) {
             peer.feed.reopen();
             self.forget(now, member, true);
         }
+    }
+
+    /// Takes what a member says of itself in a request or an answer.
+    fn meet(&mut self, now: Duration, member: Nid, sender: Sender, is_request: bool) {
+        self.note_process(now, member, sender.process);
         let Some(peer) = self.peers.get_mut(&member) else { return };
         peer.feed.heard();
         if !sender.has_statements {

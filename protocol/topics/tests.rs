@@ -98,6 +98,19 @@ fn a_change_costs_one_item_for_each_member_however_many_topics_there_are() {
 }
 
 #[test]
+fn a_member_that_restarts_and_does_not_list_this_node_leaves_no_presence_behind() {
+    let (mut world, ada) = (World::new(2), Presence { key: "ada".into(), state: Packed::NOTHING });
+    world.nodes[1].track(world.now, &"room".into(), None, ada).unwrap();
+    world.settle();
+    assert_eq!(world.nodes[0].present("room").count(), 1);
+    world.nodes[1] = Topics::new(world.nids[1], 7 << 32, TopicsConfig::default());
+    world.see(1, Some(0));
+    world.nodes[0].contact(&world.nids[1]);
+    world.settle();
+    assert_eq!(world.nodes[0].present("room").count(), 0);
+}
+
+#[test]
 fn a_subscriber_that_takes_nothing_holds_up_its_topic_alone_and_only_for_the_stall_time() {
     let (mut world, message) = (World::new(2), Packed::new(&"x".repeat(50_000)).unwrap());
     let (slow, _) = (world.subscribe(0, "slow"), world.subscribe(0, "quick"));
