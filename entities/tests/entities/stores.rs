@@ -126,6 +126,12 @@ async fn check_stored(url: &str, upgrades_first: bool, execute: impl AsyncFn(&st
             .await
     );
     assert_eq!(store.backend().purge("account", 9).await.unwrap(), 0);
+    // A row forgets an id after a day, so the stored one is dated to the present.
+    let calls: serde_json::Value = serde_json::from_str(&row(&store, "ada").await.calls).unwrap();
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis().to_string();
+    let [then, now] = [calls["ids"][0]["at"].to_string(), now].map(|at| format!(r#""at":{at},"deadline""#));
+    let dating = format!("UPDATE chinwag_entities SET calls = replace(calls, '{then}', '{now}') WHERE key = 'ada'");
+    assert!(execute(&dating).await);
     if upgrades_first {
         store.upgrade().await.unwrap();
     }
