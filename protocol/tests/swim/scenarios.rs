@@ -1,12 +1,9 @@
 //! Scenarios of membership among many machines, in virtual time. `examples/swim.rs` measures at full scale.
 
-#[allow(dead_code, reason = "the example uses the rest")]
-mod swim_world;
-
 use std::time::Duration;
 
+use crate::swim_world::{INCIDENTS, Network, World, go_through};
 use chinwag_protocol::swim::{Input, MemberEvent, Status, SwimConfig};
-use swim_world::{INCIDENTS, Network, World, go_through};
 
 fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)

@@ -1,13 +1,10 @@
 //! What a member that lies can do to the membership of others, and how long it lasts. Each test sends claims in the name of other
 //! nodes, as any member can.
 
-#[allow(dead_code, reason = "other tests use the rest")]
-mod swim_world;
-
 use std::time::Duration;
 
+use crate::swim_world::{Network, World};
 use chinwag_protocol::swim::{Claim, Incarnation, Input, MemberEvent, Status, SwimConfig, Update};
-use swim_world::{Network, World};
 
 const NODES: u32 = 10;
 const VICTIM: u32 = 7;

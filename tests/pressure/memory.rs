@@ -1,8 +1,5 @@
 //! The memory of a node's process.
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod support;
 
 use std::{
     io::{Read, Write},
@@ -10,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use support::{process::Process, *};
+use crate::support::{process::Process, *};
 
 /// Makes a call on a connection, reads the whole answer, and returns whether the server keeps the connection.
 fn call(connection: &mut TcpStream, request: &[u8]) -> bool {

@@ -1,8 +1,5 @@
 //! The script engine in a process of its own: whatever a function does ends, and other callers hardly notice.
 #![cfg(all(feature = "scripts", target_os = "linux"))]
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod support;
 
 use std::{
     net::SocketAddr,
@@ -13,8 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use chinwag::{Call, CallError, Gid, Node, NodeAddr, Value};
-use support::{
+use crate::support::{
     PATIENCE, free,
     hostile::{HOSTILE, Outcome},
     longest_wait, object,
@@ -23,6 +19,7 @@ use support::{
     shipped::function,
     until,
 };
+use chinwag::{Call, CallError, Gid, Node, NodeAddr, Value};
 
 /// How much processor time engines may use until another caller has its answer, while functions misbehave: the rest of a turn, and
 /// the start of another engine. That is nearly all that the caller waits for on an idle machine. The requirement is 200 ms. A turn
@@ -260,7 +257,7 @@ async fn a_few_callers_cannot_take_all_timers_and_callbacks() {
     // an engine that is killed leaves no callbacks
     assert!(callbacks(&other).await > 16_000.0);
     for engine in engines(&process) {
-        support::process::send(engine, "-KILL");
+        crate::support::process::send(engine, "-KILL");
     }
     until("they are gone", async || callbacks(&other).await < 100.0).await;
     // what a service has made ends with it, so that its successors get as much
@@ -425,7 +422,7 @@ async fn lost_state_is_reported_once_to_those_who_use_it() {
     };
     assert_eq!(caller.call(&name, "call", vec![]).await, Ok(Value::from(5)));
     for engine in engines(&process) {
-        support::process::send(engine, "-KILL");
+        crate::support::process::send(engine, "-KILL");
     }
     until("a new engine runs", async || caller.call("stateless", "call", vec![7.into()]).await == Ok(Value::from(7)))
         .await;

@@ -1,9 +1,6 @@
 //! Clients and members that want everything, and those that stop in the middle: a node still answers the others.
 //!
 //! Each test puts a node under the pressure that its name says, and checks meanwhile that the node answers an ordinary call.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod support;
 
 use std::{
     io::{Read, Write},
@@ -12,14 +9,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use crate::support::{
+    process::{Process, node_command},
+    *,
+};
 use chinwag::{
     Call, ErrorKind, Gid, HttpTransport, Node, NodeAddr, Remote, Service, Settings, Value,
     actors::{load::Fill, transport::Transport},
     protocol::wire::Limits,
-};
-use support::{
-    process::{Process, node_command},
-    *,
 };
 
 /// Starts a node with the service `counter` and these settings.

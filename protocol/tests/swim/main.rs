@@ -1,0 +1,7 @@
+//! Many state machines of membership, in virtual time.
+
+mod lies;
+mod scenarios;
+#[allow(dead_code, reason = "the examples use the rest")]
+#[path = "../swim_world/mod.rs"]
+mod swim_world;
