@@ -10,12 +10,15 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind, MAX_DEADLINE},
+    call::{CallError, ErrorKind, MAX_DEADLINE, Reply},
     lifecycle::{Input, Lifecycle, Output, Phase, Task},
     value::Text,
 };
 use futures_util::FutureExt as _;
-use tokio::{sync::oneshot, task::AbortHandle};
+use tokio::{
+    sync::{Mutex, oneshot},
+    task::AbortHandle,
+};
 
 use super::draining::{self, Acknowledged};
 use crate::{
@@ -36,6 +39,8 @@ pub(crate) struct Phases {
     membership: Rc<dyn AnyPart>,
     parts: Rc<Parts>,
     acknowledged: Acknowledged,
+    /// Makes the calls of `leave` and `rejoin` take effect in the order of their arrival.
+    turn: Mutex<()>,
     /// The key `None` is that of the timer.
     tasks: RefCell<BTreeMap<Option<Task>, Running>>,
 }
@@ -69,8 +74,8 @@ impl Phases {
         stage.change(|machine| {
             *machine = Lifecycle::new(names).with_delay(state.settings.drain_delay.min(MAX_DEADLINE))
         });
-        let (acknowledged, tasks) = Default::default();
-        Rc::new(Phases { state, doors, stage, membership, parts, acknowledged, tasks })
+        let (acknowledged, turn, tasks) = Default::default();
+        Rc::new(Phases { state, doors, stage, membership, parts, acknowledged, turn, tasks })
     }
 
     /// Adds a part.
@@ -91,27 +96,27 @@ impl Phases {
     pub(crate) fn around_membership(self: &Rc<Phases>, membership: Rc<dyn Invoke>) -> Rc<dyn Invoke> {
         let phases = self.clone();
         Rc::new(move |request: Request| {
-            let (phases, membership) = (phases.clone(), membership.clone());
-            match request.call.method.as_str() {
-                "leave" => {
-                    phases.give(Input::Leave);
-                    let (say, left) = oneshot::channel();
-                    // a caller that gives up must not leave the node halfway
-                    spawn(async move {
-                        phases.doors.until(|machine| machine.has_departed()).await;
-                        drop(say.send(membership.invoke(request).reply().await));
-                    });
-                    Response::Later(Box::pin(left.map(|reply| reply.unwrap_or_else(|_| Err(stopping(&"this call"))))))
-                }
-                "rejoin" if phases.doors.phase() == Phase::Left => Response::Later(Box::pin(async move {
-                    phases.doors.until(|machine| machine.has_departed()).await;
-                    let reply = membership.invoke(request).reply().await;
-                    phases.give(Input::Start);
-                    reply
-                })),
-                _ => membership.invoke(request),
+            if !matches!(request.call.method.as_str(), "leave" | "rejoin") {
+                return membership.invoke(request);
             }
+            let (phases, membership, (say, done)) = (phases.clone(), membership.clone(), oneshot::channel());
+            // a caller that gives up must not leave the node halfway
+            spawn(async move { drop(say.send(phases.leave_or_rejoin(&*membership, request).await)) });
+            Response::Later(Box::pin(done.map(|reply| reply.unwrap_or_else(|_| Err(stopping(&"this call"))))))
         })
+    }
+
+    async fn leave_or_rejoin(self: &Rc<Phases>, membership: &dyn Invoke, request: Request) -> Reply {
+        let (_turn, leaves) = (self.turn.lock().await, request.call.method == "leave");
+        if leaves {
+            self.give(Input::Leave);
+            self.doors.until(|machine| machine.has_departed()).await;
+        }
+        let reply = membership.invoke(request).reply().await;
+        if !leaves && self.doors.phase() == Phase::Left {
+            self.give(Input::Start);
+        }
+        reply
     }
 
     /// Gives the machine an input, and carries out what it says.

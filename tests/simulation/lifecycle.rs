@@ -382,6 +382,21 @@ fn a_node_that_has_left_tells_its_subscribers_refuses_writes_and_catches_up_when
 }
 
 #[test]
+fn leaving_and_rejoining_take_effect_in_the_order_of_the_calls() {
+    run(2, async |net| {
+        let (node, members) = (net.node(1), async || town(&net, 0).members().await.unwrap().len());
+        let membership = node.membership();
+        for _ in 0..5 {
+            tokio::try_join!(biased; membership.leave(), membership.rejoin(), membership.leave()).unwrap();
+            until("it has left", async || members().await == 1).await;
+            tokio::try_join!(biased; membership.rejoin(), membership.leave(), membership.rejoin()).unwrap();
+            node.ready().await.unwrap();
+            until("it is back", async || members().await == 2).await;
+        }
+    });
+}
+
+#[test]
 fn a_node_that_returns_is_a_member_also_for_one_that_has_restarted_meanwhile() {
     in_virtual_time(async |testbed| {
         let nodes = cluster(&testbed, 4).await;
