@@ -23,7 +23,14 @@
 
 mod prefix;
 
-use std::{borrow::Borrow, fmt, io::Write as _, net::IpAddr, str::FromStr};
+use std::{
+    borrow::Borrow,
+    fmt,
+    io::Write as _,
+    net::IpAddr,
+    str::FromStr,
+    sync::{Arc, OnceLock},
+};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use sha2::{Digest, Sha256};
@@ -49,17 +56,36 @@ pub const MAX_NAME_BYTES: usize = 256;
 /// let node = NodeAddr::new("127.0.0.1", 8080);
 /// assert_eq!(node.sid().as_str(), "8bc87");
 /// ```
-#[derive(Clone, Debug, PartialEq)]
-pub struct NodeAddr {
+#[derive(Clone)]
+pub struct NodeAddr(Arc<Parts>);
+
+/// Clones share these, so that an address is hashed once on its way through a node.
+#[derive(Clone)]
+struct Parts {
     ip: Text,
     port: u16,
     extra: Option<Object>,
+    /// The key, and whether it is also the NID.
+    key: OnceLock<(Nid, bool)>,
+}
+
+impl PartialEq for NodeAddr {
+    fn eq(&self, other: &NodeAddr) -> bool {
+        self.is_spelled_like(other) && self.0.extra == other.0.extra
+    }
+}
+
+impl fmt::Debug for NodeAddr {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Parts { ip, port, extra, key: _ } = &*self.0;
+        f.debug_struct("NodeAddr").field("ip", ip).field("port", port).field("extra", extra).finish()
+    }
 }
 
 impl NodeAddr {
     /// Creates the address of the node at `ip` (an IP address or a host name) and `port`.
     pub fn new(ip: impl Into<Text>, port: u16) -> NodeAddr {
-        NodeAddr { ip: ip.into(), port, extra: None }
+        NodeAddr(Arc::new(Parts { ip: ip.into(), port, extra: None, key: OnceLock::new() }))
     }
 
     /// Returns the address with further keys beside `ip` and `port`, such as `onStart`.
@@ -67,7 +93,7 @@ impl NodeAddr {
     pub fn with_extra(mut self, mut extra: Object) -> NodeAddr {
         extra.remove("ip");
         extra.remove("port");
-        self.extra = (!extra.is_empty()).then_some(extra);
+        Arc::make_mut(&mut self.0).extra = (!extra.is_empty()).then_some(extra);
         self
     }
 
@@ -84,10 +110,10 @@ impl NodeAddr {
     /// ```
     #[must_use]
     pub fn with_prefix(self, prefix: &str) -> NodeAddr {
-        if prefix.is_empty() && self.extra.is_none() {
+        if prefix.is_empty() && self.0.extra.is_none() {
             return self;
         }
-        let mut extra = self.extra.clone().unwrap_or_default();
+        let mut extra = self.0.extra.clone().unwrap_or_default();
         match prefix {
             "" => drop(extra.remove(prefix::KEY)),
             prefix => drop(extra.insert(prefix::KEY, prefix)),
@@ -104,46 +130,49 @@ impl NodeAddr {
     /// Returns what other nodes need to call the node: the address without further keys, except for the prefix.
     #[must_use]
     pub fn bare(&self) -> NodeAddr {
-        NodeAddr::new(self.ip.clone(), self.port).with_prefix(self.prefix())
+        match self.0.extra {
+            None => self.clone(),
+            Some(_) => NodeAddr(Arc::new(Parts { extra: None, ..Parts::clone(&self.0) })).with_prefix(self.prefix()),
+        }
     }
 
     /// Returns the IP address or host name.
     pub fn ip(&self) -> &str {
-        &self.ip
+        &self.0.ip
     }
 
     /// Returns the TCP port.
     pub fn port(&self) -> u16 {
-        self.port
+        self.0.port
     }
 
     /// Returns a key of the configuration other than `ip` and `port`.
     pub fn extra(&self, key: &str) -> Option<&Value> {
-        self.extra.as_ref()?.get(key)
+        self.0.extra.as_ref()?.get(key)
     }
 
     /// Returns about how many bytes of memory the keys other than `ip` and `port` take.
     pub fn extra_bytes(&self) -> usize {
-        self.extra.as_ref().map_or(0, Object::memory_bytes)
+        self.0.extra.as_ref().map_or(0, Object::memory_bytes)
     }
 
     /// Returns the IP address, unless [`ip`](NodeAddr::ip) is a host name.
     pub fn address(&self) -> Option<IpAddr> {
-        host::literal(&self.ip)
+        host::literal(&self.0.ip)
     }
 
     /// Returns `HOST:PORT` as in a URL, with an IPv6 address in brackets.
     pub fn authority(&self) -> String {
-        if self.ip.contains(':') && !self.ip.starts_with('[') {
-            format!("[{}]:{}", self.ip, self.port)
+        if self.0.ip.contains(':') && !self.0.ip.starts_with('[') {
+            format!("[{}]:{}", self.0.ip, self.0.port)
         } else {
-            format!("{}:{}", self.ip, self.port)
+            format!("{}:{}", self.0.ip, self.0.port)
         }
     }
 
     /// Returns the node's identifier, which depends on nothing but `ip` and `port` as they are written.
     pub fn nid(&self) -> Nid {
-        Nid::of_address(&self.ip, self.port)
+        if self.is_canonical() { self.key() } else { Nid::of_address(&self.0.ip, self.0.port) }
     }
 
     /// Returns the [`nid`](NodeAddr::nid) of the address in its canonical form, which is the same for all spellings of
@@ -157,28 +186,37 @@ impl NodeAddr {
     /// assert_eq!(one.key(), other.key());
     /// ```
     pub fn key(&self) -> Nid {
-        Nid::of_address(&host::canonical(&self.ip), self.port)
+        self.hashed().0
+    }
+
+    fn hashed(&self) -> &(Nid, bool) {
+        self.0.key.get_or_init(|| {
+            let host = host::canonical(&self.0.ip);
+            (Nid::of_address(&host, self.0.port), host == self.0.ip.as_str())
+        })
     }
 
     /// Returns whether both are one node, however its address is written and whatever further keys there are.
     pub fn is_same_node(&self, other: &NodeAddr) -> bool {
-        self.port == other.port && (self.ip == other.ip || host::canonical(&self.ip) == host::canonical(&other.ip))
+        self.0.port == other.0.port
+            && (self.0.ip == other.0.ip || host::canonical(&self.0.ip) == host::canonical(&other.0.ip))
     }
 
     /// Returns whether the address is written in its canonical form, so that its [`key`](NodeAddr::key) is its NID.
     pub fn is_canonical(&self) -> bool {
-        host::canonical(&self.ip) == self.ip.as_str()
+        self.hashed().1
     }
 
     /// Returns the node with its address spelled as in `other`, and with the prefix of `other`.
     #[must_use]
     pub fn spelled_like(&self, other: &NodeAddr) -> NodeAddr {
-        NodeAddr { ip: other.ip.clone(), ..self.clone() }.with_prefix(other.prefix())
+        NodeAddr(Arc::new(Parts { ip: other.0.ip.clone(), key: OnceLock::new(), ..Parts::clone(&self.0) }))
+            .with_prefix(other.prefix())
     }
 
     /// Returns whether both are one node under the same spelling, so that they have the same NID.
     pub fn is_spelled_like(&self, other: &NodeAddr) -> bool {
-        self.port == other.port && self.ip == other.ip
+        self.0.port == other.0.port && self.0.ip == other.0.ip
     }
 
     /// Checks that it is possible to connect to the address, whether or not a node listens there.
@@ -187,14 +225,14 @@ impl NodeAddr {
     /// [`AddrError::Ip`] for a host that cannot be part of a URL, [`AddrError::Prefix`], and [`AddrError::Undialable`] for
     /// port 0 and for addresses that are not those of a node (`0.0.0.0`, `::`, multicast, broadcast).
     pub fn check(&self) -> Result<(), AddrError> {
-        check_host(&self.ip)?;
+        check_host(&self.0.ip)?;
         if let Some(prefix) = self.extra(prefix::KEY).filter(|prefix| !prefix.as_str().is_some_and(is_prefix)) {
             let shown =
                 prefix.as_str().map_or_else(|| prefix.type_name().to_owned(), |text| text.chars().take(64).collect());
             return Err(AddrError::Prefix(shown));
         }
-        let zero = (self.port == 0).then_some("port 0 stands for any free port");
-        match host::undialable(&self.ip).or(zero) {
+        let zero = (self.0.port == 0).then_some("port 0 stands for any free port");
+        match host::undialable(&self.0.ip).or(zero) {
             None => Ok(()),
             Some(why) => Err(AddrError::Undialable { address: self.authority(), why }),
         }
@@ -208,9 +246,9 @@ impl NodeAddr {
     /// Returns the form on the wire, `{ip, port, …}`.
     pub fn to_value(&self) -> Value {
         let mut object = Object::new();
-        object.insert("ip", Value::from(self.ip.as_str()));
-        object.insert("port", Value::from(self.port));
-        for (key, value) in self.extra.iter().flat_map(|extra| extra.iter()) {
+        object.insert("ip", Value::from(self.0.ip.as_str()));
+        object.insert("port", Value::from(self.0.port));
+        for (key, value) in self.0.extra.iter().flat_map(|extra| extra.iter()) {
             object.insert(key, value.clone());
         }
         Value::Object(object)
@@ -274,6 +312,9 @@ impl NodeAddr {
             Some(other) => return Err(AddrError::Port(other.type_name().to_owned())),
         };
         check_host(ip)?;
+        if object.len() == 2 {
+            return Ok(NodeAddr::new(ip, port));
+        }
         let extra = object.iter().filter(|(key, _)| *key != "ip" && *key != "port");
         let extra: Object = extra.map(|(key, value)| (key, value.clone())).collect();
         Ok(NodeAddr::new(ip, port).with_extra(extra))
@@ -422,9 +463,11 @@ impl Nid {
 
     /// Returns the first `digits` digits, or all 64 if that is more.
     pub fn sid_of(&self, digits: usize) -> Sid {
-        let mut text = self.to_string();
-        text.truncate(digits);
-        Sid(text.into())
+        let (mut text, digits) = ([0; 64], digits.min(64));
+        let bytes = digits.div_ceil(2);
+        // the lengths match, and digits are ASCII
+        let _ = hex::encode_to_slice(&self.0[..bytes], &mut text[..2 * bytes]);
+        Sid(std::str::from_utf8(&text[..digits]).unwrap_or_default().into())
     }
 
     /// Returns the bytes.

@@ -58,6 +58,8 @@ pub struct Group {
     extra_bytes: usize,
     /// Computed when it is first needed after a change.
     ring: OnceLock<Arc<Ring<Nid>>>,
+    /// Whether a node has had two SIDs or two NIDs. Otherwise `sids` and `members` correspond one to one.
+    has_aliases: bool,
 }
 
 /// An entry of a set of nodes that has not been read: its key, its position in the value, and the node.
@@ -128,7 +130,11 @@ impl Group {
 
     /// Returns the keys of the members as a ring.
     pub fn ring(&self) -> &Ring<Nid> {
-        self.ring.get_or_init(|| Arc::new(self.members.values().map(|member| member.nid).collect()))
+        self.ring.get_or_init(|| match self.has_aliases {
+            true => Arc::new(self.members.values().map(|member| member.nid).collect()),
+            // these are in order already
+            false => Arc::new(self.sids.keys().copied().collect()),
+        })
     }
 
     /// Iterates over the members with these keys, in the order of the keys, which is the same on every node. Each comes once.
@@ -234,9 +240,12 @@ impl Group {
     fn set(&mut self, sid: Sid, member: Member) {
         self.ring.take();
         self.extra_bytes += member.node.extra_bytes();
+        self.has_aliases |= !member.node.is_canonical();
         if let Some(replaced) = self.members.insert(sid, member) {
             self.extra_bytes -= replaced.node.extra_bytes();
+            self.has_aliases = true;
         }
+        self.has_aliases |= self.sids.len() != self.members.len();
     }
 
     /// Adds a node under its own SID even if it has a key that a caller chose. The node then has both keys, and is
@@ -259,7 +268,8 @@ impl Group {
         let member = self.members.shift_remove(sid)?;
         self.ring.take();
         self.extra_bytes -= member.node.extra_bytes();
-        let other = self.members.iter().find(|(_, other)| other.nid == member.nid).map(|(sid, _)| sid.clone());
+        let alias = || self.members.iter().find(|(_, other)| other.nid == member.nid).map(|(sid, _)| sid.clone());
+        let other = self.has_aliases.then(alias).flatten();
         let written = (!member.node.is_canonical()).then(|| member.node.nid());
         for name in std::iter::once(member.nid).chain(written) {
             if self.sids.get(&name).is_none_or(|held| held.as_str() != sid) {

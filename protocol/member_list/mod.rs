@@ -412,21 +412,10 @@ impl MemberList {
                 Removal::Verdict { told } => (told, None),
                 Removal::Left { life } => (false, Some(life)),
             };
-            // Peers that the machine has forgotten, and those that an operator removed since, do not return. A peer that an
-            // operator has put again does come back into its other groups once it answers. A peer that is alive is about to
-            // come back: the message that says so says this, too.
-            self.removed.retain(|nid, removed| match swim.status(nid) {
-                Some(Status::Expelled) => false,
-                Some(Status::Left) => {
-                    // it has said farewell after the verdict
-                    let life = swim.incarnation_of(nid).map_or(0, |incarnation| incarnation.life);
-                    removed.groups.iter_mut().for_each(|of| of.left = of.left.or(Some(life)));
-                    true
-                }
-                Some(_) => true,
-                None => removed.heard,
-            });
-            self.excluded.retain(|(nid, _)| swim.status(nid).is_some());
+            // when many fail together, a search for each would take quadratic time
+            if self.removed.len() < SLACK || self.removed.len().is_multiple_of(SLACK) {
+                self.prune(swim);
+            }
             // If an operator had put the peer again and it did not answer, it still belongs where it was before.
             let elsewhere = before.into_iter().filter(|of| left.iter().all(|(gid, _)| *gid != of.gid));
             let elsewhere = elsewhere.map(|of| Belonging { left: of.left.or(gone), ..of });
@@ -442,6 +431,24 @@ impl MemberList {
             self.removed.insert(*nid, Removed { node, groups, told, heard: false });
         }
         left
+    }
+
+    fn prune(&mut self, swim: &Swim<Nid>) {
+        // Peers that the machine has forgotten, and those that an operator removed since, do not return. A peer that an
+        // operator has put again does come back into its other groups once it answers. A peer that is alive is about to
+        // come back: the message that says so says this, too.
+        self.removed.retain(|nid, removed| match swim.status(nid) {
+            Some(Status::Expelled) => false,
+            Some(Status::Left) => {
+                // it has said farewell after the verdict
+                let life = swim.incarnation_of(nid).map_or(0, |incarnation| incarnation.life);
+                removed.groups.iter_mut().for_each(|of| of.left = of.left.or(Some(life)));
+                true
+            }
+            Some(_) => true,
+            None => removed.heard,
+        });
+        self.excluded.retain(|(nid, _)| swim.status(nid).is_some());
     }
 
     /// The peers that were taken out of a group and may come back into it: those that a verdict removed, and those that left. At
