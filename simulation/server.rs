@@ -8,7 +8,12 @@ use chinwag_actors::{
     link::Callers,
     request::Response,
 };
-use chinwag_protocol::{call::CallError, link::Parcel, packed::Packed, peer};
+use chinwag_protocol::{
+    call::CallError,
+    link::{Parcel, VERSION},
+    packed::Packed,
+    peer,
+};
 use tokio::sync::Notify;
 
 use super::encoding::{read_arguments, write_reply};
@@ -51,7 +56,7 @@ impl Server {
         }
         let answer = if call.is_protocol() {
             let request = peer::Request::unpack_with_arc(&call.method, &body.into(), &mut None)?;
-            crossing.answer_packed(call, request)
+            crossing.answer_packed(call, request, VERSION)
         } else {
             crossing.dispatch_packed(call, body.into())
         };

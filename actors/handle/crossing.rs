@@ -93,8 +93,13 @@ impl Crossing {
 }
 
 impl Crossing {
-    /// Answers a packed request of gossip, which has been read. `call` has its context.
-    pub fn answer_packed(&self, call: Call, (request, arc): (peer::Request, Option<Handover>)) -> Response<Packed> {
+    /// Answers a packed request of gossip or membership that has come on a link of this version. `call` has its context.
+    pub fn answer_packed(
+        &self,
+        call: Call,
+        (request, arc): (peer::Request, Option<Handover>),
+        version: u32,
+    ) -> Response<Packed> {
         if let Err(why) = call.check_rights() {
             return Response::Now(Err(why));
         }
@@ -107,7 +112,7 @@ impl Crossing {
                 .unwrap_or_else(|_| Response::Now(Err(crashed(&"gossip")))),
             None => Response::delivered(doors.answer(request)),
         };
-        answer.map(move |answer| answer?.pack(&gid, &doors.me))
+        answer.map(move |answer| answer?.pack_for(version, &gid, &doors.me))
     }
 
     /// Answers a call from outside whose only argument is a typed message. Such calls reach their actors in the order in which they are made.

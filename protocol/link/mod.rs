@@ -39,5 +39,5 @@ pub use self::{
 };
 
 /// The version of the messages. It rises when one of them changes. A node of version 1 knows no `Follows`, and answers notices. One of
-/// version 2 takes the letters of a rumor only as text.
+/// version 2 takes the letters of a rumor only as text, and the requests of membership only as values.
 pub const VERSION: u32 = 3;

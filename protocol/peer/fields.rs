@@ -81,8 +81,8 @@ pub(super) fn parsed<'de, D: Deserializer<'de>, T>(
         }
 
         fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<T, E> {
-            let shown: String = text.chars().take(80).collect();
-            (self.1)(text).ok_or_else(|| E::custom(format!("not {}: {shown:?}", self.0)))
+            let shown = || String::from_iter(text.chars().take(80));
+            (self.1)(text).ok_or_else(|| E::custom(format!("not {}: {:?}", self.0, shown())))
         }
     }
 

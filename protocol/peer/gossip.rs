@@ -1,7 +1,7 @@
 //! The requests and answers of gossip: those of [`rumor`](crate::rumor) as objects.
 //!
 //! ```text
-//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights][, place][, arc]}})
+//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights][, place][, pause][, arc]}})
 //!                                         what the method answered; quiet: null at once
 //!                                         error: AlreadyReceived, Busy, Stale, or the method's own
 //! offer({ids, gid, from, life, turn[, arc]})   null, error: Stale
@@ -59,6 +59,8 @@ pub struct Message {
     pub rights: Rights,
     /// Where the rumor stands among those of its origin, or `None` if it needs no order.
     pub(super) place: Option<Place>,
+    /// The whole milliseconds since the previous rumor of its origin, or 0 if they are not known.
+    pub(super) pause: u32,
     /// The letters of a [bundle](super::Bundle::into_message) that stays bytes. Their place among the arguments is then empty.
     pub(super) letters: Option<Bytes>,
     /// Computed once the message is [`Shared`].
@@ -67,9 +69,9 @@ pub struct Message {
 
 impl PartialEq for Message {
     fn eq(&self, other: &Message) -> bool {
-        let Message { arguments: _, letters: _, remote, mid, rights, place, digest: _ } = self;
-        (self.all_arguments(), remote, mid, rights, place)
-            == (other.all_arguments(), &other.remote, &other.mid, &other.rights, &other.place)
+        let Message { arguments: _, letters: _, remote, mid, rights, place, pause, digest: _ } = self;
+        (self.all_arguments(), remote, mid, rights, place, pause)
+            == (other.all_arguments(), &other.remote, &other.mid, &other.rights, &other.place, &other.pause)
     }
 }
 
@@ -79,6 +81,11 @@ pub type Shared = Arc<Message>;
 impl Content for Shared {
     fn digest(&self) -> Option<u64> {
         *self.digest.get_or_init(|| digest(&self.remote, &self.all_arguments()))
+    }
+
+    fn predecessor(&self) -> Option<((u64, u64), Duration)> {
+        let Place { life, previous, .. } = self.place.filter(|place| place.previous > 0 && self.pause > 0)?;
+        Some(((life, previous), Duration::from_millis(self.pause.into())))
     }
 }
 
@@ -91,6 +98,7 @@ impl Message {
             mid: None,
             rights: Rights::ALL,
             place: None,
+            pause: 0,
             letters: None,
             digest: OnceLock::new(),
         }
@@ -115,6 +123,13 @@ impl Message {
     #[must_use]
     pub fn at(self, place: Option<Place>) -> Message {
         Message { place, ..self }
+    }
+
+    /// Returns the message, started so long after the previous one that its place names.
+    #[must_use]
+    pub fn after(self, pause: Duration) -> Message {
+        let has_previous = self.place.is_some_and(|place| place.previous > 0);
+        Message { pause: if has_previous { pause.as_millis().try_into().unwrap_or(u32::MAX) } else { 0 }, ..self }
     }
 
     /// Returns where the rumor stands among those of its origin, if it has to be performed in their order.
@@ -225,6 +240,8 @@ struct Ours {
     rights: Option<u8>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
     place: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
+    pause: Option<u32>,
 }
 
 /// The life and sequence under which a rumor was first started.
@@ -339,6 +356,7 @@ fn push(gid: &Gid, from: Option<&NodeAddr>, rumor: &Rumor<Nid, Shared>, quiet: b
         numbered: matches!(rumor.id, Id::Numbered { .. }),
         rights: (rumor.message.rights != Rights::ALL).then_some(rumor.message.rights.bits()),
         place: rumor.message.place.map(|place| place.to_string()),
+        pause: Some(rumor.message.pause).filter(|pause| *pause > 0),
     };
     let mut ours = object(&ours);
     ours.extend(stated);
@@ -403,7 +421,7 @@ fn rumor(value: &Value, ours: Ours) -> Result<Rumor<Nid, Shared>, CallError> {
     }
     let rights = ours.rights.map_or(Rights::ALL, Rights::from_bits);
     let place = ours.place.and_then(|place| place.parse().ok());
-    let message = Message { mid, rights, place, ..Message::new(arguments, remote) };
+    let message = Message { mid, rights, place, pause: ours.pause.unwrap_or(0), ..Message::new(arguments, remote) };
     let size = message.size()?;
     Ok(Rumor {
         id,

@@ -1,5 +1,5 @@
 //! The requests that spread rumors, as [packed](crate::packed) messages. They take this form on a link of version 1, and their
-//! answers on every link.
+//! answers unless they have a [compact](super::compact) one.
 //!
 //! ```text
 //! recv    [from, statement, gid, quiet, [], [bundle]]   ->  null
@@ -134,6 +134,9 @@ impl Method {
     /// As [`read_reply`](Method::read_reply).
     pub fn read_packed_reply(self, reply: Result<Packed, CallError>) -> Reply {
         let answer = reply?;
+        if let Some(bytes) = answer.as_blob() {
+            return self.read_compact_answer(&bytes);
+        }
         match self {
             Method::Recv | Method::Offer if answer == Packed::RECEIPT => return Ok(Answer::receipt()),
             Method::Compare if answer == Packed::NOTHING => return Ok(Answer::Gossip(rumor::Answer::Same)),
@@ -195,6 +198,10 @@ mod tests {
         for answer in [rumor::Answer::Same, rumor::Answer::Differs(page)].map(Answer::Gossip) {
             assert_eq!(Method::Compare.read_packed_reply(answer.pack(&gid, &me)), Ok(answer));
         }
+        let answer = Answer::Gossip(rumor::Answer::Rumors { rumors: vec![rumor(None); 2], more: true });
+        let packed = [2, 3].map(|version| answer.pack_for(version, &gid, &me).unwrap());
+        assert_eq!(packed.each_ref().map(|packed| packed.as_blob().is_some()), [false, true]);
+        assert_eq!(packed.map(|packed| Method::Pull.read_packed_reply(Ok(packed))), [Ok(answer.clone()), Ok(answer)]);
         let answer =
             Answer::Gossip(rumor::Answer::Rumors { rumors: vec![rumor(None), rumor(Some(Value::Null))], more: true });
         assert_eq!(Method::Pull.read_packed_reply(answer.pack(&gid, &me)), Ok(answer.clone()));

@@ -69,6 +69,11 @@ fn written_and_read(name: &str, stated: &Stated, body: Body) {
     assert_eq!(text, golden(name), "{name}");
     let argument = wire::decode(text.as_bytes(), &Limits::default()).unwrap();
     let method = Method::of_name(&call.method).unwrap();
+    if matches!(method, Method::Ping | Method::Relay | Method::Sync) {
+        assert_eq!(request.to_compact(2, None), None, "{name}");
+        let read = Request::unpack_after(method.name(), &request.to_compact(3, None).unwrap(), &mut None);
+        assert_eq!(read.as_ref(), Ok(&request), "{name}");
+    }
     assert_eq!(Request::read(method, &[argument]), Ok(request), "{name}");
 }
 
@@ -78,6 +83,12 @@ fn answered_and_read(name: &str, method: Method, answer: Answer) {
     let text = wire::encode(&value);
     assert_eq!(text, golden(name), "{name}");
     let value = wire::decode(text.as_bytes(), &Limits::default()).unwrap();
+    if matches!(method, Method::Ping | Method::Relay | Method::Sync | Method::Compare | Method::Pull) {
+        let packed = answer.pack_for(3, &gid("town"), &at(2)).unwrap();
+        assert_eq!(method.read_packed_reply(Ok(packed.clone())).as_ref(), Ok(&answer), "{name}");
+        let bytes = packed.as_blob().unwrap_or_default();
+        assert!((0..bytes.len()).all(|length| method.read_compact_answer(&bytes[..length]).is_err()), "{name}");
+    }
     assert_eq!(method.read_reply(Ok(call::Answer::Value(value))), Ok(answer), "{name}");
 }
 

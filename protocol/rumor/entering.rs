@@ -3,6 +3,7 @@
 //! | a rumor is earlier if | because |
 //! |---|---|
 //! | its age shows that it is older than the node's time in the group | an age is never too high |
+//! | the next rumor of its origin states such an age for it | the same |
 //! | it is in a history that came before the node promised to perform all further rumors | an origin numbers its rumors in order |
 //! | it is in a history that came later, and is older than the promise | the same |
 //!
@@ -77,8 +78,26 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether its age alone shows that. News can be performed at any age.
     pub(super) fn is_older_than_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
+        self.came_after(born) && !rumor.urgency.is_calm()
+    }
+
+    fn came_after(&self, born: Birth) -> bool {
         // the wire has ages in whole milliseconds
-        self.entry.as_ref().is_some_and(|entry| born.saturating_add(1_000) < entry.came) && !rumor.urgency.is_calm()
+        self.entry.as_ref().is_some_and(|entry| born.saturating_add(1_000) < entry.came)
+    }
+
+    /// Adds the predecessor of a rumor to the history if it is older than the entry. The member that told the history may have lacked it.
+    pub(super) fn note_predecessor(&mut self, now: Duration, rumor: &Rumor<P, M>, born: Birth) {
+        if let Some((origin, ((incarnation, sequence), pause))) = rumor.id.origin().zip(rumor.message.predecessor()) {
+            let previous = Id::Numbered { origin, incarnation, sequence };
+            // the rates of clocks differ by less than a thousandth
+            if self.came_after(born.saturating_sub(micros(pause - pause / 1_000)))
+                && previous < rumor.id
+                && !self.knows(&previous)
+            {
+                self.add_to_history(now, &previous);
+            }
+        }
     }
 
     /// Adds a rumor from before the entry to the history, and with it those that its origin started before it.
@@ -214,6 +233,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             candidate.after = last;
         }
         let (done, waits) = (candidate.done, entering.candidates.iter().take(entering.asked).any(|other| !other.done));
+        // in a group that has just been formed, further members would only tell that nothing has happened
+        let has_past = entering.alive || entering.earlier.size() != (0, 0) || self.store.len() > 0;
         if let Some(life) = incarnation {
             self.make_room_above(turn, life, self.sequence == 0);
         }
@@ -222,9 +243,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         } else if entered {
             self.finish_entry(turn);
         } else if !waits {
-            self.ask_candidates(MOST, turn.out);
+            if has_past {
+                self.ask_candidates(MOST, turn.out);
+            }
             let Stage::Entering(entering) = &self.stage else { return true };
-            if entering.candidates.iter().all(|candidate| candidate.done) {
+            if entering.candidates.iter().take(entering.asked).all(|candidate| candidate.done) {
                 // all members are as new as this node
                 self.finish_entry(turn);
             }
@@ -258,7 +281,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         for at in silent {
             self.ask_for_history(at, turn.out);
         }
-        self.ask_candidates(MOST, turn.out);
+        // on a busy machine, the first peers are only slow, and each further one costs a link
+        self.ask_candidates(if has_links { 1 } else { MOST }, turn.out);
     }
 
     fn finish_entry(&mut self, turn: &mut Turn<'_, P, M>) {

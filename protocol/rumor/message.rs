@@ -67,6 +67,12 @@ pub trait Content: Clone {
     ///
     /// Returns `None` if an honest relay can change the message. A forgery can displace such a message.
     fn digest(&self) -> Option<u64>;
+
+    /// Returns the life and the sequence of the origin's previous rumor, and how much older that one is, at least. A newcomer
+    /// tells by this whether it has to wait for that rumor.
+    fn predecessor(&self) -> Option<((u64, u64), Duration)> {
+        None
+    }
 }
 
 impl Content for u32 {

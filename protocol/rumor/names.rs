@@ -126,8 +126,9 @@ impl<'de, T: Name> Visitor<'de> for Named<T> {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
-        let shown: String = text.chars().take(80).collect();
-        T::numbered(text).ok_or_else(|| E::custom(format!("not {}, with numbers up to {MOST}: {shown:?}", T::EXPECTED)))
+        let shown = || String::from_iter(text.chars().take(80));
+        T::numbered(text)
+            .ok_or_else(|| E::custom(format!("not {}, with numbers up to {MOST}: {:?}", T::EXPECTED, shown())))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<T, A::Error> {

@@ -303,6 +303,16 @@ impl<P: Copy + Ord, T> Order<P, T> {
         }
     }
 
+    /// Notes the same for a life that has ended, while members that may hold the rumor are out of reach. The rumors of that life wait
+    /// for these members, unless they hold up those of a later life.
+    pub fn denied_in_partition(&mut self, id: &Id<P>) {
+        let Id::Numbered { origin, incarnation, .. } = *id else { return };
+        let last = self.held.get(&origin).and_then(|held| held.rumors.keys().next_back());
+        if last.is_some_and(|(life, _)| *life > incarnation) {
+            self.denied(id);
+        }
+    }
+
     /// Returns whether a rumor waits here that is not later than this one.
     pub fn holds_up_to(&self, id: &Id<P>) -> bool {
         let Id::Numbered { origin, incarnation, sequence } = *id else { return false };
@@ -407,6 +417,19 @@ mod tests {
         assert_eq!(member.steps(), []);
         member.now += Duration::from_secs(1);
         assert_eq!(member.steps(), [Step::Gap(6), Step::Perform(2)]);
+    }
+
+    #[test]
+    fn the_rumors_of_an_ended_life_wait_in_a_partition_until_they_hold_up_a_later_life() {
+        let mut member = Member::default();
+        assert_eq!(member.receive(1), []);
+        let (missing, _) = member.order.missing(0).unwrap();
+        (0..DENIALS).for_each(|_| member.order.denied_in_partition(&missing));
+        assert_eq!(member.steps(), []);
+        let place = Place { life: 2, ..Place::default() };
+        member.order.add(member.now, 0, 1, Arrival { place, messages: 1, bytes: 10, rumor: Some(7) });
+        (0..DENIALS).for_each(|_| member.order.denied_in_partition(&missing));
+        assert_eq!(member.steps(), [Step::Gap(3), Step::Perform(1), Step::Perform(7)]);
     }
 
     #[test]

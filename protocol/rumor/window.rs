@@ -83,7 +83,7 @@ impl<P: Copy + Ord> Window<P> {
     pub fn place(&self, now: Duration, life: u64, config: &GossipConfig) -> Place {
         match self.next {
             next if next.life != life => Place { life, previous: 0, number: 0 },
-            next if now.saturating_sub(self.last_start) > config.retained_age => Place { previous: 0, ..next },
+            next if self.pause(now) > config.retained_age => Place { previous: 0, ..next },
             next => next,
         }
     }
@@ -91,6 +91,11 @@ impl<P: Copy + Ord> Window<P> {
     /// Returns the place after the last own rumor, while members can still get that rumor.
     pub fn mark(&self, now: Duration, config: &GossipConfig) -> Option<Place> {
         Some(self.place(now, self.next.life, config)).filter(|place| place.previous > 0)
+    }
+
+    /// Returns the time since the last own rumor.
+    pub fn pause(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.last_start)
     }
 
     /// Notes an own rumor.

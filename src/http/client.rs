@@ -33,7 +33,7 @@ use futures_util::FutureExt as _;
 use lru::LruCache;
 use tokio::time::Instant;
 
-use super::{requests::Requests, resolve::Resolver, signer::Signer, slow::SlowClients};
+use super::{identity::check_answer, requests::Requests, resolve::Resolver, signer::Signer, slow::SlowClients};
 use crate::{keys::Keys, tls::Tls};
 
 #[cfg(feature = "tls")]
@@ -293,8 +293,14 @@ impl HttpTransport {
             };
             match links.carry(&to, (deadline, manner), write).await {
                 Ok(Carried::Sent) => return None,
-                Ok(Carried::Answered(answer, _)) if held.is_none() => {
-                    return Some(method.read_packed_reply(Ok(answer.into())));
+                Ok(Carried::Answered(answer, peer)) if held.is_none() => {
+                    let reply = method.read_packed_reply(Ok(answer.into()));
+                    if let (Ok(answer), Some(identity)) = (&reply, &peer.identity)
+                        && let Err(why) = check_answer(identity, answer)
+                    {
+                        return Some(Err(CallError::new(ErrorKind::BadAnswer, format!("{to}: {why}"))));
+                    }
+                    return Some(reply);
                 }
                 Ok(Carried::Answered(answer, peer)) => {
                     let pair = self.requests.read(&to, &request.call(), answer.into(), peer.identity.as_ref()).await;

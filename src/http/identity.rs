@@ -51,6 +51,12 @@ pub(super) fn check_answerer(identity: &Identity, call: &Call, answer: &Value) -
     check("an answer", identity, peer::answerer(call, answer))
 }
 
+/// Does the same for an answer that has been read.
+pub(super) fn check_answer(identity: &Identity, answer: &peer::Answer) -> Result<(), String> {
+    let peer::Answer::Compared(compared) = answer else { return Ok(()) };
+    check("an answer", identity, Ok(compared.from.clone()))
+}
+
 fn check(what: &str, identity: &Identity, stated: Result<Option<NodeAddr>, AddrError>) -> Result<(), String> {
     match stated {
         Ok(None) => Ok(()),

@@ -64,8 +64,7 @@ impl Gossip {
         // peers can have the rumor before this thread goes on
         let began = self.state.now();
         let (((id, replies), message), _) = self.drive(&gid, |group, entry, state, out| {
-            let place = (!message.is_news()).then(|| group.next_place(state.now())).flatten();
-            let message = Shared::new(message.at(place));
+            let message = Shared::new(if message.is_news() { message } else { group.placed(message, state.now()) });
             Ok((group.broadcast(entry, state, message.clone(), Manner { urgency, replay }, out)?, message))
         })?;
         if let Some(hearing) = Hearing::started(&gid, &id, &message, urgency, began) {

@@ -16,7 +16,7 @@ use chinwag_protocol::{
     group::{Entry, Group, GroupConfig, MAX_MEMBERS},
     identity::{Gid, Nid, NodeAddr},
     life::LifeLimits,
-    peer::{Method, Shared},
+    peer::{Message, Method, Shared},
     rumor::{
         self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Place, Request, Ring, RingView, Step,
         View,
@@ -274,13 +274,14 @@ impl GroupGossip {
         self.reference_nodes.contains(peer)
     }
 
-    /// Returns the place of the next rumor of this node, unless the group limits how far rumors travel, so that members miss some.
-    pub(super) fn next_place(&mut self, now: Duration) -> Option<Place> {
+    /// Gives the next rumor of this node its place, unless the group limits how far rumors travel, so that members miss some.
+    pub(super) fn placed(&mut self, message: Message, now: Duration) -> Message {
         let (config, window) = (&self.options.config, &self.flow.own.get_or_insert_default().window);
         let life = self.machine.incarnation();
         // the first rumor of a later life stands behind the last one of the earlier life
         let behind = window.mark(now, config).filter(|mark| mark.life < life);
-        config.hop_limit.is_none().then(|| behind.unwrap_or_else(|| window.place(now, life, config)))
+        let place = config.hop_limit.is_none().then(|| behind.unwrap_or_else(|| window.place(now, life, config)));
+        message.at(place).after(window.pause(now))
     }
 
     /// Returns the next step for the rumors of an origin that wait for their order.
@@ -587,6 +588,11 @@ impl GroupGossip {
         } else if self.silent.insert(peer) && self.silent.len() > members.len() {
             self.silent.retain(|nid| members.contains(nid));
         }
+    }
+
+    /// Returns whether the last request to one of the members has run out of time.
+    pub(super) fn has_silent(&self, members: &Group) -> bool {
+        self.silent.iter().any(|nid| members.contains(nid))
     }
 
     /// Notes that a peer does not know offers.

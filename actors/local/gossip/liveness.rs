@@ -131,6 +131,15 @@ impl LivenessObserver {
         })
     }
 
+    /// Returns whether another node than this peer is suspected, or has failed since that time. It may be behind a partition.
+    pub(super) fn misses_another(&self, peer: &Nid, since: Duration) -> bool {
+        self.read().is_some_and(|membership| {
+            membership.swim().peers().filter(|(other, ..)| other != peer).any(|(other, status, _)| {
+                status == Status::Suspect || status == Status::Failed && membership.swim().since(&other) >= Some(since)
+            })
+        })
+    }
+
     /// Reports how long a peer has taken to answer.
     pub(super) fn note_round_trip(&self, took: Duration) {
         self.report(Observed::RoundTrip(took));

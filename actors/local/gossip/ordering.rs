@@ -108,6 +108,18 @@ impl Gossip {
         }
     }
 
+    /// Notes that the origin of a missing rumor does not hold it, or has refused the request.
+    pub(super) fn note_denial(&self, group: &mut GroupGossip, entry: &Entry, id: &Id<Nid>, is_refusal: bool) {
+        let Id::Numbered { origin, incarnation, .. } = *id else { return };
+        let since = self.state.now().saturating_sub(group.config().retained_age);
+        let has_ended = is_refusal || self.liveness.has_ended(&origin, incarnation);
+        if has_ended && (group.has_silent(&entry.members) || self.liveness.misses_another(&origin, since)) {
+            group.flow.order.denied_in_partition(id);
+        } else {
+            group.flow.order.denied(id);
+        }
+    }
+
     fn report_gap(&self, gid: &Gid, origin: Nid, missed: u64) {
         self.caller.doors().reports.rumors_missed(gid, &origin.sid(), missed);
         self.liveness.notify(Event::Gap { gid: gid.clone(), origin, missed });

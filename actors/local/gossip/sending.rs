@@ -159,7 +159,7 @@ impl Gossip {
         }
         let handled = self.drive(&gid, |group, entry, state, out| {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {
-                group.flow.order.denied(&id);
+                self.note_denial(group, entry, &id, reply.is_err());
             }
             if let Some(own) = group.flow.own.as_mut().filter(|_| is_taken) {
                 own.is_answered = true;

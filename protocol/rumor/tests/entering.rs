@@ -304,3 +304,30 @@ fn a_newcomer_takes_a_later_life_than_peers_know_of_it() {
     let Answer::Seen(history) = answer else { panic!("{answer:?}") };
     assert_eq!(history.incarnation, Some(5));
 }
+
+/// A message that states how many seconds after the first rumor of its origin it was started.
+#[derive(Clone, Debug, PartialEq)]
+struct Second(u64);
+
+impl Content for Second {
+    fn digest(&self) -> Option<u64> {
+        None
+    }
+
+    fn predecessor(&self) -> Option<((u64, u64), Duration)> {
+        Some(((1, 1), Duration::from_secs(self.0)))
+    }
+}
+
+#[test]
+fn a_newcomer_waits_for_a_predecessor_only_if_it_was_started_after_the_entry() {
+    for (pause, is_earlier) in [(4, false), (6, true)] {
+        let (mut driver, mut new) = (Driver::of(2), Gossip::newcomer(1, 1, Arc::new(GossipConfig::default())));
+        new.comes_at(Duration::from_secs(10));
+        driver.now = Duration::from_secs(15);
+        let Rumor { id, hop, age, urgency, replay, former, size, .. } = rumor(numbered(7, 1, 2), 9);
+        let second = Rumor { id, hop, age, urgency, replay, former, size, message: Second(pause) };
+        assert_eq!(new.respond(&mut driver.context(), Some(7), Request::Push(second), &mut Vec::new()), Answer::Fresh);
+        assert_eq!(new.knows(&numbered(7, 1, 1)), is_earlier);
+    }
+}

@@ -13,6 +13,7 @@ use chinwag_actors::{crossing::Crossing, handle::NodeHandle, request::Response};
 use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Rights},
     group::Member,
+    identity::NodeAddr,
     link::Parcel,
     packed::Packed,
     peer,
@@ -40,6 +41,7 @@ pub(super) struct Caller {
     pub state: Arc<ServerState>,
     pub peer: Option<SocketAddr>,
     client: Client,
+    version: u32,
     pub identity: Option<Identity>,
     pub keeper: Option<Rc<Keeper>>,
     pub memory: Rc<Memory>,
@@ -48,13 +50,20 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    pub(super) fn new(request: Head<'_>, node: &NodeHandle, crossing: &Crossing, state: &Arc<ServerState>) -> Caller {
+    pub(super) fn new(
+        request: Head<'_>,
+        node: &NodeHandle,
+        crossing: &Crossing,
+        state: &Arc<ServerState>,
+        version: u32,
+    ) -> Caller {
         Caller {
             node: node.clone(),
             crossing: crossing.clone(),
             state: state.clone(),
             peer: request.peer_addr(),
             client: request.client(),
+            version,
             identity: request.identity().cloned(),
             keeper: request.connection().map(|connection| connection.keeper().clone()),
             sender: RefCell::default(),
@@ -96,7 +105,7 @@ impl Caller {
         self.memory.hold(bytes).ok_or_else(no_room)
     }
 
-    fn perform_packed(&self, call: Call, message: Packed) -> Result<Response<Packed>, CallError> {
+    fn perform_packed(self: &Rc<Caller>, call: Call, message: Packed) -> Result<Response<Packed>, CallError> {
         if !call.is_protocol() {
             return Ok(self.crossing.dispatch_packed(call, message));
         }
@@ -104,7 +113,20 @@ impl Caller {
         if let Some((identity, from)) = self.identity.as_ref().zip(request.0.from.as_ref()) {
             check_node(identity, &from.node).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
-        Ok(self.crossing.answer_packed(call, request))
+        let watcher = request.0.from.as_ref().filter(|_| request.0.keeps_connection()).map(|from| from.node.clone());
+        Ok(self.keep_for(watcher, self.crossing.answer_packed(call, request, self.version)))
+    }
+
+    /// Notes that a peer watches this node over the link, once its request has been accepted.
+    fn keep_for<T: 'static>(self: &Rc<Caller>, watcher: Option<NodeAddr>, response: Response<T>) -> Response<T> {
+        let Some(watcher) = watcher else { return response };
+        let caller = self.clone();
+        response.map(move |reply| {
+            if let Some(keeper) = caller.keeper.as_ref().filter(|_| reply.is_ok()) {
+                keeper.keep_for(&caller.node, watcher);
+            }
+            reply
+        })
     }
 
     /// Performs a call whose arguments are values. Long ones are decoded on another thread.
@@ -132,11 +154,8 @@ impl Caller {
             check_sender(identity, &call).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
         let (caller, watcher) = (self.clone(), keeper(&call));
-        Ok(perform(&self.crossing, call).map(move |reply| {
+        Ok(self.keep_for(watcher, perform(&self.crossing, call)).map(move |reply| {
             drop(held);
-            if let Some((peer, keeper)) = watcher.filter(|_| reply.is_ok()).zip(caller.keeper.as_ref()) {
-                keeper.keep_for(&caller.node, peer);
-            }
             Ok(Bytes::from(encode(reply, Form::Typed, &caller.state.limits)).into())
         }))
     }

@@ -69,7 +69,7 @@ impl Link {
             .map_err(|why| bad(format!("{CALLS} is a link between nodes, and the request does not open it: {why}")))?;
         let stated = request.headers().get(SEC_WEBSOCKET_PROTOCOL).and_then(|protocols| protocols.to_str().ok());
         let is_stated = |name: &&str| stated.is_some_and(|names| names.split(',').any(|stated| stated.trim() == *name));
-        let protocol = PROTOCOLS.into_iter().map(|(name, _)| name).find(is_stated).ok_or_else(|| {
+        let (protocol, version) = PROTOCOLS.into_iter().find(|(name, _)| is_stated(name)).ok_or_else(|| {
             bad(format!("this node speaks {} on {CALLS}, not {}", PROTOCOLS[0].0, stated.unwrap_or("anything else")))
         })?;
         let nonce: [u8; 16] = rand::random();
@@ -80,7 +80,7 @@ impl Link {
         let response = response.message_body(()).map_err(|why| bad(why.to_string()))?;
         asking.iter().for_each(Asking::upgrade);
         let socket = WebSocket {
-            caller: Rc::new(Caller::new(request, node, crossing, state)),
+            caller: Rc::new(Caller::new(request, node, crossing, state, version)),
             reader: Reader::new(true, &[]),
             messages: Messages::new(request.headers().get(HOST).map_or(&b""[..], HeaderValue::as_bytes), nonce),
             opened: Instant::now(),

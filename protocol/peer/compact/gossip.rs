@@ -1,33 +1,35 @@
-//! The requests of gossip on a link of version 2 or 3. Only version 3 carries the letters of a [bundle](super::Bundle) as bytes. An
-//! [arc](Handover) follows its request, where a node that knows none ignores it. The answers are those of [`packed`](super::packed).
+//! Rumors, offers and comparisons. Only version 3 carries the letters of a [bundle](crate::peer::Bundle) as bytes. An [arc](Handover) and
+//! the [pause](Message::after) follow their request, where an earlier release ignores them.
 
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Body, Gossip, Message, Request, Shared, Stated};
+use super::fields::{Address, List, StatedForm, bad, exact, pack};
 use crate::{
-    call::{CallError, ErrorKind, Remote, Rights},
+    call::{CallError, Remote, Rights},
     group::Member,
-    identity::{Gid, Nid, NodeAddr},
-    life::MOST,
+    identity::{Gid, Nid},
+    link::VERSION,
     packed::Packed,
-    rumor::{self, Handover, Id, MAX_OPAQUE_ID, Place, Rumor, Urgency},
-    swim::{ClusterId, FORMER_IDS, Incarnation, Statement},
+    peer::{Body, Gossip, Message, Request, Shared},
+    rumor::{self, Answer, Handover, Id, MAX_OPAQUE_ID, Page, Place, Rumor, Stretch, Urgency},
     value::{Text, Value},
     wire::{self, Limits},
 };
 
 /// The most bytes of arguments that take this form. A receiver decodes longer ones on another thread, which it does for calls with values.
 const MOST_ARGUMENTS: usize = 4 << 10;
+const MOST_MEMORY: usize = 16 * MOST_ARGUMENTS;
+
+/// The most rumors or stretches of an answer in this form: a batch or a page by default.
+const MOST_LISTED: usize = 512;
 
 #[derive(Serialize, Deserialize)]
 struct Form<'a> {
-    /// The host, the port and the prefix of the sender.
-    from: (&'a str, u16, &'a str),
-    /// Its life, turn, cluster, former clusters and clock, and the name of its cluster.
-    stated: (u64, u32, u64, [u64; FORMER_IDS], Option<u64>, &'a str),
+    from: Address<'a>,
+    stated: StatedForm<'a>,
     gid: &'a str,
     quiet: bool,
     request: RequestForm<'a>,
@@ -43,7 +45,7 @@ enum RequestForm<'a> {
 
 #[derive(Serialize, Deserialize)]
 enum IdForm<'a> {
-    Numbered(&'a [u8], u64, u64),
+    Numbered(#[serde(serialize_with = "at_once")] &'a [u8], u64, u64),
     Opaque(&'a str),
 }
 
@@ -75,19 +77,6 @@ enum Content<'a> {
 /// Serde would write the bytes of a slice one by one.
 fn at_once<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
-}
-
-fn bad(why: impl ToString) -> CallError {
-    CallError::new(ErrorKind::BadArgument, format!("a request of gossip is malformed: {}", why.to_string()))
-}
-
-/// Checks numbers that a node may have to pass on as those of JavaScript.
-fn exact<const N: usize>(numbers: [u64; N]) -> Result<[u64; N], CallError> {
-    if numbers.iter().all(|number| *number <= MOST) {
-        Ok(numbers)
-    } else {
-        Err(bad(format_args!("a number is above {MOST}")))
-    }
 }
 
 impl<'a> IdForm<'a> {
@@ -132,7 +121,7 @@ impl<'a> RumorForm<'a> {
             None => {
                 *text = wire::encode_within(&message.arguments, MOST_ARGUMENTS).ok()?.into();
                 // references can make many values of a short text
-                (size.memory <= 16 * MOST_ARGUMENTS).then_some(Content::Call([gid.as_str(), service, method], text))?
+                (size.memory <= MOST_MEMORY).then_some(Content::Call([gid.as_str(), service, method], text))?
             }
         };
         Some(RumorForm {
@@ -148,7 +137,7 @@ impl<'a> RumorForm<'a> {
         })
     }
 
-    fn read(self) -> Result<Rumor<Nid, Shared>, CallError> {
+    fn read(self, pause: u32) -> Result<Rumor<Nid, Shared>, CallError> {
         let RumorForm { id, hop, age, is_calm, replay, former, rights, place, content } = self;
         let message = match content {
             Content::Bundle(actor, method, count, letters) => Message::of_bundle(actor, method, count, letters),
@@ -167,7 +156,7 @@ impl<'a> RumorForm<'a> {
             }
         };
         let place = place.map(exact).transpose()?.map(|[life, previous, number]| Place { life, previous, number });
-        let (message, id) = (message.with_rights(Rights::from_bits(rights)).at(place), id.read()?);
+        let (message, id) = (Message { rights: Rights::from_bits(rights), place, pause, ..message }, id.read()?);
         id.origin().ok_or_else(|| bad("its id has no origin"))?;
         Ok(Rumor {
             id,
@@ -182,74 +171,94 @@ impl<'a> RumorForm<'a> {
     }
 }
 
-impl Request {
-    /// Returns the request in its compact form, if it has one.
-    pub(super) fn to_compact(&self, version: u32, arc: Option<&Handover>) -> Option<Packed> {
-        let (Body::Gossip(Gossip { gid, quiet, request, .. }), from) = (&self.body, &self.from.as_ref()?.node) else {
-            return None;
-        };
-        let mut text = Text::default();
-        let request = match request {
-            // the answer would be that of the rumor's call
-            rumor::Request::Push(rumor) if !quiet && !rumor.message.is_bundle() => return None,
-            rumor::Request::Push(rumor) => RequestForm::Push(RumorForm::of(rumor, version, &mut text)?),
-            rumor::Request::Offer(ids) => RequestForm::Offer(ids.iter().map(IdForm::of).collect()),
-            rumor::Request::Pull(ids) => RequestForm::Pull(ids.iter().map(IdForm::of).collect()),
-            rumor::Request::Compare { hash, after } => RequestForm::Compare(*hash, after.as_ref().map(IdForm::of)),
-            rumor::Request::Enter { .. } => return None,
-        };
-        let Statement { incarnation: Incarnation { life, turn }, cluster, formerly, clock, .. } = self.stated.statement;
-        let number = |cluster: Option<ClusterId>| cluster.map_or(0, ClusterId::number);
-        let stated = (life, turn, number(cluster), formerly.map(number), clock, self.stated.name.as_str());
-        let form =
-            Form { from: (from.ip(), from.port(), from.prefix()), stated, gid: gid.as_str(), quiet: *quiet, request };
-        // serializing into memory fails only for types without a length
-        Some(Packed::blob(|bytes| postcard::to_extend(&(form, arc), bytes).unwrap_or_default()))
-    }
+pub(super) fn write_request(whole: &Request, version: u32, arc: Option<&Handover>) -> Option<Packed> {
+    let Body::Gossip(Gossip { gid, quiet, request, .. }) = &whole.body else { return None };
+    let mut text = Text::default();
+    let pause = if let rumor::Request::Push(rumor) = request { rumor.message.pause } else { 0 };
+    let request = match request {
+        // the answer would be that of the rumor's call
+        rumor::Request::Push(rumor) if !quiet && !rumor.message.is_bundle() => return None,
+        rumor::Request::Push(rumor) => RequestForm::Push(RumorForm::of(rumor, version, &mut text)?),
+        rumor::Request::Offer(ids) => RequestForm::Offer(ids.iter().map(IdForm::of).collect()),
+        rumor::Request::Pull(ids) => RequestForm::Pull(ids.iter().map(IdForm::of).collect()),
+        rumor::Request::Compare { hash, after } => RequestForm::Compare(*hash, after.as_ref().map(IdForm::of)),
+        rumor::Request::Enter { .. } => return None,
+    };
+    let (from, stated) = (Address::of(&whole.from.as_ref()?.node), StatedForm::of(&whole.stated));
+    Some(pack(&(Form { from, stated, gid: gid.as_str(), quiet: *quiet, request }, arc, pause)))
+}
 
-    /// Reads a request in either packed form. `last` is the sender of the last one on the same link, whose NID need not be computed again.
-    ///
-    /// # Errors
-    /// [`ErrorKind::BadArgument`], naming what is malformed.
-    pub fn unpack_after(method: &str, message: &Packed, last: &mut Option<Member>) -> Result<Request, CallError> {
-        Ok(Request::unpack_with_arc(method, message, last)?.0)
-    }
+pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(Request, Option<Handover>), CallError> {
+    let (Form { from, stated, gid, quiet, request }, rest) = postcard::take_from_bytes(bytes).map_err(bad)?;
+    let (arc, rest) = postcard::take_from_bytes::<Option<Handover>>(rest).unwrap_or_default();
+    let (arc, pause) = (arc.filter(Handover::is_bounded), postcard::from_bytes(rest).unwrap_or(0));
+    let ids = |ids: Vec<IdForm<'_>>| ids.into_iter().map(IdForm::read).collect::<Result<Arc<[_]>, _>>();
+    let request = match request {
+        RequestForm::Push(rumor) => rumor::Request::Push(rumor.read(pause)?),
+        RequestForm::Offer(offered) => rumor::Request::Offer(ids(offered)?),
+        RequestForm::Pull(wanted) => rumor::Request::Pull(ids(wanted)?),
+        RequestForm::Compare(hash, after) => {
+            rumor::Request::Compare { hash, after: after.map(IdForm::read).transpose()? }
+        }
+    };
+    let gossip = Gossip { gid: Gid::new(gid)?, quiet, direct: false, request };
+    let stated = Some(stated.read()?).filter(|stated| !stated.statement.is_passive()).unwrap_or_default();
+    Ok((Request { from: from.read_sender(last)?, stated, body: Body::Gossip(gossip) }, arc))
+}
 
-    /// Does the same, and also returns the arc that goes with the request.
-    ///
-    /// # Errors
-    /// As [`unpack_after`](Request::unpack_after). A malformed arc is ignored, so that its sender serves it.
-    pub fn unpack_with_arc(
-        method: &str,
-        message: &Packed,
-        last: &mut Option<Member>,
-    ) -> Result<(Request, Option<Handover>), CallError> {
-        let Some(bytes) = message.as_blob() else { return Ok((Request::unpack(method, message)?, None)) };
-        let (Form { from, stated, gid, quiet, request }, rest) = postcard::take_from_bytes(&bytes).map_err(bad)?;
-        let arc = postcard::from_bytes::<Option<Handover>>(rest).ok().flatten().filter(Handover::is_bounded);
-        let ids = |ids: Vec<IdForm<'_>>| ids.into_iter().map(IdForm::read).collect::<Result<Arc<[_]>, _>>();
-        let request = match request {
-            RequestForm::Push(rumor) => rumor::Request::Push(rumor.read()?),
-            RequestForm::Offer(offered) => rumor::Request::Offer(ids(offered)?),
-            RequestForm::Pull(wanted) => rumor::Request::Pull(ids(wanted)?),
-            RequestForm::Compare(hash, after) => {
-                rumor::Request::Compare { hash, after: after.map(IdForm::read).transpose()? }
-            }
-        };
-        let gossip = Gossip { gid: Gid::new(gid)?, quiet, direct: false, request };
-        if gossip.method().name() != method {
-            return Err(bad("it belongs to another method"));
+/// Rumors with their pauses, and whether there are more.
+type RumorsForm<'a> = (List<(RumorForm<'a>, u32), MOST_LISTED>, bool);
+
+/// The ids at which a page begins and ends, the first id and the last sequence of each stretch, and the hashes.
+type PageForm<'a> = ([Option<IdForm<'a>>; 2], List<(IdForm<'a>, u64), MOST_LISTED>, List<u64, { 3 * MOST_LISTED }>);
+
+pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
+    match answer {
+        Answer::Rumors { rumors, more } if rumors.len() <= MOST_LISTED => {
+            let mut texts = vec![Text::default(); rumors.len()];
+            let forms = rumors.iter().zip(&mut texts);
+            let forms = forms.map(|(rumor, text)| Some((RumorForm::of(rumor, VERSION, text)?, rumor.message.pause)));
+            let form: RumorsForm<'_> = (List(forms.collect::<Option<_>>()?), *more);
+            Some(pack(&form))
         }
-        if last.as_ref().is_none_or(|Member { node, .. }| (node.ip(), node.port(), node.prefix()) != from) {
-            *last = Some(NodeAddr::new(from.0, from.1).with_prefix(from.2).to_string().parse::<NodeAddr>()?.into());
+        Answer::Differs(Page { after, held, hashes, next }) if held.len() <= MOST_LISTED => {
+            let held = held.iter().map(|stretch| match stretch {
+                Stretch::Numbered { origin, incarnation, first, last } => {
+                    (IdForm::Numbered(origin.as_bytes(), *incarnation, *first), *last)
+                }
+                Stretch::Opaque(text) => (IdForm::Opaque(text), 0),
+            });
+            let ends = [after, next].map(|id| id.as_ref().map(IdForm::of));
+            let form: PageForm<'_> = (ends, List(held.collect()), List(hashes.clone()));
+            Some(pack(&form))
         }
-        let (life, turn, cluster, formerly, clock, name) = stated;
-        let [life, _] = exact([life, clock.unwrap_or(0)])?;
-        let (cluster, formerly) = (ClusterId::new(cluster), formerly.map(ClusterId::new));
-        let statement = Statement { cluster, formerly, clock, ..Statement::of(Incarnation { life, turn }) };
-        let stated = (!statement.is_passive()).then(|| Stated { statement, name: name.into(), ..Stated::default() });
-        Ok((Request { from: last.clone(), stated: stated.unwrap_or_default(), body: Body::Gossip(gossip) }, arc))
+        _ => None,
     }
+}
+
+pub(super) fn read_rumors(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError> {
+    let (forms, more): RumorsForm<'_> = postcard::from_bytes(bytes).map_err(bad)?;
+    // references and holes can make many values of a short text
+    let mut room = bytes.len() + 2 * MOST_LISTED * MOST_MEMORY;
+    let rumors = forms.read(|(form, pause)| {
+        let rumor = form.read(pause)?;
+        room = room.checked_sub(rumor.size.memory).ok_or_else(|| bad("its rumors take too much memory"))?;
+        Ok(rumor)
+    })?;
+    Ok(Answer::Rumors { rumors, more })
+}
+
+pub(super) fn read_page(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError> {
+    let (ends, held, List(hashes)): PageForm<'_> = postcard::from_bytes(bytes).map_err(bad)?;
+    let held = held.read(|(first, last)| match (first.read()?, exact([last])?) {
+        (Id::Numbered { sequence, .. }, [last]) if last < sequence => Err(bad("a stretch ends before it begins")),
+        (Id::Numbered { origin, incarnation, sequence: first }, [last]) => {
+            Ok(Stretch::Numbered { origin, incarnation, first, last })
+        }
+        (Id::Opaque(text), _) => Ok(Stretch::Opaque(text)),
+    })?;
+    let [after, next] = ends.map(|id| id.map(IdForm::read).transpose());
+    Ok(Answer::Differs(Page { after: after?, held, hashes, next: next? }))
 }
 
 #[cfg(test)]
@@ -257,6 +266,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::{
+        identity::NodeAddr,
+        life::MOST,
+        peer::Stated,
+        swim::{ClusterId, Incarnation, Statement},
+    };
 
     fn push(life: u64) -> Request {
         let from = NodeAddr::new("10.0.0.7", 8080).with_prefix("/shop");
@@ -264,7 +279,12 @@ mod tests {
             vec!["é".into(), Value::Undefined, Value::Null, true.into()].into(),
             Remote::new("s", "m").of(Gid::all()),
         );
-        let message = Arc::new(message.with_rights(Rights::TOOL).at(Some(Place { life: 5, previous: 1, number: 2 })));
+        let message = Arc::new(
+            message
+                .with_rights(Rights::TOOL)
+                .at(Some(Place { life: 5, previous: 1, number: 2 }))
+                .after(Duration::from_secs(3)),
+        );
         let (id, size) = (Id::Numbered { origin: from.key(), incarnation: life, sequence: 2 }, message.size().unwrap());
         let (age, urgency, former) = (Duration::from_micros(9), Urgency::Calm, Some((4, 1)));
         let request = rumor::Request::Push(Rumor { id, hop: 3, age, urgency, replay: true, former, size, message });
@@ -329,7 +349,7 @@ mod tests {
             let mut bytes = push(5).to_compact(3, None).unwrap().as_blob().unwrap().to_vec();
             *place.get_mut(&mut bytes) = byte;
             if let Ok(request) = Request::unpack_after("recv", &Packed::blob(|head| [head, bytes].concat()), &mut None) {
-                let call = super::super::Outgoing::from(request.clone()).call();
+                let call = crate::peer::Outgoing::from(request.clone()).call();
                 prop_assert!(Request::read(request.method(), &call.arguments).is_ok());
             }
         }
