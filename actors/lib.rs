@@ -95,7 +95,7 @@ mod telemetry;
 mod wiring;
 
 #[doc(hidden)]
-pub use self::group::backup::check_record;
+pub use self::{group::backup::check_record, runtime::watch};
 pub use self::{
     handle::crossing,
     limits::load,

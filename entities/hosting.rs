@@ -11,9 +11,9 @@ use std::{
 
 use chinwag::{
     AnyOffer, Builder, CallError, ErrorKind, Gid, Group, NodeHandle, Offer, Part, PartReport, Phase, Progress,
-    watchable::Watchable,
+    actors::watch, watchable::Watchable,
 };
-use tokio::{sync::watch, time::sleep};
+use tokio::time::sleep;
 
 use crate::{
     entity::{Entity, Handle, Message},

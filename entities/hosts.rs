@@ -13,12 +13,10 @@ use std::{
 
 use chinwag::{
     Group, Nid, NodeHandle, Provider, RemoteRecipient,
+    actors::watch,
     protocol::routing::{hash_key, of_key},
 };
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
 use crate::wire::{Envelope, PLACE, Ping, QUERIES, STORE, host_name};
 

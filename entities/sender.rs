@@ -12,11 +12,12 @@ use chinwag::{
     actors::{
         backoff::Backoff,
         offer::{Attempt, Numbers, OpenCall},
+        watch,
     },
 };
 use tokio::{
     runtime::Handle,
-    sync::{oneshot, watch},
+    sync::oneshot,
     time::{Instant, sleep_until, timeout_at},
 };
 

@@ -78,6 +78,7 @@ impl Schedule {
         let until = next.unwrap_or_else(|| Instant::now() + MAX_DEADLINE);
         self.sleeping_until.set(Some(until));
         tokio::select! {
+            biased;
             () = sleep_until(until) => {}
             () = self.rescheduled.notified() => {}
         }

@@ -132,6 +132,8 @@ pub mod watchable;
 
 /// The types of the actors that applications meet. The actors themselves are in the crate `chinwag-actors`.
 pub mod actors {
+    #[doc(hidden)]
+    pub use chinwag_actors::watch;
     pub use chinwag_actors::{
         backoff, handle, lifecycle, load, meters, metrics, offer, service, settings, sharing, stub, transport,
     };
@@ -169,6 +171,9 @@ pub mod tools {
     #[cfg(feature = "dashboard")]
     pub use crate::http::dashboard::recording_page;
     pub use crate::{files::raise_file_limit, text::read_text};
+
+    /// The version of the protocol between nodes. Nodes work with their own version and the one before it.
+    pub const PROTOCOL_VERSION: &str = crate::http::CURRENT_VERSION;
 }
 
 pub use builder::Builder;

@@ -27,9 +27,11 @@ use chinwag_protocol::{
     monitor::{ENDINGS, Endings},
     value::Value,
 };
-use tokio::sync::watch;
 
-use crate::{limits::load::Fill, runtime::owner::Owner};
+use crate::{
+    limits::load::Fill,
+    runtime::{owner::Owner, watch},
+};
 
 /// The facts of all members. The membership owns them, and any thread can [set](Facts::set) one of this node.
 pub(crate) struct Facts {

@@ -20,14 +20,11 @@ use chinwag_protocol::{
     topics::{MOST_STATED_BYTES, TopicAllowances, TopicFigures, Topics, TopicsConfig},
     values::{MOST_BYTES, Replica, Schedule, ValueFigures},
 };
-use tokio::{
-    sync::{Notify, watch},
-    time::Instant,
-};
+use tokio::{sync::Notify, time::Instant};
 
 use crate::{
     limits::load::Fill,
-    runtime::{clock::Clock, errors::stopping},
+    runtime::{clock::Clock, errors::stopping, watch},
     settings::{Settings, defaults},
 };
 

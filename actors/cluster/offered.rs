@@ -18,7 +18,6 @@ use chinwag_protocol::{
     packed::Packed,
     value::{Object, Text, Value},
 };
-use tokio::sync::watch;
 
 use crate::{
     request::{
@@ -26,7 +25,7 @@ use crate::{
         form::{Form, Values},
         span::Span,
     },
-    runtime::{errors::unknown_method, owner::Owner},
+    runtime::{errors::unknown_method, owner::Owner, watch},
 };
 
 /// The most messages in a row that an actor can leave unanswered until their callers give up. Then it gets one message at a time,
@@ -199,7 +198,7 @@ impl Offered {
     /// Waits until the node no longer offers the actor.
     pub(crate) async fn withdrawn(&self) {
         // the sender lives as long as this
-        let _ = self.withdrawn.subscribe().wait_for(|withdrawn| *withdrawn).await;
+        drop(self.withdrawn.subscribe().wait_for(|withdrawn| *withdrawn).await);
     }
 
     /// Returns how often the actor has been created anew.

@@ -7,11 +7,17 @@ use chinwag_protocol::{
     value::{Function, Value},
 };
 use futures_util::Stream;
-use tokio::{sync::watch, task::AbortHandle};
+use tokio::task::AbortHandle;
 
 use crate::{
-    dispatch::rights::is_code, limits::limiter::Permit, request::value, runtime::task::spawn, scripts::keep,
-    service::Scope, settings::defaults, wiring::messages::NameAndChance,
+    dispatch::rights::is_code,
+    limits::limiter::Permit,
+    request::value,
+    runtime::{task::spawn, watch},
+    scripts::keep,
+    service::Scope,
+    settings::defaults,
+    wiring::messages::NameAndChance,
 };
 
 /// Tasks by name, each with a `T`. They end with the service.

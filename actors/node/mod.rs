@@ -183,7 +183,6 @@ pub fn start(environment: Environment) -> NodeHandle {
         posted: PostQueue::default(),
         standing: state.standing.clone(),
         stage: stage.publish(),
-        stirred: Arc::default(),
     });
     for (name, value) in tags.iter().chain(&state.settings.membership.tags) {
         if let Err(why) = doors.facts.set(state.nid, &tag_key(name), Some(value.clone())) {
@@ -300,7 +299,6 @@ pub fn start(environment: Environment) -> NodeHandle {
         running.borrow_mut().close_with([close]);
     }
     lifecycle.start(make);
-    crate::runtime::task::spawn(stir(caller.doors()));
     let former = state
         .returning
         .iter()
@@ -399,25 +397,6 @@ where
         start();
         Response::delivered(actor.deliver(request))
     })
-}
-
-/// Passes each change of the groups or the phase on to the hubs, until the node has ended.
-fn stir(doors: &Doors) -> impl Future<Output = ()> + use<> {
-    let (mut groups, mut phases) = (doors.group_changes.subscribe(), doors.stage.subscribe());
-    let stirred = doors.stirred.clone();
-    async move {
-        loop {
-            stirred.notify_waiters();
-            let changed = tokio::select! {
-                biased;
-                changed = groups.changed() => changed,
-                changed = phases.changed() => changed,
-            };
-            if changed.is_err() {
-                return;
-            }
-        }
-    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 use std::{fmt, sync::Arc};
 
 use chinwag_protocol::call::{CallError, ErrorKind};
-use tokio::sync::watch;
 
 use crate::{
     cluster::{
@@ -11,6 +10,7 @@ use crate::{
         providers::{Provider, providers},
     },
     handle::Group,
+    runtime::watch,
 };
 
 impl Group {

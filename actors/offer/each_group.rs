@@ -14,11 +14,12 @@ use chinwag_protocol::{
     identity::Gid,
     value::Text,
 };
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
 use super::{definition::AnyOffer, keeper::withdraw};
 use crate::{
     cluster::{offered::Offered, providers::name_in},
+    runtime::watch,
     wiring::{
         doors::Doors,
         messages::{AddOffer, OwnGroups, RemoveOffer},

@@ -15,7 +15,7 @@ use chinwag_protocol::{
     value::{ConversionError, Text, Value},
 };
 use serde::Serialize;
-use tokio::{sync::watch, task::unconstrained, time::timeout_at};
+use tokio::{task::unconstrained, time::timeout_at};
 
 use futures_util::future::Shared as SharedFuture;
 
@@ -34,6 +34,7 @@ use crate::{
         choice::Offering,
     },
     request::options,
+    runtime::watch,
     wiring::{caller::Caller, messages::Broadcast},
 };
 

@@ -150,7 +150,7 @@ impl Watch {
             return why;
         };
         // this cannot fail, because `offered` has the sender
-        let _ = offered.changes().wait_for(|withdrawn| *withdrawn || offered.restarts() != restarts).await;
+        drop(offered.changes().wait_for(|withdrawn| *withdrawn || offered.restarts() != restarts).await);
         match () {
             () if offered.restarts() != restarts => Down::Restarted,
             () if offered.has_stopped.load(Ordering::Relaxed) => Down::Stopped,

@@ -22,11 +22,15 @@ use chinwag_protocol::{
     wire::EncodeError,
 };
 use tokio::{
-    sync::{Mutex, Notify, watch},
+    sync::{Mutex, Notify},
     time::Instant,
 };
 
-use crate::{limits::load::Fill, platform::durable::Storage, runtime::clock::Clock};
+use crate::{
+    limits::load::Fill,
+    platform::durable::Storage,
+    runtime::{clock::Clock, watch},
+};
 
 /// How long changes are collected before they are written, unless a message waits. So the file is at most 100 ms behind.
 const CALM: Duration = Duration::from_millis(50);

@@ -11,3 +11,4 @@ pub(crate) mod supervise;
 pub(crate) mod task;
 pub(crate) mod thread_bound;
 pub mod time_limit;
+pub mod watch;

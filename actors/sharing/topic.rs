@@ -12,7 +12,7 @@ use chinwag_protocol::{
     value::Text,
 };
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::{sync::watch, task::coop::consume_budget};
+use tokio::task::coop::consume_budget;
 
 use super::{
     place::NameInGroup,
@@ -22,6 +22,7 @@ use super::{
 use crate::{
     handle::{Group, NodeHandle},
     outbound::hubs::{self, catching_up},
+    runtime::watch,
 };
 
 /// A topic of a group, with messages of the type `M`. Returned by [`Group::topic`].

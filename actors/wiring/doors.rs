@@ -160,8 +160,6 @@ pub(crate) struct Doors {
     pub memory: Option<usize>,
     pub standing: Arc<Standing>,
     pub stage: Arc<Stage>,
-    /// Wakes the hubs after a change of the groups or the phase. A `watch` would wake them in a random order, which no seed repeats.
-    pub stirred: Arc<tokio::sync::Notify>,
 }
 
 impl Doors {
@@ -231,7 +229,7 @@ impl Doors {
     /// Waits until something holds of the node's lifecycle.
     pub(crate) async fn until(&self, holds: impl FnMut(&Lifecycle) -> bool) {
         // this cannot fail, because `self` has the sender
-        let _ = self.stage.subscribe().wait_for(holds).await;
+        drop(self.stage.subscribe().wait_for(holds).await);
     }
 
     /// Waits until the node has joined or has ended, and returns whether it has joined.

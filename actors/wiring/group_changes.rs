@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use tokio::sync::watch;
+use crate::runtime::watch;
 
 /// Reports that the map of groups may have changed. It takes no memory until somebody subscribes.
 #[derive(Default)]

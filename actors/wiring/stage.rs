@@ -3,9 +3,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chinwag_protocol::lifecycle::{Lifecycle, Phase};
-use tokio::sync::watch;
 
-use crate::runtime::owner::Owner;
+use crate::runtime::{owner::Owner, watch};
 
 /// Where the node is in its life. `node/phases.rs` owns it.
 pub(crate) struct Stage {

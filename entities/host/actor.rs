@@ -3,10 +3,10 @@
 use std::{future::ready, rc::Rc, sync::Arc, time::Duration};
 
 use actix::{Actor, Context, Handler, ResponseFuture};
-use chinwag::{CallError, ErrorKind, protocol::call::MAX_DEADLINE};
+use chinwag::{CallError, ErrorKind, actors::watch, protocol::call::MAX_DEADLINE};
 use futures_util::{FutureExt, future::Either, join};
 use tokio::{
-    sync::{oneshot, watch},
+    sync::oneshot,
     time::{Instant, timeout_at},
 };
 

@@ -10,11 +10,12 @@ use std::{
 
 use chinwag::{
     CallError, ErrorKind,
+    actors::watch,
     protocol::routing::{STEP, mix},
 };
 use futures_util::{FutureExt, future::LocalBoxFuture};
 use tokio::{
-    sync::{Semaphore, watch},
+    sync::Semaphore,
     time::{Instant, timeout_at},
 };
 

@@ -5,8 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering::SeqCst},
 };
 
-use chinwag::{CallError, ErrorKind};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
+use chinwag::{CallError, ErrorKind, actors::watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::query::Observed;
 

@@ -7,13 +7,10 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{AnyOffer, CallError, ErrorKind, Gid, Nid, Value, protocol::call::DEFAULT_DEADLINE};
+use chinwag::{AnyOffer, CallError, ErrorKind, Gid, Nid, Value, actors::watch, protocol::call::DEFAULT_DEADLINE};
 use futures_util::future::{join, join_all};
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::{
-    sync::{Semaphore, watch},
-    time::sleep,
-};
+use tokio::{sync::Semaphore, time::sleep};
 
 use super::feed::{Feed, Latest};
 use crate::{

@@ -8,13 +8,12 @@ use std::{
     task::{Context, Poll},
 };
 
-use chinwag::CallError;
+use chinwag::{CallError, actors::watch};
 use futures_util::{
     Stream, StreamExt,
     stream::{self, BoxStream},
 };
 use serde::de::DeserializeOwned;
-use tokio::sync::watch;
 
 use super::{
     feed::{Feed, Item, Latest},

@@ -99,6 +99,14 @@ fn a_trace_follows_nested_calls_through_the_network() {
 }
 
 #[test]
+fn a_day_of_drains_and_returns_gives_the_same_trace_each_time() {
+    let run = || chinwag_simulation::scenario::Scenario::drawn(31_807).run(true).unwrap();
+    let first = run();
+    assert_eq!(first.violations, []);
+    assert!((0..3).all(|_| run().trace == first.trace));
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     let run = |seed| {
         let simulation = Simulation::new(seed).nodes(30).overlay(Overlay::RandomRegular(6)).loss(0.2).duplication(0.1);

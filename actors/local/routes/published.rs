@@ -9,11 +9,11 @@ use std::{
 };
 
 use chinwag_protocol::identity::Gid;
-use tokio::sync::watch;
 
 use crate::{
     cluster::{facts::KnownFacts, providers::offered_in},
     dispatch::table::Table,
+    runtime::watch,
     scripts::{Change, Directory},
     wiring::{doors::Doors, state::NodeState},
 };

@@ -9,13 +9,14 @@ use chinwag_protocol::{
     lifecycle::{Lifecycle, Phase},
     topics::PATIENCE,
 };
-use tokio::{sync::watch, time::timeout};
+use tokio::time::timeout;
 
 use crate::{
     cluster::{
         events::{Event, Events},
         hub::{Hub, Machine},
     },
+    runtime::watch,
     wiring::{
         caller::Caller,
         doors::Doors,
@@ -96,26 +97,21 @@ impl<M: Machine> View<M> {
 
     /// Waits for a notice. None is lost if the wait is cancelled.
     pub(super) async fn noticed(&mut self) -> Notice {
-        let stirred = self.doors.stirred.clone();
         loop {
-            let stirring = stirred.notified();
-            if self.changes.borrow_and_update().has_changed() {
-                return Notice::Changed;
-            }
-            if self.phases.has_changed().unwrap_or(false) {
-                let machine = self.phases.borrow_and_update();
-                if std::mem::replace(&mut self.overrides, machine.overrides()) != self.overrides {
-                    self.changes.mark_changed();
-                    return Notice::Declared;
-                } else if standing_of(&machine) != self.standing {
-                    return Notice::Changed;
-                }
-            }
             let event =
                 async { if let Some(events) = &mut self.events { events.next().await } else { pending().await } };
             tokio::select! {
                 biased;
-                () = stirring => {}
+                Ok(()) = self.changes.changed() => return Notice::Changed,
+                Ok(()) = self.phases.changed() => {
+                    let machine = self.phases.borrow();
+                    if std::mem::replace(&mut self.overrides, machine.overrides()) != self.overrides {
+                        self.changes.mark_changed();
+                        return Notice::Declared;
+                    } else if standing_of(&machine) != self.standing {
+                        return Notice::Changed;
+                    }
+                }
                 event = event => match event {
                     Some(Event::Rejoined(peer) | Event::Joined(peer)) => return Notice::Restarted(vec![peer.node.key()]),
                     Some(Event::Lagged { .. }) => return Notice::Restarted(self.keys().collect()),
