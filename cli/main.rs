@@ -53,7 +53,7 @@ mod values;
 mod verbs;
 mod waiting;
 
-use std::{io::Write, process::ExitCode};
+use std::{io::Write, process::ExitCode, sync::LazyLock};
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 
@@ -67,6 +67,9 @@ use self::{
     settings::{Given, Setting},
 };
 
+static VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} (protocol {})", env!("CARGO_PKG_VERSION"), chinwag::tools::PROTOCOL_VERSION));
+
 /// What the help says of options that are not typed.
 const SETTINGS: &str = "Examples:
   chinwag --port 8081 --join 127.0.0.1:8080
@@ -77,7 +80,7 @@ names (probe-interval = 200). `chinwag config` shows the values in effect, and w
 
 /// Node groups and gossip on actors. Runs a node if no command is given.
 #[derive(Debug, Parser)]
-#[command(name = "chinwag", version, about, args_conflicts_with_subcommands = true, after_help = SETTINGS)]
+#[command(name = "chinwag", version = VERSION.as_str(), about, args_conflicts_with_subcommands = true, after_help = SETTINGS)]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,

@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, io::IsTerminal as _, time::Duration};
 
-use chinwag::{Value, protocol::value::Object};
+use chinwag::{Remote, Value, protocol::value::Object};
 use clap::Args;
 
 use crate::{
     client::{Client, ConnectArgs, Failure, write},
-    cluster::{self, Member},
+    cluster::{self, Member, Outcome},
     listing::{Listing, age, millis, print_json},
     values,
 };
@@ -22,6 +22,7 @@ const STATUSES: [&str; 7] = ["alive", "suspect", "failed", "left", "pending", "u
 #[command(after_help = "Examples:
   chinwag members
   chinwag members --tag zone=b --status alive
+  chinwag members --versions
   chinwag members --watch --json --connect 10.0.0.1:8080
 
 LIFE is how long the node has been running, RTT how long it took to answer the last probe of the node that is asked, and LOAD how many \
@@ -36,12 +37,15 @@ pub(crate) struct MembersArgs {
     /// Run until Ctrl-C: redraw the list on a terminal, or print each member that changes
     #[arg(long, short)]
     watch: bool,
+    /// Ask each member for the versions of its program and of the protocol, and show these
+    #[arg(long, conflicts_with = "watch")]
+    versions: bool,
     #[command(flatten)]
     connect: ConnectArgs,
 }
 
 pub(super) async fn run(args: MembersArgs) -> Result<(), Failure> {
-    let MembersArgs { tag, status, watch, connect } = args;
+    let MembersArgs { tag, status, watch, versions, connect } = args;
     let (json, tag) = (connect.json, tag.concat());
     let client = Client::new(connect)?;
     let is_wanted = |member: &Member| {
@@ -53,6 +57,9 @@ pub(super) async fn run(args: MembersArgs) -> Result<(), Failure> {
     loop {
         let mut members = cluster::members(&client).await?;
         members.retain(is_wanted);
+        if versions {
+            return print_versions(&client, &members, json).await;
+        }
         if redraws {
             // from the first place of the screen, which is cleared
             write("\x1b[H\x1b[2J")?;
@@ -64,7 +71,7 @@ pub(super) async fn run(args: MembersArgs) -> Result<(), Failure> {
                 .cloned()
                 .collect();
             if json {
-                changed.iter().try_for_each(|member| print_json(&object(member)))?;
+                changed.iter().try_for_each(|member| print_json(&Value::from(object(member))))?;
             } else if !changed.is_empty() || !watch {
                 table(&changed).print()?;
             }
@@ -77,13 +84,40 @@ pub(super) async fn run(args: MembersArgs) -> Result<(), Failure> {
     }
 }
 
+/// Prints the versions of members. One that does not answer has none.
+async fn print_versions(client: &Client, members: &[Member], json: bool) -> Result<(), Failure> {
+    const KEYS: [&str; 2] = ["version", "protocol"];
+    let targets = members.iter().filter(|member| member.is_present()).map(Member::target).collect();
+    let outcome =
+        Outcome::of(cluster::ask_each(client, targets, &Remote::new("status", "get"), &["about".into()])).await;
+    let answers: BTreeMap<_, _> = outcome.done.iter().map(|(target, about)| (target.node.key(), about)).collect();
+    let mut listing = Listing::new(&[("SID", 0), ("ADDRESS", 0), ("STATUS", 1), ("VERSION", 0), ("PROTOCOL", 0)]);
+    for member in members {
+        let stated = |key| answers.get(&member.node.key())?.get(key)?.as_str();
+        if json {
+            let mut object = object(member);
+            object.extend(KEYS.into_iter().filter_map(|key| Some((key, stated(key)?))));
+            print_json(&Value::from(object))?;
+        }
+        let [version, protocol] = KEYS.map(|key| stated(key).unwrap_or("-").to_owned());
+        listing.row(
+            member.tone(),
+            [member.sid.clone(), member.node.to_string(), member.status.clone(), version, protocol],
+        );
+    }
+    if !json {
+        listing.print()?;
+    }
+    outcome.report_failures()
+}
+
 /// Whether a member has changed in more than its load.
 fn differ(old: &Member, new: &Member) -> bool {
     (&old.status, old.life, &old.tags) != (&new.status, new.life, &new.tags)
 }
 
 /// A member as `--json` prints it.
-fn object(member: &Member) -> Value {
+fn object(member: &Member) -> Object {
     let mut object = Object::from_iter([
         ("sid", Value::from(member.sid.as_str())),
         ("address", member.node.to_string().into()),
@@ -96,7 +130,7 @@ fn object(member: &Member) -> Value {
         }
     }
     object.insert("tags", member.tags.clone());
-    object.into()
+    object
 }
 
 fn table(members: &[Member]) -> Listing {

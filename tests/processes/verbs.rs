@@ -103,6 +103,10 @@ SID  ADDRESS  STATUS  SINCE  LIFE  TAGS
 8bc87  127.0.0.1:8080  alive  -  AGE  disks=2 zone=b
 d3272  127.0.0.1:8081  alive  -  AGE";
     prints("members", 60, narrow);
+    let version = env!("CARGO_PKG_VERSION");
+    let versions = format!("SID  ADDRESS  STATUS  VERSION  PROTOCOL\n8bc87  127.0.0.1:8080  alive  {version}  2");
+    prints("members --versions --tag zone=b", 60, &versions);
+    prints("--version", 60, &format!("chinwag {version} (protocol 2)"));
     for columns in [60, 120] {
         prints(
             "members --tag zone=b --tag disks=2 --status alive",
@@ -118,7 +122,7 @@ d3272  127.0.0.1:8081  alive  -  AGE";
     prints("routes ls", 30, "SERVICE  GROUP  METHODS\nmath  local  double half");
     let well = "
 ok  the clocks agree, and all members may open enough files
-ok  all members run version VERSION
+ok  all members run version VERSION (protocol 2)
 ok  other members reach the node at 127.0.0.1:8080, the address that it tells them
 ok  2 of 2 members are alive, and none has failed
 ok  all members see the same nodes in all, town
@@ -129,6 +133,7 @@ ok  the members that answer are far from all of their limits"
     // with --json, each line is an object
     for command in [
         "members",
+        "members --versions",
         "groups ls",
         "groups get all",
         "routes ls",

@@ -128,7 +128,8 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     let before = findings.0.len();
     for (target, about) in &outcome.done {
         let (sid, number) = (target.sids.join(", "), |key: &str| about.get(key).and_then(Value::as_f64));
-        versions.extend(about.get("version").and_then(Value::as_str).map(str::to_owned));
+        let [version, protocol] = ["version", "protocol"].map(|key| about.get(key).and_then(Value::as_str));
+        versions.extend(version.map(|version| format!("{version} (protocol {})", protocol.unwrap_or("unknown"))));
         let off =
             number("time").map_or(0.0, |time| if time < asked { time - asked } else { (time - answered).max(0.0) });
         if off.abs() > CLOCK {
