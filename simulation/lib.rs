@@ -66,6 +66,7 @@ mod net;
 mod network;
 mod outbound;
 mod panics;
+mod payloads;
 mod pending_calls;
 mod percentiles;
 mod pipe;

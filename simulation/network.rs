@@ -70,6 +70,7 @@ use super::{
     keys::Keys,
     latency::Latency,
     outbound::{Outbound, answer_of_call, answer_payloads, contains, is_same},
+    payloads::Payloads,
     pending_calls::{CallInfo, Key, PendingCalls},
     pipe::Pipes,
     recorder::Recorder,
@@ -113,6 +114,7 @@ pub(super) struct Network {
     pub watched: RefCell<Option<Watched>>,
     pub keys: Keys,
     pub pipes: Pipes,
+    pub payloads: Payloads,
     /// The connections that nodes keep open after a membership ping.
     kept: Connections,
     calls: Rc<PendingCalls>,
@@ -166,6 +168,7 @@ impl Network {
             watched: RefCell::default(),
             keys: Keys::default(),
             pipes: Pipes::default(),
+            payloads: Payloads::default(),
             kept: Connections::default(),
             calls: Rc::default(),
             schedule: Schedule::default(),

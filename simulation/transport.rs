@@ -11,7 +11,7 @@ use chinwag_protocol::{
     identity::{Nid, NodeAddr},
     link::{Lane, Parcel},
     peer::{self, Outgoing},
-    rumor::Ring,
+    rumor::{self, Ring},
     wire::Limits,
 };
 use futures_util::FutureExt as _;
@@ -68,7 +68,7 @@ impl RealisticTransport {
             Ok(Carried::Answered(answer, _)) => Ok(answer),
             Err(why) => Err(why),
         };
-        let reply = match outbound {
+        let mut reply = match outbound {
             Outbound::Request(request, _) if is_packed => {
                 request.request().method().read_packed_reply(answer.map(Into::into))
             }
@@ -77,6 +77,9 @@ impl RealisticTransport {
             }
             Outbound::Call(_) => answer.and_then(|answer| read_reply(&answer)).map(peer::Answer::Performed),
         };
+        if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &mut reply {
+            rumors.iter_mut().for_each(|rumor| self.plain().network.payloads.share(rumor));
+        }
         noted.into_iter().for_each(|noted| noted.answered(|| reply.clone()));
         Some(Some(reply))
     }
