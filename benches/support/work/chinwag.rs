@@ -9,7 +9,8 @@ use std::{
 
 use actix::{Actor, Context, Handler, Message, MessageResult};
 use chinwag::{
-    Builder, CallError, GroupActor, MapChange, Node, Offer, RemoteMessage, RemoteRecipient, Scope, Service, TlsFiles,
+    Builder, CallError, GroupActor, MapChange, Node, Offer, Remote, RemoteMessage, RemoteRecipient, Scope, Service,
+    TlsFiles, Value,
 };
 use futures_util::{
     StreamExt as _,
@@ -140,6 +141,9 @@ fn listener() -> Service<Rc<RefCell<Had>>> {
     Service::new("listener", |_| Rc::default())
         .async_method("subscribe", subscribe)
         .async_method("watch", watch)
+        .async_method("providers", |_, scope: Scope, ()| async move {
+            Ok::<_, CallError>(scope.node().group("work").actor::<Ask>("sink", "ask").providers().await?.len())
+        })
         .method("had", |had, ()| had.borrow().clone())
 }
 
@@ -247,7 +251,15 @@ impl Cluster {
             assert!(began.elapsed() < Duration::from_secs(60), "not all members offer the actor");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        // the members learn of each other, too
+        // the news of all these newcomers keeps a small machine busy for seconds
+        let (group, remote) =
+            (cluster.driver.with_deadline(Duration::from_secs(60)).group("work"), Remote::new("listener", "providers"));
+        let knows_all = |count: &&Value| count.as_f64() == Some(nodes as f64);
+        while group.comm().send((), &remote).await.unwrap().values.values().filter(knows_all).count() < nodes {
+            assert!(began.elapsed() < Duration::from_secs(60), "not all members know each other");
+            tokio::time::sleep(BETWEEN).await;
+        }
+        // they open their links now
         tokio::time::sleep(Duration::from_millis(20) * nodes as u32).await;
         cluster
     }
