@@ -3,7 +3,7 @@
 //! | a rumor is earlier if | because |
 //! |---|---|
 //! | its age shows that it is older than the node's time in the group | an age is never too high |
-//! | the next rumor of its origin states such an age for it | the same |
+//! | its origin states such an age, in the next rumor or in a question | the same |
 //! | it is in a history that came before the node promised to perform all further rumors | an origin numbers its rumors in order |
 //! | it is in a history that came later, and is older than the promise | the same |
 //!
@@ -86,16 +86,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.entry.as_ref().is_some_and(|entry| born.saturating_add(1_000) < entry.came)
     }
 
-    /// Adds the predecessor of a rumor to the history if it is older than the entry. The member that told the history may have lacked it.
-    pub(super) fn note_predecessor(&mut self, now: Duration, rumor: &Rumor<P, M>, born: Birth) {
+    /// Notes that a rumor has at least this age. One that is older than the entry joins the history, which may have lacked it.
+    pub fn note_age(&mut self, now: Duration, id: &Id<P>, age: Duration) {
+        // the rates of clocks differ by less than a thousandth
+        if self.came_after(micros(now) - micros(age - age / 1_000)) && !self.knows(id) {
+            self.add_to_history(now, id);
+        }
+    }
+
+    pub(super) fn note_predecessor(&mut self, now: Duration, rumor: &Rumor<P, M>) {
         if let Some((origin, ((incarnation, sequence), pause))) = rumor.id.origin().zip(rumor.message.predecessor()) {
             let previous = Id::Numbered { origin, incarnation, sequence };
-            // the rates of clocks differ by less than a thousandth
-            if self.came_after(born.saturating_sub(micros(pause - pause / 1_000)))
-                && previous < rumor.id
-                && !self.knows(&previous)
-            {
-                self.add_to_history(now, &previous);
+            if previous < rumor.id {
+                self.note_age(now, &previous, rumor.age.saturating_add(pause));
             }
         }
     }

@@ -98,7 +98,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if earlier && former.is_none() {
             self.add_to_history(turn.now, &id);
         }
-        self.note_predecessor(turn.now, &rumor, born);
+        self.note_predecessor(turn.now, &rumor);
         if let Some(former) = former.filter(|_| known) {
             self.doubt(turn, &id, MarkedFor::Former(former));
         } else if !was_told && self.config.expires_soon(urgency, age) {

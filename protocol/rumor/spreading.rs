@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    Output, Token,
+    Output, RingView, Token,
     choice::{choose, choose_around},
     gossip::Gossip,
     message::{Content, Id, Request, Rumor, Size},
@@ -20,6 +20,9 @@ use crate::{pause, peer_id::PeerId};
 /// Simulated at n = 10,000 and 30% loss, convergence at the median in latencies: 240 with 0, 62 with 1, 64 with 2, for
 /// 15.0, 21.6 and 25.0 requests a node. Without loss it costs nothing.
 pub(super) const REPLACEMENTS: u8 = 1;
+
+/// For how many intervals calm rumors go to the same random peer. A guess: about as long as it takes to notice that a peer is silent.
+const CALM_TURNS: u32 = 20;
 
 /// The number of neighbours on the ring of all members.
 pub(super) const AROUND: usize = 2;
@@ -112,8 +115,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
         }
         if !ids.is_empty() {
-            let (ids, count) = (ids.into(), self.calm_count(turn.fanout));
-            for peer in choose_around(turn.view, self.me, neighbours_among(count), count, None, turn.chance) {
+            let ids = ids.into();
+            for peer in self.calm_peers(turn, None) {
                 // comparison replaces an offer that fails
                 self.offer(turn, peer, &ids, 0);
             }
@@ -126,6 +129,24 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
         let Some((_, began)) = traffic.calm_turn.take_if(|(requests, _)| requests.contains(&number)) else { return };
         self.calm_due = self.calm_due.min(micros(pause::due(began, now, self.config.calm_interval)));
+    }
+
+    /// Returns the peers to which this node relays calm rumors. A random one stays for some turns, because each new one costs two links:
+    /// one for the offer, and one for the pull.
+    fn calm_peers(&mut self, turn: &mut Turn<'_, P, M>, from: Option<P>) -> Vec<P> {
+        let (count, now) = (self.calm_count(turn.fanout), micros(turn.now));
+        let mut peers = choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance);
+        let Some(RingView { members, linked: Some(linked), silent }) = turn.view.ring() else { return peers };
+        let kept = self.calm_peer.filter(|(peer, drawn)| {
+            let is_usable = members.contains(*peer) && linked.contains(*peer) && !silent.contains(peer);
+            is_usable && now - drawn < micros(self.config.calm_interval * CALM_TURNS)
+        });
+        match kept {
+            Some((peer, _)) if peers.contains(&peer) || from == Some(peer) => {}
+            Some((peer, _)) => peers.last_mut().into_iter().for_each(|last| *last = peer),
+            None => self.calm_peer = peers.last().map(|peer| (*peer, now)),
+        }
+        peers
     }
 
     /// Returns the number of peers for a calm rumor.
@@ -183,14 +204,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Passes a rumor on to the neighbours and some random peers. Most of these have it, so a large one is only offered.
     fn relay(&mut self, turn: &mut Turn<'_, P, M>, id: Id<P>, (size, calm): (Size, bool), from: Option<P>) {
         let is_small = size.wire <= self.config.eager_bytes;
-        let count = match (calm, self.config.hop_limit) {
-            (true, _) => self.calm_count(turn.fanout),
+        let count = match self.config.hop_limit {
             // the limit bounds the cost, and the fan-out decides how many members the rumor reaches within it
-            (false, Some(_)) => turn.fanout.max(1),
-            (false, None) => AROUND + if is_small { self.config.pushes } else { self.config.offers },
+            Some(_) => turn.fanout.max(1),
+            None => AROUND + if is_small { self.config.pushes } else { self.config.offers },
         };
         let (ids, from) = if is_small || calm { (Arc::from([id]), from) } else { self.gather(id, from) };
-        let peers = choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance);
+        let peers = match calm {
+            true => self.calm_peers(turn, from),
+            false => choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance),
+        };
         if is_small {
             for peer in self.pass_over_silent(turn, &ids[0], peers, false) {
                 self.push(turn, peer, &ids[0], false);

@@ -317,6 +317,10 @@ impl GroupGossip {
         self.with_machine(entry, state, |machine, context| machine.receipt(context, token, out));
     }
 
+    pub(super) fn note_age(&mut self, now: Duration, id: &RumorId, age: Duration) {
+        self.machine.note_age(now, id, age);
+    }
+
     pub(super) fn knows(&self, id: &RumorId) -> bool {
         self.machine.knows(id)
     }

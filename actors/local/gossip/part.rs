@@ -137,7 +137,8 @@ impl GossipPart {
             let member = self.next_member(gid, &asking.borrow());
             if let Some(Member { nid, node }) = member {
                 asking.borrow_mut().open.insert(nid);
-                let is_unfit = match ask_for_progress(&self.state, &node, gid, mark, timeout).await {
+                // without an age, a newcomer fetches the rumors, too, and holds them for others
+                let is_unfit = match ask_for_progress(&self.state, &node, gid, (mark, Duration::ZERO), timeout).await {
                     Ok(answer) if answer.clone().into_value().as_f64().is_none() => return true,
                     Ok(_) => false,
                     // membership finds out whether the member has ended, or only the link is cut

@@ -86,7 +86,8 @@ impl Gossip {
             |member: &Nid| entry.members.contains(member) && !self.liveness.answers_only_indirectly(member);
         for (member, mark) in own.window.questions(self.state.now(), can_answer) {
             let Some(to) = entry.members.by_nid(&member) else { continue };
-            let asking = ask_for_progress(&self.state, &to.node, gid, mark, timeout);
+            let asking =
+                ask_for_progress(&self.state, &to.node, gid, (mark, own.window.pause(self.state.now())), timeout);
             let gid = gid.clone();
             context.spawn(asking.into_actor(self).map(move |reply, gossip, context| {
                 if gossip.shared.is_current(&gid, instance) {
@@ -144,12 +145,14 @@ impl Gossip {
                 format!("{call} is refused: only nodes of the cluster make this call"),
             ));
         }
-        let (gid, of, place) = <(Gid, String, String)>::from_arguments("gossip.progress", call.arguments)?;
+        let (gid, of, place, age) =
+            <(Gid, String, String, Option<u64>)>::from_arguments("gossip.progress", call.arguments)?;
         let of: Nid = of.parse().map_err(|why| CallError::argument("gossip.progress", 2, "origin", why))?;
         let place: Place = place.parse().map_err(|why| CallError::argument("gossip.progress", 3, "place", why))?;
         let (id, inbox) =
             (Id::Numbered { origin: of, incarnation: place.life, sequence: place.previous }, self.inbox.clone());
         let (progress, _) = self.drive(&gid, |group, entry, state, out| {
+            group.note_age(state.now(), &id, Duration::from_millis(age.unwrap_or(0)));
             let lacks = !group.knows(&id) && group.seek(entry, state, &id, out);
             if lacks && !group.flow.order.refuses(&id, &group.config()) {
                 group.flow.order.add(
@@ -167,16 +170,17 @@ impl Gossip {
     }
 }
 
-/// Asks a member whether it has the rumors of this node before `mark`.
+/// Asks a member whether it has the rumors of this node before `mark`, which have at least this age.
 pub(super) fn ask_for_progress(
     state: &NodeState,
     to: &NodeAddr,
     gid: &Gid,
-    mark: Place,
+    (mark, age): (Place, Duration),
     timeout: Duration,
 ) -> ReplyFuture {
     let arguments = [gid.as_str().to_owned(), state.nid.to_string(), mark.to_string()].map(Value::from);
-    state.call(to, Call::new(Gid::local(), "gossip", "progress", arguments.into()), timeout)
+    let arguments = arguments.into_iter().chain([(age.as_millis() as f64).into()]).collect();
+    state.call(to, Call::new(Gid::local(), "gossip", "progress", arguments), timeout)
 }
 
 fn behind() -> CallError {

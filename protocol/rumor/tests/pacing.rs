@@ -176,3 +176,18 @@ fn expired_rumors_do_not_count_in_the_hash() {
     let (answer, _) = driver.ask(&mut holder, 1, Request::Compare { hash: 0, after: None });
     assert_eq!((answer, holder.hash(driver.now)), (Answer::Same, 0));
 }
+
+#[test]
+fn a_stream_of_calm_rumors_needs_few_links() {
+    let (mut driver, mut relay, mut peers) = (Driver::of(1_000), node(0), BTreeSet::new());
+    driver.members.ring = Some(((0..1_000).collect(), Some((0..1_000).collect())));
+    for sequence in 1..=20 {
+        driver.now += Duration::from_millis(200);
+        let calm = Rumor { urgency: Urgency::Calm, ..rumor(numbered(7, 1, sequence), 9) };
+        for sent in sends(&driver.ask(&mut relay, 7, Request::Push(calm)).1) {
+            peers.insert(sent.1);
+            driver.answer(&mut relay, &sent, Answer::Fresh);
+        }
+    }
+    assert_eq!(peers.len(), 4, "two neighbours, and a random peer for each two seconds");
+}
