@@ -204,18 +204,12 @@ impl Outcome {
     /// Prints how many members have done it, as in `3 of 3 members have left`, and why the others have not.
     pub(crate) fn report(&self, what: &str, json: bool) -> Result<(), Failure> {
         let (done, all) = (self.done.len(), self.done.len() + self.failed.len());
-        let reported = self.report_failures();
+        for (target, why) in &self.failed {
+            fail(&format!("{}: {}", target.sids.join(", "), named(why)));
+        }
         match json {
             true => print_json(&Value::Object(Object::from_iter([("done", done as f64), ("members", all as f64)])))?,
             false => print(&format!("{done} of {all} members {what}"))?,
-        }
-        reported
-    }
-
-    /// Prints why members have failed, and fails if any has.
-    pub(crate) fn report_failures(&self) -> Result<(), Failure> {
-        for (target, why) in &self.failed {
-            fail(&format!("{}: {}", target.sids.join(", "), named(why)));
         }
         if self.failed.is_empty() { Ok(()) } else { Err(Failure::Printed) }
     }

@@ -1,13 +1,11 @@
 //! Seeds that come from a file, or from the SRV records of a name. Both are [functions](Seed::from_fn) that a node calls again and again.
 
-use std::{
-    fs::File,
-    io::{self, Read as _},
-    path::{Path, PathBuf},
-};
+use std::{fs::File, io, path::PathBuf};
 
 use chinwag_actors::settings::Seed;
 use chinwag_protocol::identity::NodeAddr;
+
+use crate::text::read_bytes;
 
 /// The most bytes of a file of seeds: the addresses of tens of thousands of nodes.
 const MOST_BYTES: u64 = 1 << 20;
@@ -16,22 +14,19 @@ const MOST_BYTES: u64 = 1 << 20;
 pub(crate) fn file(path: PathBuf) -> Seed {
     Seed::from_fn(format!("file {}", path.display()), move || {
         let path = path.clone();
-        async move { tokio::task::spawn_blocking(move || read(&path)).await? }
+        async move { tokio::task::spawn_blocking(move || read(File::open(path)?)).await? }
     })
 }
 
-fn read(path: &Path) -> io::Result<Vec<String>> {
-    let mut text = String::new();
-    if File::open(path)?.take(MOST_BYTES + 1).read_to_string(&mut text)? as u64 > MOST_BYTES {
-        return Err(io::Error::other("it has more than 1 MiB"));
-    }
-    addresses(&text).map_err(io::Error::other)
+fn read(file: impl io::Read) -> io::Result<Vec<String>> {
+    // comments can be in any encoding
+    addresses(&String::from_utf8_lossy(&read_bytes(file, MOST_BYTES)?)).map_err(io::Error::other)
 }
 
 /// Reads addresses that lines, commas or spaces separate. `#` begins a comment.
 fn addresses(text: &str) -> Result<Vec<String>, String> {
     let mut addresses = Vec::new();
-    for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+    for (number, line) in (1..).zip(text.lines()) {
         let line = line.split_once('#').map_or(line, |(line, _)| line);
         for word in line.split(|letter: char| letter == ',' || letter.is_whitespace()).filter(|word| !word.is_empty()) {
             // the file may be another one than was meant, so its text stays out of the log
@@ -108,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_file_can_have_comments_lists_and_the_marks_of_windows() {
-        let read = addresses("\u{feff}# seeds\r\na:1, b:2 # two\r\n\r\n\thttp://[::1]:3/shop c:4");
+        let read = read(&b"\xef\xbb\xbf# caf\xe9\r\na:1, b:2 # two\r\n\r\n\thttp://[::1]:3/shop c:4"[..]);
         assert_eq!(read.unwrap(), ["a:1", "b:2", "[::1]:3/shop", "c:4"]);
         assert_eq!(addresses("a:1\nsecret\n").unwrap_err(), "line 2 has no HOST:PORT");
     }
