@@ -48,7 +48,7 @@ pub(crate) struct SimulateArgs {
     /// Share of one-way messages to lose, 0 to less than 1, such as 0.1 or 10%
     #[arg(long, value_name = "SHARE", value_parser = values::share, default_value_t = 0.0, allow_negative_numbers = true)]
     pub(super) loss: f64,
-    /// Latency of a message in ms: constant:MS, uniform:MS..MS, lognormal:MEDIAN,SIGMA
+    /// Latency of a message in ms: constant:MS, uniform:MS..MS, lognormal:MEDIAN,SIGMA; with --incident, uniform:1..5 by default
     #[arg(long, default_value = "constant:1", value_parser = values::word::<Latency>)]
     #[arg(default_value_if("incident", ArgPredicate::IsPresent, "uniform:1..5"))]
     pub(super) latency: Latency,
@@ -88,6 +88,7 @@ pub(crate) struct SimulateArgs {
     /// at random or as neighbours), partition (a third is cut off), loss (1% lose most messages) or churn (1% restart)
     #[arg(long, value_name = "KIND", value_parser = values::word::<Incident>, conflicts_with_all = SINGLE)]
     #[arg(conflicts_with_all = ["fanout", "payload_bytes", "loss", "overlay", "runs", "protocol", "sweep", "csv", "swarm", "scenario"])]
+    #[arg(conflicts_with_all = ["kinds", "kills", "death", "periods", "seconds", "protocol_period", "pause", "pause_every", "paused"])]
     pub(super) incident: Option<Incident>,
     /// Draw this many networks with failures from seeds, and check each after it has healed, instead of spreading a rumor
     #[arg(long, value_name = "SEEDS", allow_negative_numbers = true, conflicts_with_all = MEASURED)]

@@ -2,12 +2,13 @@
 
 use std::{collections::BTreeMap, io::IsTerminal as _, time::Duration};
 
-use chinwag::{Remote, Value, protocol::value::Object};
+use chinwag::{Call, Gid, GroupReply, Value, protocol::value::Object};
 use clap::Args;
 
 use crate::{
-    client::{Client, ConnectArgs, Failure, write},
-    cluster::{self, Member, Outcome},
+    client::{Client, ConnectArgs, Failure, named, write},
+    cluster::{self, Member},
+    ending::fail,
     listing::{Listing, age, millis, print_json},
     values,
 };
@@ -87,13 +88,12 @@ pub(super) async fn run(args: MembersArgs) -> Result<(), Failure> {
 /// Prints the versions of members. One that does not answer has none.
 async fn print_versions(client: &Client, members: &[Member], json: bool) -> Result<(), Failure> {
     const KEYS: [&str; 2] = ["version", "protocol"];
-    let targets = members.iter().filter(|member| member.is_present()).map(Member::target).collect();
-    let outcome =
-        Outcome::of(cluster::ask_each(client, targets, &Remote::new("status", "get"), &["about".into()])).await;
-    let answers: BTreeMap<_, _> = outcome.done.iter().map(|(target, about)| (target.node.key(), about)).collect();
+    // unlike a call on one member, this is open to readers
+    let answer = client.call(Call::new(Gid::all(), "status", "get", vec!["about".into()])).await?;
+    let GroupReply { values, errors } = GroupReply::try_from(answer).map_err(|why| Failure::Refused(named(&why)))?;
     let mut listing = Listing::new(&[("SID", 0), ("ADDRESS", 0), ("STATUS", 1), ("VERSION", 0), ("PROTOCOL", 0)]);
     for member in members {
-        let stated = |key| answers.get(&member.node.key())?.get(key)?.as_str();
+        let stated = |key| values.get(member.sid.as_str())?.get(key)?.as_str();
         if json {
             let mut object = object(member);
             object.extend(KEYS.into_iter().filter_map(|key| Some((key, stated(key)?))));
@@ -108,7 +108,12 @@ async fn print_versions(client: &Client, members: &[Member], json: bool) -> Resu
     if !json {
         listing.print()?;
     }
-    outcome.report_failures()
+    let mut outcome = Ok(());
+    for (sid, why) in members.iter().filter_map(|member| errors.get_key_value(member.sid.as_str())) {
+        fail(&format!("{sid}: {}", named(why)));
+        outcome = Err(Failure::Printed);
+    }
+    outcome
 }
 
 /// Whether a member has changed in more than its load.

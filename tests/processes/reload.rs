@@ -58,6 +58,7 @@ async fn a_service_reads_its_settings_again_and_says_what_needs_a_restart() {
     says("probe-interval is now 500, which takes effect when the node is restarted").await;
     says("reader have changed, and are used").await;
     assert_eq!(with(&other, "groups ls").code, Some(0), "it is the secret of readers now");
+    assert!(with(&other, "members --versions").out.contains(env!("CARGO_PKG_VERSION")));
     // the call is logged as JSON, and at the new level
     says("\"level\":\"DEBUG\",\"subsystem\":\"http\"").await;
     let members = with(&key, "members").out;

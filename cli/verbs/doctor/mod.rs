@@ -157,13 +157,14 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
             false => findings.wrong(
                 format!("{} cannot call {sid} at {}: {}", client.node, target.node, named(why)),
                 remedy_for_access(why).unwrap_or(
-                    "Look whether it is overloaded or hangs (`chinwag call local status get load`), and whether a firewall is between them.",
+                    "Look whether it is overloaded or hangs (`chinwag call local status get load --connect ADDRESS`), and whether a firewall is between them.",
                 ),
             ),
         }
     }
     match versions.len() {
         0 => {}
+        1 if !outcome.failed.is_empty() => {}
         1 => findings.well(format!("all members run version {}", Vec::from_iter(versions).join(""))),
         _ => findings.wrong(
             format!("members run different versions: {}", Vec::from_iter(versions).join(", ")),
