@@ -56,7 +56,7 @@ impl Server {
         }
         let answer = if call.is_protocol() {
             let request = peer::Request::unpack_with_arc(&call.method, &body.into(), &mut None)?;
-            crossing.answer_packed(call, request, VERSION)
+            crossing.answer_on_link(call, request, VERSION)
         } else {
             crossing.dispatch_packed(call, body.into())
         };

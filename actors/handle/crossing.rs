@@ -93,8 +93,13 @@ impl Crossing {
 }
 
 impl Crossing {
+    /// Answers a packed request of gossip, which has been read. `call` has its context.
+    pub fn answer_packed(&self, call: Call, request: peer::Request) -> Response<Packed> {
+        self.answer_on_link(call, (request, None), 2)
+    }
+
     /// Answers a packed request of gossip or membership that has come on a link of this version. `call` has its context.
-    pub fn answer_packed(
+    pub fn answer_on_link(
         &self,
         call: Call,
         (request, arc): (peer::Request, Option<Handover>),

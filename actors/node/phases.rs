@@ -110,6 +110,9 @@ impl Phases {
         let (_turn, leaves) = (self.turn.lock().await, request.call.method == "leave");
         if leaves {
             self.give(Input::Leave);
+        }
+        // a farewell also begins a departure
+        if leaves || self.doors.phase() == Phase::Left {
             self.doors.until(|machine| machine.has_departed()).await;
         }
         let reply = membership.invoke(request).reply().await;

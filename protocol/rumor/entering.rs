@@ -89,7 +89,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that a rumor has at least this age. One that is older than the entry joins the history, which may have lacked it.
     pub fn note_age(&mut self, now: Duration, id: &Id<P>, age: Duration) {
         // the rates of clocks differ by less than a thousandth
-        if self.came_after(micros(now) - micros(age - age / 1_000)) && !self.knows(id) {
+        if self.came_after(micros(now) - micros(age - age / 1_000)) && !self.config.replay && !self.knows(id) {
             self.add_to_history(now, id);
         }
     }

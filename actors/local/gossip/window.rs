@@ -152,8 +152,12 @@ impl Gossip {
         let (id, inbox) =
             (Id::Numbered { origin: of, incarnation: place.life, sequence: place.previous }, self.inbox.clone());
         let (progress, _) = self.drive(&gid, |group, entry, state, out| {
-            group.note_age(state.now(), &id, Duration::from_millis(age.unwrap_or(0)));
-            let lacks = !group.knows(&id) && group.seek(entry, state, &id, out);
+            // the node seeks only an id that it believes
+            let is_sought = !group.knows(&id) && group.seek(entry, state, &id, out);
+            if let Some(age) = age.filter(|_| is_sought) {
+                group.note_age(state.now(), &id, Duration::from_millis(age));
+            }
+            let lacks = is_sought && !group.knows(&id);
             if lacks && !group.flow.order.refuses(&id, &group.config()) {
                 group.flow.order.add(
                     state.now(),

@@ -59,7 +59,7 @@ impl<'a> Address<'a> {
     /// Reads the sender of a request, which is usually the `last` one.
     pub(super) fn read_sender(self, last: &mut Option<Member>) -> Result<Option<Member>, CallError> {
         if last.as_ref().is_none_or(|last| Address::of(&last.node) != self) {
-            *last = Some(self.read()?.to_string().parse::<NodeAddr>()?.into());
+            *last = Some(self.read()?.into());
         }
         Ok(last.clone())
     }

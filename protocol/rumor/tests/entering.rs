@@ -320,9 +320,10 @@ impl Content for Second {
 }
 
 #[test]
-fn a_newcomer_waits_for_a_predecessor_only_if_it_was_started_after_the_entry() {
-    for (pause, is_earlier) in [(4, false), (6, true)] {
-        let (mut driver, mut new) = (Driver::of(2), Gossip::newcomer(1, 1, Arc::new(GossipConfig::default())));
+fn a_newcomer_waits_for_a_predecessor_only_if_it_is_due() {
+    for (pause, replay, is_earlier) in [(4, false, false), (6, false, true), (6, true, false)] {
+        let (mut driver, mut new) =
+            (Driver::of(2), Gossip::newcomer(1, 1, Arc::new(GossipConfig { replay, ..GossipConfig::default() })));
         new.comes_at(Duration::from_secs(10));
         driver.now = Duration::from_secs(15);
         let Rumor { id, hop, age, urgency, replay, former, size, .. } = rumor(numbered(7, 1, 2), 9);

@@ -114,7 +114,7 @@ impl Caller {
             check_node(identity, &from.node).map_err(|why| CallError::new(ErrorKind::BadCall, why))?;
         }
         let watcher = request.0.from.as_ref().filter(|_| request.0.keeps_connection()).map(|from| from.node.clone());
-        Ok(self.keep_for(watcher, self.crossing.answer_packed(call, request, self.version)))
+        Ok(self.keep_for(watcher, self.crossing.answer_on_link(call, request, self.version)))
     }
 
     /// Notes that a peer watches this node over the link, once its request has been accepted.
