@@ -85,7 +85,8 @@ fn answered_and_read(name: &str, method: Method, answer: Answer) {
     let value = wire::decode(text.as_bytes(), &Limits::default()).unwrap();
     if matches!(method, Method::Ping | Method::Relay | Method::Sync | Method::Compare | Method::Pull) {
         let packed = answer.pack_for(3, &gid("town"), &at(2)).unwrap();
-        assert_eq!(method.read_packed_reply(Ok(packed.clone())).as_ref(), Ok(&answer), "{name}");
+        let read = method.read_packed_reply(Ok(packed.clone())).unwrap().to_call_answer(&gid("town"), &at(2));
+        assert_eq!(wire::encode(&read.into_value()), text, "{name}");
         let bytes = packed.as_blob().unwrap_or_default();
         assert!((0..bytes.len()).all(|length| method.read_compact_answer(&bytes[..length]).is_err()), "{name}");
     }

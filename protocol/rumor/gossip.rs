@@ -56,8 +56,6 @@ pub struct Gossip<P, M> {
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
-    /// The random peer that got the last calm rumors, and when it was drawn.
-    pub(super) calm_peer: Option<(P, Birth)>,
     pub(super) round_trips: RoundTrips,
     /// Whether the driver has as much to perform as it takes.
     pub(super) is_full: bool,
@@ -109,7 +107,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             former: None,
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
-            calm_peer: None,
             round_trips: RoundTrips::default(),
             is_full: false,
         }

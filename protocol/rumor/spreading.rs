@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    Output, RingView, Token,
+    Output, Token,
     choice::{choose, choose_around},
     gossip::Gossip,
     message::{Content, Id, Request, Rumor, Size},
@@ -13,7 +13,10 @@ use super::{
     traffic::{QueuedRumor, Sending, Sent, Traffic},
     turn::Turn,
 };
-use crate::{pause, peer_id::PeerId};
+use crate::{
+    pause,
+    peer_id::{PeerId, mix},
+};
 
 /// How many times a push or an offer that failed is replaced by an offer to another peer.
 ///
@@ -21,8 +24,8 @@ use crate::{pause, peer_id::PeerId};
 /// 15.0, 21.6 and 25.0 requests a node. Without loss it costs nothing.
 pub(super) const REPLACEMENTS: u8 = 1;
 
-/// For how many intervals calm rumors go to the same random peer. A guess: about as long as it takes to notice that a peer is silent.
-const CALM_TURNS: u32 = 20;
+/// For how many intervals calm rumors go to the same random peer. A guess: short enough that a dead peer costs little.
+const CALM_TURNS: u32 = 10;
 
 /// The number of neighbours on the ring of all members.
 pub(super) const AROUND: usize = 2;
@@ -133,18 +136,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns the peers to which this node relays calm rumors. A random one stays for some turns, because each new one costs two links:
     /// one for the offer, and one for the pull.
-    fn calm_peers(&mut self, turn: &mut Turn<'_, P, M>, from: Option<P>) -> Vec<P> {
+    fn calm_peers(&self, turn: &mut Turn<'_, P, M>, from: Option<P>) -> Vec<P> {
         let (count, now) = (self.calm_count(turn.fanout), micros(turn.now));
         let mut peers = choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance);
-        let Some(RingView { members, linked: Some(linked), silent }) = turn.view.ring() else { return peers };
-        let kept = self.calm_peer.filter(|(peer, drawn)| {
-            let is_usable = members.contains(*peer) && linked.contains(*peer) && !silent.contains(peer);
-            is_usable && now - drawn < micros(self.config.calm_interval * CALM_TURNS)
-        });
-        match kept {
-            Some((peer, _)) if peers.contains(&peer) || from == Some(peer) => {}
-            Some((peer, _)) => peers.last_mut().into_iter().for_each(|last| *last = peer),
-            None => self.calm_peer = peers.last().map(|peer| (*peer, now)),
+        if let Some(ring) = turn.view.ring().filter(|ring| ring.linked.is_some() && ring.members.len() > count + 1) {
+            // a point on the ring keeps its member while others come and go
+            let period = now / micros(self.config.calm_interval * CALM_TURNS).max(1);
+            let point = mix(self.me.bits().wrapping_add_signed(period));
+            let peer = ring.members.at(ring.members.places(point, point).start);
+            if peer != self.me && from != Some(peer) && !peers.contains(&peer) && !ring.silent.contains(&peer) {
+                peers.pop();
+                peers.push(peer);
+            }
         }
         peers
     }

@@ -102,20 +102,24 @@ fn the_history_of_one_peer_that_has_entered_is_enough() {
 }
 
 #[test]
-fn a_new_group_is_entered_once_eight_peers_are_new_too() {
+fn a_newcomer_asks_three_other_newcomers_and_eight_if_the_group_has_had_rumors() {
+    assert_eq!([vec![], vec![numbered(7, 1, 1)]].map(peers_asked_among_newcomers), [3, 8]);
+}
+
+fn peers_asked_among_newcomers(history: Vec<Id<u32>>) -> usize {
     let (mut driver, mut new) = (Driver::of(100), newcomer(1));
     let mut open = sends(&driver.tell(&mut new, enter(None)));
     let mut asked = Vec::new();
     while let Some(sent) = open.pop() {
         assert!(!new.has_entered());
         asked.push(sent.1);
-        open.extend(sends(&driver.answer(&mut new, &sent, seen(false, vec![]))));
+        open.extend(sends(&driver.answer(&mut new, &sent, seen(false, history.clone()))));
         open.retain(|(_, _, request)| matches!(request, Request::Enter { .. }));
     }
     asked.sort_unstable();
     asked.dedup();
     assert!(new.has_entered());
-    assert_eq!(asked.len(), 8);
+    asked.len()
 }
 
 #[test]

@@ -189,5 +189,5 @@ fn a_stream_of_calm_rumors_needs_few_links() {
             driver.answer(&mut relay, &sent, Answer::Fresh);
         }
     }
-    assert_eq!(peers.len(), 4, "two neighbours, and a random peer for each two seconds");
+    assert_eq!(peers.len(), 2 + 5, "two neighbours, and a random peer for each second");
 }
