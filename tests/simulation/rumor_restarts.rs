@@ -277,3 +277,15 @@ fn a_drain_reports_the_rumors_that_no_member_is_left_to_take() {
         assert!(left.contains("the last rumors"), "{left}");
     });
 }
+
+#[test]
+fn a_new_process_does_not_perform_the_pushes_that_waited_for_its_host() {
+    let scenario: chinwag_simulation::scenario::Scenario = serde_json::from_str(
+        r#"{"seed": 40734, "nodes": 3, "overlay": "clique", "latency": "uniform:1..5", "realistic": true, "seeds": [0, 1, 2], "watch": 1000,
+            "events": [{"at": 0, "do": "client", "node": 0, "what": "gossip", "every": 100},
+                {"at": 4661, "do": "client", "node": 0, "what": "stream", "every": 352, "lasts": 3000},
+                {"at": 5000, "do": "vanish", "node": 1}, {"at": 6500, "do": "restart", "node": 1}]}"#,
+    )
+    .unwrap();
+    assert_eq!(scenario.run(false).unwrap().violations, []);
+}
