@@ -1,6 +1,9 @@
 //! Tests of addresses and identifiers.
 
+use serde::Deserialize;
+
 use super::*;
+use crate::value::Value;
 
 #[test]
 fn identifiers_are_those_of_the_reference() {

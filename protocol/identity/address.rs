@@ -1,0 +1,371 @@
+//! The address of a node.
+
+use std::{
+    fmt,
+    net::IpAddr,
+    str::FromStr,
+    sync::{Arc, OnceLock},
+};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+
+use super::{
+    names::{Nid, Sid},
+    prefix::{self, is_prefix},
+};
+use crate::{
+    host,
+    value::{Object, Text, Value},
+};
+
+/// The address of a node, and further keys of its configuration.
+///
+/// ```
+/// # use chinwag_protocol::prelude as chinwag;
+/// use chinwag::NodeAddr;
+/// let node = NodeAddr::new("127.0.0.1", 8080);
+/// assert_eq!(node.sid().as_str(), "8bc87");
+/// ```
+#[derive(Clone)]
+pub struct NodeAddr(Arc<Parts>);
+
+/// Clones share these, so that an address is hashed once on its way through a node.
+#[derive(Clone)]
+struct Parts {
+    ip: Text,
+    port: u16,
+    extra: Option<Object>,
+    /// The key, and whether it is also the NID.
+    key: OnceLock<(Nid, bool)>,
+}
+
+impl PartialEq for NodeAddr {
+    fn eq(&self, other: &NodeAddr) -> bool {
+        self.is_spelled_like(other) && self.0.extra == other.0.extra
+    }
+}
+
+impl fmt::Debug for NodeAddr {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Parts { ip, port, extra, key: _ } = &*self.0;
+        f.debug_struct("NodeAddr").field("ip", ip).field("port", port).field("extra", extra).finish()
+    }
+}
+
+impl NodeAddr {
+    /// Creates the address of the node at `ip` (an IP address or a host name) and `port`.
+    pub fn new(ip: impl Into<Text>, port: u16) -> NodeAddr {
+        NodeAddr(Arc::new(Parts { ip: ip.into(), port, extra: None, key: OnceLock::new() }))
+    }
+
+    /// Returns the address with further keys beside `ip` and `port`, such as `onStart`.
+    #[must_use]
+    pub fn with_extra(mut self, mut extra: Object) -> NodeAddr {
+        extra.remove("ip");
+        extra.remove("port");
+        Arc::make_mut(&mut self.0).extra = (!extra.is_empty()).then_some(extra);
+        self
+    }
+
+    /// Returns the address of a node that an application serves under this prefix, such as `/cluster`. The empty text stands for
+    /// no prefix. [`check`](NodeAddr::check) says whether the prefix is valid.
+    ///
+    /// ```
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::NodeAddr;
+    /// let node = NodeAddr::new("10.0.0.7", 8080).with_prefix("/cluster");
+    /// assert_eq!(node.to_string(), "10.0.0.7:8080/cluster");
+    /// assert_eq!(node.to_string().parse(), Ok(node.clone()));
+    /// assert_eq!(node.nid(), NodeAddr::new("10.0.0.7", 8080).nid());
+    /// ```
+    #[must_use]
+    pub fn with_prefix(self, prefix: &str) -> NodeAddr {
+        if prefix.is_empty() && self.0.extra.is_none() {
+            return self;
+        }
+        let mut extra = self.0.extra.clone().unwrap_or_default();
+        match prefix {
+            "" => drop(extra.remove(prefix::KEY)),
+            prefix => drop(extra.insert(prefix::KEY, prefix)),
+        }
+        self.with_extra(extra)
+    }
+
+    /// Returns the path in front of the paths of the node's calls. It is empty unless an application serves the node under a
+    /// prefix.
+    pub fn prefix(&self) -> &str {
+        self.extra(prefix::KEY).and_then(Value::as_str).filter(|prefix| is_prefix(prefix)).unwrap_or_default()
+    }
+
+    /// Returns what other nodes need to call the node: the address without further keys, except for the prefix.
+    #[must_use]
+    pub fn bare(&self) -> NodeAddr {
+        match self.0.extra {
+            None => self.clone(),
+            Some(_) => NodeAddr(Arc::new(Parts { extra: None, ..Parts::clone(&self.0) })).with_prefix(self.prefix()),
+        }
+    }
+
+    /// Returns the IP address or host name.
+    pub fn ip(&self) -> &str {
+        &self.0.ip
+    }
+
+    /// Returns the TCP port.
+    pub fn port(&self) -> u16 {
+        self.0.port
+    }
+
+    /// Returns a key of the configuration other than `ip` and `port`.
+    pub fn extra(&self, key: &str) -> Option<&Value> {
+        self.0.extra.as_ref()?.get(key)
+    }
+
+    /// Returns about how many bytes of memory the keys other than `ip` and `port` take.
+    pub fn extra_bytes(&self) -> usize {
+        self.0.extra.as_ref().map_or(0, Object::memory_bytes)
+    }
+
+    /// Returns the IP address, unless [`ip`](NodeAddr::ip) is a host name.
+    pub fn address(&self) -> Option<IpAddr> {
+        host::literal(&self.0.ip)
+    }
+
+    /// Returns `HOST:PORT` as in a URL, with an IPv6 address in brackets.
+    pub fn authority(&self) -> String {
+        if self.0.ip.contains(':') && !self.0.ip.starts_with('[') {
+            format!("[{}]:{}", self.0.ip, self.0.port)
+        } else {
+            format!("{}:{}", self.0.ip, self.0.port)
+        }
+    }
+
+    /// Returns the node's identifier, which depends on nothing but `ip` and `port` as they are written.
+    pub fn nid(&self) -> Nid {
+        if self.is_canonical() { self.key() } else { Nid::of_address(&self.0.ip, self.0.port) }
+    }
+
+    /// Returns the [`nid`](NodeAddr::nid) of the address in its canonical form, which is the same for all spellings of
+    /// an address. Groups and protocols identify nodes by it; people see the `nid`.
+    ///
+    /// ```
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::NodeAddr;
+    /// let (one, other) = (NodeAddr::new("127.0.0.1", 8080), NodeAddr::new("localhost", 8080));
+    /// assert_ne!(one.nid(), other.nid());
+    /// assert_eq!(one.key(), other.key());
+    /// ```
+    pub fn key(&self) -> Nid {
+        self.hashed().0
+    }
+
+    fn hashed(&self) -> &(Nid, bool) {
+        self.0.key.get_or_init(|| {
+            let host = host::canonical(&self.0.ip);
+            (Nid::of_address(&host, self.0.port), host == self.0.ip.as_str())
+        })
+    }
+
+    /// Returns whether both are one node, however its address is written and whatever further keys there are.
+    pub fn is_same_node(&self, other: &NodeAddr) -> bool {
+        self.0.port == other.0.port
+            && (self.0.ip == other.0.ip || host::canonical(&self.0.ip) == host::canonical(&other.0.ip))
+    }
+
+    /// Returns whether the address is written in its canonical form, so that its [`key`](NodeAddr::key) is its NID.
+    pub fn is_canonical(&self) -> bool {
+        self.hashed().1
+    }
+
+    /// Returns the node with its address spelled as in `other`, and with the prefix of `other`.
+    #[must_use]
+    pub fn spelled_like(&self, other: &NodeAddr) -> NodeAddr {
+        NodeAddr(Arc::new(Parts { ip: other.0.ip.clone(), key: OnceLock::new(), ..Parts::clone(&self.0) }))
+            .with_prefix(other.prefix())
+    }
+
+    /// Returns whether both are one node under the same spelling, so that they have the same NID.
+    pub fn is_spelled_like(&self, other: &NodeAddr) -> bool {
+        self.0.port == other.0.port && self.0.ip == other.0.ip
+    }
+
+    /// Checks that it is possible to connect to the address, whether or not a node listens there.
+    ///
+    /// # Errors
+    /// [`AddrError::Ip`] for a host that cannot be part of a URL, [`AddrError::Prefix`], and [`AddrError::Undialable`] for
+    /// port 0 and for addresses that are not those of a node (`0.0.0.0`, `::`, multicast, broadcast).
+    pub fn check(&self) -> Result<(), AddrError> {
+        check_host(&self.0.ip)?;
+        if let Some(prefix) = self.extra(prefix::KEY).filter(|prefix| !prefix.as_str().is_some_and(is_prefix)) {
+            let shown =
+                prefix.as_str().map_or_else(|| prefix.type_name().to_owned(), |text| text.chars().take(64).collect());
+            return Err(AddrError::Prefix(shown));
+        }
+        let zero = (self.0.port == 0).then_some("port 0 stands for any free port");
+        match host::undialable(&self.0.ip).or(zero) {
+            None => Ok(()),
+            Some(why) => Err(AddrError::Undialable { address: self.authority(), why }),
+        }
+    }
+
+    /// Returns the first digits of the [`nid`](NodeAddr::nid).
+    pub fn sid(&self) -> Sid {
+        self.nid().sid()
+    }
+
+    /// Returns the form on the wire, `{ip, port, …}`.
+    pub fn to_value(&self) -> Value {
+        let mut object = Object::new();
+        object.insert("ip", Value::from(self.0.ip.as_str()));
+        object.insert("port", Value::from(self.0.port));
+        for (key, value) in self.0.extra.iter().flat_map(|extra| extra.iter()) {
+            object.insert(key, value.clone());
+        }
+        Value::Object(object)
+    }
+
+    /// Reads a node object.
+    ///
+    /// # Errors
+    /// If it is not an object, its `ip` is not the text of a host, its `port` is not a whole number from 1 to 65535, or
+    /// [it is impossible to connect to it](NodeAddr::check).
+    pub fn from_value(value: &Value) -> Result<NodeAddr, AddrError> {
+        let node = NodeAddr::from_config(value)?;
+        node.check()?;
+        Ok(node)
+    }
+
+    /// Parses an address as people type or paste it: what [`FromStr`] takes, also with white space around it, with a slash at its end,
+    /// or as a URL. The scheme of a URL only decides the default port.
+    ///
+    /// ```
+    /// # use chinwag_protocol::prelude as chinwag;
+    /// use chinwag::NodeAddr;
+    /// assert_eq!(NodeAddr::parse_lenient("http://127.0.0.1:8080/")?, NodeAddr::new("127.0.0.1", 8080));
+    /// # Ok::<(), chinwag_protocol::identity::AddrError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`AddrError`], which quotes the invalid part.
+    pub fn parse_lenient(text: &str) -> Result<NodeAddr, AddrError> {
+        let text = text.trim();
+        let Some((scheme, url)) = text.split_once("://") else { return text.trim_end_matches('/').parse() };
+        let port = match scheme.to_ascii_lowercase().as_str() {
+            "http" => 80,
+            "https" => 443,
+            _ => return Err(AddrError::Scheme(scheme.chars().take(64).collect())),
+        };
+        // the address of a dashboard can have a query
+        let url = url.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/');
+        let (authority, prefix) = url.split_at(url.find('/').unwrap_or(url.len()));
+        match authority.contains(':') && !authority.ends_with(']') {
+            true => url.parse(),
+            false => format!("{authority}:{port}{prefix}").parse(),
+        }
+    }
+
+    /// Reads the configuration of a node that will be started. It can name what is of use to the node itself alone:
+    /// port 0, or every address of its machine.
+    ///
+    /// # Errors
+    /// If it is not an object, its `ip` is not the text of a host, or its `port` is not a whole number from 0 to 65535.
+    pub fn from_config(value: &Value) -> Result<NodeAddr, AddrError> {
+        let object = value.as_object().ok_or_else(|| AddrError::NotAnObject(value.type_name()))?;
+        let ip = match object.get("ip") {
+            None => return Err(AddrError::Missing("ip")),
+            Some(value) => value.as_str().ok_or_else(|| AddrError::Ip(value.type_name().to_owned()))?,
+        };
+        let port = match object.get("port") {
+            None => return Err(AddrError::Missing("port")),
+            Some(Value::Number(port)) if port.fract() == 0.0 && (0.0..=65535.0).contains(port) => *port as u16,
+            Some(Value::Number(port)) => return Err(AddrError::Port(port.to_string())),
+            Some(other) => return Err(AddrError::Port(other.type_name().to_owned())),
+        };
+        check_host(ip)?;
+        if object.len() == 2 {
+            return Ok(NodeAddr::new(ip, port));
+        }
+        let extra = object.iter().filter(|(key, _)| *key != "ip" && *key != "port");
+        let extra: Object = extra.map(|(key, value)| (key, value.clone())).collect();
+        Ok(NodeAddr::new(ip, port).with_extra(extra))
+    }
+}
+
+fn check_host(host: &str) -> Result<(), AddrError> {
+    if host::is_host(host) { Ok(()) } else { Err(AddrError::Ip(host.chars().take(64).collect())) }
+}
+
+impl fmt::Display for NodeAddr {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.authority())?;
+        f.write_str(self.prefix())
+    }
+}
+
+/// Parses `HOST:PORT`, with an IPv6 address in brackets, and `HOST:PORT/PREFIX`.
+impl FromStr for NodeAddr {
+    type Err = AddrError;
+
+    fn from_str(text: &str) -> Result<NodeAddr, AddrError> {
+        let shown = |text: &str| text.chars().take(64).collect();
+        let (authority, prefix) = text.split_at(text.find('/').unwrap_or(text.len()));
+        let (host, port) = authority.rsplit_once(':').ok_or(AddrError::Missing("port"))?;
+        let number = port.parse().ok().filter(|_| host::is_port(port)).ok_or_else(|| AddrError::Port(shown(port)))?;
+        let bare = match host.strip_prefix('[') {
+            Some(inner) => inner.strip_suffix(']').filter(|inner| inner.contains(':')),
+            // it is unclear where the address ends
+            None if host.contains(':') => return Err(AddrError::Unbracketed(shown(text))),
+            None => Some(host),
+        };
+        let node = NodeAddr::new(bare.ok_or_else(|| AddrError::Ip(shown(host)))?, number).with_prefix(prefix);
+        node.check()?;
+        Ok(node)
+    }
+}
+
+impl Serialize for NodeAddr {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.to_value().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for NodeAddr {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<NodeAddr, D::Error> {
+        NodeAddr::from_value(&<Value as Deserialize>::deserialize(deserializer)?).map_err(D::Error::custom)
+    }
+}
+
+/// Why something is not the address of a node. The value itself has to be corrected.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum AddrError {
+    /// It is not an object.
+    #[error("a node is an object with an ip and a port, not {0}")]
+    NotAnObject(&'static str),
+    /// A key is missing.
+    #[error("the node has no {0}")]
+    Missing(&'static str),
+    /// The host is malformed.
+    #[error("not an IP address or host name: {0:?}")]
+    Ip(String),
+    /// The port is malformed or out of range.
+    #[error("not a port (0 to 65535): {0}")]
+    Port(String),
+    /// The prefix is malformed.
+    #[error("not the path under which an application serves a node, such as /cluster: {0:?}")]
+    Prefix(String),
+    /// A URL has a scheme that nodes do not speak.
+    #[error("the URL of a node begins with http:// or https://, not with {0:?}")]
+    Scheme(String),
+    /// An IPv6 address with a port is not in brackets.
+    #[error("an IPv6 address with a port is written [ADDRESS]:PORT, not {0}")]
+    Unbracketed(String),
+    /// It is impossible to connect to the address.
+    #[error("{address} cannot be the address of a node: {why}")]
+    Undialable {
+        /// The address, as `HOST:PORT`.
+        address: String,
+        /// The reason.
+        why: &'static str,
+    },
+}
