@@ -29,6 +29,9 @@ use crate::support::{
     role::{Role, SECRET, announce},
 };
 
+/// The pause before latencies are measured, in which the members of a new group open their links.
+const SETTLE: Duration = Duration::from_secs(8);
+
 #[derive(Clone, Default, Message, Serialize, Deserialize)]
 #[rtype(result = "usize")]
 pub(super) struct Work {
@@ -221,7 +224,7 @@ pub async fn measure(row: Row, protection: Protection, quick: bool) -> (f64, Opt
             (median(&rates), None)
         }
         Row::Tell => (cluster.tell(time).await, None),
-        Row::One(_) => (cluster.one_message(0, Duration::from_secs(8)).await, None),
+        Row::One(_) => (cluster.one_message(0, SETTLE).await, None),
         Row::OneLater(_) => (cluster.one_message(200, Duration::from_secs(if quick { 11 } else { 60 })).await, None),
         Row::Call(_) => (cluster.call().await, None),
     };
@@ -373,6 +376,7 @@ impl Cluster {
 
     async fn call(&self) -> f64 {
         let (all, mut times) = (self.actor::<Work>("work").all(), Vec::new());
+        tokio::time::sleep(SETTLE).await;
         for _ in 0..101 {
             let began = Instant::now();
             let errors = all.send(Work { text: "x".repeat(100), ..Work::default() }).await.unwrap().errors;
