@@ -75,6 +75,7 @@ pub mod protocols;
 mod recorder;
 mod recording;
 pub mod run;
+mod runtime;
 pub mod scenario;
 mod schedule;
 mod server;
@@ -102,8 +103,8 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     overlay::Neighbours,
 };
+use futures_util::future::LocalBoxFuture;
 use rand::{SeedableRng as _, rngs::ChaCha8Rng};
-use tokio::task::LocalSet;
 
 pub use chinwag_protocol::overlay::Overlay;
 pub use disk::Disk;
@@ -121,6 +122,7 @@ use error::check_share;
 use net::{Inner, OnStart, Views, seed_of};
 use network::{Conditions, Network};
 use recorder::Recorder;
+use runtime::Runtime;
 use timeline::Timeline;
 
 /// The default name of the group that every node of a simulation is in.
@@ -561,24 +563,31 @@ impl Simulation {
     where
         F: Future<Output = T>,
     {
-        let neighbours = self.check()?;
+        let (neighbours, runtime) = (self.check()?, Runtime::new()?);
+        Ok(runtime.block_on(async {
+            let net = self.start(neighbours, &runtime).await;
+            let result = test(net.clone()).await;
+            // breaks the reference cycle between the nodes and the network
+            net.0.network.slots.borrow_mut().clear();
+            net.0.states.take();
+            result
+        }))
+    }
+
+    /// Starts the nodes. The future is boxed, so that it is not compiled again with each test.
+    fn start(self, neighbours: Neighbours, runtime: &Runtime) -> LocalBoxFuture<'_, Net> {
         let (views, seeds) = (views(&neighbours), self.chosen_seeds());
         let mut settings = self.settings;
         settings.scripts.inline.get_or_insert(SHIPPED);
-
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-        let runtime = runtime.map_err(|why| SimulationError::Runtime(why.to_string()))?;
-        let local = Rc::new(LocalSet::new());
-        let tasks = Rc::downgrade(&local);
         let disks = self.disks.into_values().map(|Disk { node, write }| {
             let rng = ChaCha8Rng::from_seed(seed_of(self.seed, DISKS + node as u64, 0));
             (node, disk::Contents::new(write, rng))
         });
         let disks = RefCell::new(disks.collect());
-        let result = local.block_on(&runtime, async {
+        Box::pin(async move {
             let recorder = Arc::new(Recorder::new(neighbours.len()));
             let rng = ChaCha8Rng::from_seed(seed_of(self.seed, NETWORK, 0));
-            let network = Network::new(recorder.clone(), self.conditions, rng, self.tracing, tasks);
+            let network = Network::new(recorder.clone(), self.conditions, rng, self.tracing, runtime.tasks());
             let net = Net::start(Inner {
                 network: Rc::new(network),
                 recorder: recorder.clone(),
@@ -603,13 +612,8 @@ impl Simulation {
             if !self.is_early {
                 net.until_formed(FORMING).await;
             }
-            let result = test(net.clone()).await;
-            // breaks the reference cycle between the nodes and the network
-            net.0.network.slots.borrow_mut().clear();
-            net.0.states.take();
-            result
-        });
-        Ok(result)
+            net
+        })
     }
 }
 

@@ -18,7 +18,7 @@ use rand::{RngExt as _, seq::index};
 use rand::{SeedableRng as _, rngs::ChaCha8Rng};
 use tokio::time::sleep;
 
-use super::{Net, SCENARIO, address::address, gid, net::seed_of, skew::Skew};
+use super::{Net, SCENARIO, address::address, gid, net::seed_of, runtime, skew::Skew};
 
 /// How many lies a member tells at a time.
 const LIES: usize = 12;
@@ -37,7 +37,7 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 /// Makes a member lie for a while. The same seed tells the same lies.
 pub(super) fn lie(net: &Net, liar: usize, seed: u64) {
     let (net, life) = (net.clone(), net.life(liar));
-    tokio::task::spawn_local(async move {
+    runtime::spawn(async move {
         let mut rng = ChaCha8Rng::from_seed(seed_of(seed, SCENARIO, 2));
         for _ in 0..LIES {
             sleep(Duration::from_millis(rng.random_range(0..=PAUSE))).await;
@@ -51,7 +51,7 @@ pub(super) fn lie(net: &Net, liar: usize, seed: u64) {
             let listeners = rng.random_range(1..=net.len());
             for to in index::sample(&mut rng, net.len(), listeners).into_iter().filter(|to| *to != liar) {
                 let answer = net.transport(liar).ask(&net.addr(to), request.clone(), TIMEOUT);
-                tokio::task::spawn_local(async move { drop(answer.await) });
+                runtime::spawn(async move { drop(answer.await) });
             }
         }
     });

@@ -41,6 +41,7 @@ use super::{
     network::{Network, NodeTransport, Watched},
     process::Process,
     recorder::{Counts, Delivery, Reach, Recorder},
+    runtime,
     server::Server,
     skew::{Skew, WallClock},
     slot::{NodeSlot, NodeState, Past},
@@ -127,7 +128,7 @@ impl fmt::Debug for Net {
 impl Net {
     pub(super) fn start(inner: Inner) -> Net {
         let net = Net(Rc::new(inner));
-        tokio::task::spawn_local(net.0.network.clone().run());
+        runtime::spawn(net.0.network.clone().run());
         for index in 0..net.len() {
             let slot = net.boot(index, 0, &[], &[]);
             net.0.network.slots.borrow_mut().push(slot);
@@ -205,7 +206,7 @@ impl Net {
             let node = node::start(environment);
             for start in &self.0.on_start {
                 let (net, node, start) = (self.clone(), node.with_deadline(ENTRY), start.clone());
-                tokio::task::spawn_local(async move {
+                runtime::spawn(async move {
                     if is_seeded {
                         // the node has logged why it does not create the group
                         let _ = node.group(net.group()).known().await;
@@ -221,14 +222,14 @@ impl Net {
                     )
                     / 255;
                 let record = handlers::Record { recorder: self.0.recorder.clone(), node: index, life };
-                tokio::task::spawn_local(handlers::start(node.clone(), record, late));
+                runtime::spawn(handlers::start(node.clone(), record, late));
             }
             node
         });
         let entered = Rc::new(Cell::new(entered));
         if entered.get().is_none() && !is_seeded {
             let (net, node, noted) = (self.clone(), node.clone(), entered.clone());
-            tokio::task::spawn_local(async move {
+            runtime::spawn(async move {
                 // a node that ends before has not entered
                 if node.group(net.group()).gossip().entered().await.is_ok() {
                     noted.set(Some(net.now()));
@@ -381,7 +382,7 @@ impl Net {
     pub(super) fn spread(&self, from: usize, message: String, remote: Remote) {
         let (node, gid) = (self.node(from), self.group().to_owned());
         self.0.network.event(format_args!("tell {from}"));
-        tokio::task::spawn_local(async move {
+        runtime::spawn(async move {
             let told = node.group(&gid).gossip().send((message,), &remote).await;
             if let Err(why) = told {
                 log::debug!(target: "chinwag::simulation", "{node:?} could not send the message: {why}");

@@ -24,7 +24,7 @@ use super::{
     handlers::{self, BURST, Handler, Sending, Work},
     history::{History, Sent, Told},
     lies::lie,
-    panics,
+    panics, runtime,
     scenario::{Action, Link, SETTLED, Scenario, ScenarioEvent, TICK},
     sharing,
     timeline::Fault,
@@ -301,7 +301,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         Action::Act { name, node } => {
             if let Some(act) = application.actions.get(name).filter(|_| net.is_up(*node)) {
                 net.0.network.event(format_args!("act {name} {node}"));
-                tokio::task::spawn_local(act(net.clone(), *node));
+                runtime::spawn(act(net.clone(), *node));
             }
         }
         Action::Lie { node, seed } if net.is_up(*node) => {
@@ -355,13 +355,13 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         Action::Roll { nodes, down, rest } => {
             let (net, nodes, [down, rest]) = (net.clone(), nodes.clone(), [*down, *rest].map(Duration::from_millis));
             // other checks find a node that is not ready
-            return Some(tokio::task::spawn_local(async move { net.roll(nodes, down, rest).map(drop).await }));
+            return Some(runtime::spawn(async move { net.roll(nodes, down, rest).map(drop).await }));
         }
         Action::Client { node, what, every, lasts } => {
             let (journal, ledger) = (history.journal.clone(), history.ledger.clone());
             let client = Client { net: net.clone(), journal, ledger, node: *node, what: *what };
             let [every, lasts] = [*every, *lasts].map(Duration::from_millis);
-            return Some(tokio::task::spawn_local(client.run(every, lasts)));
+            return Some(runtime::spawn(client.run(every, lasts)));
         }
     }
     None
@@ -400,7 +400,7 @@ fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[u
         net.0.network.event(format_args!("put {group} on {on}: {}", named.join(",")));
         let set: Group = members.iter().map(|member| net.addr(*member)).collect();
         let (node, group) = (net.node(on), group.to_owned());
-        tokio::task::spawn_local(async move {
+        runtime::spawn(async move {
             if let Err(why) = node.groups().put(group.as_str(), set).await {
                 // the node may have ended meanwhile
                 log::debug!(target: "chinwag::simulation", "{node:?} could not put {group}: {why}");
@@ -415,7 +415,7 @@ fn send_work(net: &Net, (from, to): (usize, usize), (how, handler): (Sending, Ha
     match how {
         Sending::Gossip => net.spread(from, message, Remote::new(service, method)),
         Sending::Post => return node.recipient::<Work>(&to, service, method).do_send(Work(message)).is_ok(),
-        Sending::Call => drop(tokio::task::spawn_local(async move {
+        Sending::Call => drop(runtime::spawn(async move {
             for _ in 0..BURST {
                 let reply =
                     node.call_on(&to, Call::new(Gid::local(), service, method, vec![message.as_str().into()])).await;

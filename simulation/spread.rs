@@ -168,10 +168,14 @@ impl Spread {
         traced: impl Into<Tracing>,
         progress: impl Fn(Progress),
     ) -> Result<Run, SimulationError> {
+        self.run_reporting(run, traced.into(), &progress)
+    }
+
+    /// Not generic, so that it is compiled once, and in this crate.
+    fn run_reporting(&self, run: u64, tracing: Tracing, progress: &dyn Fn(Progress)) -> Result<Run, SimulationError> {
         self.check()?;
         let seed = self.seed.wrapping_add(run);
-        let simulation = self.simulation(seed);
-        let simulation = simulation.tracing(traced.into());
+        let simulation = self.simulation(seed).tracing(tracing);
         let tick = Duration::from_millis((TICK * self.latency.mean()).round() as u64);
         // no name in a call contains this character
         let payload = "~".repeat(self.payload_bytes);

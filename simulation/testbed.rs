@@ -16,10 +16,7 @@ use chinwag_protocol::{
 };
 use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use rand::{SeedableRng as _, rngs::ChaCha8Rng};
-use tokio::{
-    task::LocalSet,
-    time::{Instant, sleep, timeout_at},
-};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
     NETWORK, SHIPPED,
@@ -30,6 +27,7 @@ use super::{
     network::{Conditions, Network, NodeTransport},
     process::Process,
     recorder::Recorder,
+    runtime::{self, Runtime},
     skew::{Skew, WallClock},
     slot::{NodeSlot, NodeState, Past},
     trace::Tracing,
@@ -104,11 +102,9 @@ impl Testbed {
     /// # Panics
     /// If `test` panics, or if this thread already runs a runtime.
     pub fn run<T>(seed: u64, test: impl AsyncFnOnce(Testbed) -> T) -> Result<T, SimulationError> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-        let runtime = runtime.map_err(|why| SimulationError::Runtime(why.to_string()))?;
-        let local = Rc::new(LocalSet::new());
-        let tasks = Rc::downgrade(&local);
-        Ok(local.block_on(&runtime, async {
+        let runtime = Runtime::new()?;
+        let tasks = runtime.tasks();
+        Ok(runtime.block_on(async {
             let conditions = Conditions {
                 latency: Latency::Constant(1),
                 loss: 0.0,
@@ -118,7 +114,7 @@ impl Testbed {
             };
             let rng = ChaCha8Rng::from_seed(seed_of(seed, NETWORK, 0));
             let network = Rc::new(Network::new(Arc::new(Recorder::new(0)), conditions, rng, Tracing::Off, tasks));
-            tokio::task::spawn_local(network.clone().run());
+            runtime::spawn(network.clone().run());
             let testbed = Testbed { seed, network: network.clone(), state: Rc::default(), under_way: Rc::default() };
             let result = test(testbed).await;
             // breaks the reference cycle between the nodes and the network

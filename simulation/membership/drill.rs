@@ -21,7 +21,7 @@ use rand::{SeedableRng as _, rngs::ChaCha8Rng, seq::SliceRandom as _};
 use serde::Serialize;
 
 use super::incident::Incident;
-use crate::{Latency, Net, SCENARIO, Simulation, SimulationError, address, net::seed_of};
+use crate::{Latency, Net, SCENARIO, Simulation, SimulationError, address, net::seed_of, runtime};
 
 /// The time between two looks at all views.
 const LOOK: Duration = Duration::from_millis(200);
@@ -128,6 +128,11 @@ impl Drill {
     /// # Errors
     /// As [`run`](Drill::run).
     pub fn run_with_progress(&self, progress: impl Fn(Duration)) -> Result<Recovery, SimulationError> {
+        self.run_reporting(&progress)
+    }
+
+    /// Not generic, so that it is compiled once, and in this crate.
+    fn run_reporting(&self, progress: &dyn Fn(Duration)) -> Result<Recovery, SimulationError> {
         if self.nodes < 4 {
             return Err(SimulationError::Argument(format!("an incident needs at least 4 nodes, not {}", self.nodes)));
         }
@@ -259,7 +264,7 @@ impl Cluster {
     async fn happen(self: &Rc<Self>) {
         let (net, cluster) = (&self.net, self.clone());
         match self.incident {
-            Incident::Start => drop(tokio::task::spawn_local(async move {
+            Incident::Start => drop(runtime::spawn(async move {
                 // a rumor is due to the nodes that are ready when it is sent
                 for node in 0..cluster.net.len() {
                     cluster.net.until_ready(node, MINUTE).await;
@@ -283,7 +288,7 @@ impl Cluster {
             Incident::Churn => {
                 let pause = (MINUTE - DOWN) / self.affected().count() as u32;
                 for (turn, node) in (0..).zip(self.affected()) {
-                    tokio::task::spawn_local(self.clone().restart(node, pause * turn));
+                    runtime::spawn(self.clone().restart(node, pause * turn));
                 }
                 self.last().await;
             }
@@ -388,7 +393,7 @@ impl Cluster {
         // a node that has ended has no events
         let Ok(mut events) = self.net.node(node).events().await else { return };
         let cluster = self.clone();
-        tokio::task::spawn_local(async move {
+        runtime::spawn(async move {
             while let Some(event) = events.next().await {
                 cluster.note(node, &event);
             }

@@ -36,7 +36,9 @@ pub use drill::{Drill, Recovery, Views};
 pub use figures::{Figures, IdleFigures, PausesFigures, Removal, Report, Run, Times};
 pub use incident::Incident;
 
-use crate::{Latency, Net, SCENARIO, Simulation, SimulationError, check_share, net::seed_of, percentiles::Percentiles};
+use crate::{
+    Latency, Net, SCENARIO, Simulation, SimulationError, check_share, net::seed_of, percentiles::Percentiles, runtime,
+};
 use observer::{Observations, Observer};
 
 /// The largest number of kills. The report keeps two times for each.
@@ -219,6 +221,11 @@ impl Experiment {
     /// # Errors
     /// As [`run`](Experiment::run).
     pub fn run_with_progress(&self, traced: bool, progress: impl Fn(Progress)) -> Result<Run, SimulationError> {
+        self.run_reporting(traced, &progress)
+    }
+
+    /// Not generic, so that it is compiled once, and in this crate.
+    fn run_reporting(&self, traced: bool, progress: &dyn Fn(Progress)) -> Result<Run, SimulationError> {
         self.check()?;
         let simulation = self.simulation();
         let simulation = if traced { simulation.traced() } else { simulation };
@@ -234,7 +241,7 @@ impl Experiment {
             let _ = net.set_loss(self.loss);
             if let Some(pauses) = self.pauses {
                 let rng = ChaCha8Rng::from_seed(seed_of(self.seed, SCENARIO, PAUSES));
-                tokio::task::spawn_local(pauses.keep_up(net.clone(), rng));
+                runtime::spawn(pauses.keep_up(net.clone(), rng));
             }
             progress(Progress::Started);
             for _ in 0..self.periods {

@@ -6,7 +6,7 @@ use chinwag_actors::local::membership::Event;
 use tokio::sync::Notify;
 
 use super::figures::Removal;
-use crate::{Net, address};
+use crate::{Net, address, runtime};
 
 /// Records the events of all nodes.
 pub(super) struct Observer {
@@ -47,7 +47,7 @@ impl Observer {
         // a node that has ended has no events
         let Ok(mut events) = self.net.node(node).events().await else { return };
         let observer = self.clone();
-        tokio::task::spawn_local(async move {
+        runtime::spawn(async move {
             while let Some(event) = events.next().await {
                 observer.note(node, &event);
             }

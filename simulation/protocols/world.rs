@@ -139,6 +139,11 @@ impl Peer<'_> {
 }
 
 impl World {
+    /// Takes the next event with its time and its node, unless it comes after `end`.
+    fn next_until(&mut self, end: u64) -> Option<(u64, Event, u32)> {
+        self.agenda.pop().map(|Reverse(next)| next).filter(|(at, ..)| *at <= end)
+    }
+
     /// Notes that a node has the rumor for the first time.
     fn reach(&mut self, node: u32, hops: u32) {
         self.hops.get_mut(node as usize).into_iter().for_each(|slot| *slot = Some(hops));
@@ -175,7 +180,7 @@ impl Spread {
             protocol.start(&mut Peer { number, world: &mut world });
         }
         let end = (TICKS * TICK * self.latency.mean()) as u64;
-        while let Some(Reverse((now, event, number))) = world.agenda.pop().filter(|Reverse((at, ..))| *at <= end) {
+        while let Some((now, event, number)) = world.next_until(end) {
             let Some(protocol) = protocols.get_mut(number as usize) else { continue };
             world.now = now;
             let node = &mut Peer { number, world: &mut world };
