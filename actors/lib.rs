@@ -95,7 +95,10 @@ mod telemetry;
 mod wiring;
 
 #[doc(hidden)]
-pub use self::{group::backup::check_record, runtime::watch};
+pub use self::{
+    group::backup::check_record,
+    runtime::{task, watch},
+};
 pub use self::{
     handle::crossing,
     limits::load,

@@ -19,6 +19,7 @@ use std::{
 use chinwag_actors::{
     launcher::{EngineProcess, EngineStarter, LONGEST_FRAME},
     scripts::{self, MakeInterpreter, ScriptSettings, Setup},
+    task,
     transport::Transport,
 };
 use chinwag_protocol::{
@@ -167,8 +168,8 @@ impl EngineStarter for ProgramStarter {
         let (input, written) = mpsc::unbounded_channel();
         let (read, output) = mpsc::channel(FRAMES);
         let (kill, killed) = oneshot::channel::<()>();
-        actix_web::rt::spawn(write(stdin, written));
-        actix_web::rt::spawn(attend(child, stdout, read, killed));
+        task::spawn(write(stdin, written));
+        task::spawn(attend(child, stdout, read, killed));
         let kill = Box::new(move || {
             // an error means that the process has ended
             let _ = kill.send(());

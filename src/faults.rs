@@ -18,6 +18,7 @@ use std::{
 
 use chinwag_actors::{
     service::{AnyService, Service},
+    task,
     transport::{Replier, Transport, TransportFuture, Typed},
 };
 use chinwag_protocol::{
@@ -134,7 +135,7 @@ impl Faults {
                     let why = format!("a pause is at most {LONGEST:?}, not {milliseconds} ms");
                     return Err(CallError::new(ErrorKind::BadArgument, why));
                 }
-                actix_web::rt::spawn(async move {
+                task::spawn(async move {
                     sleep(ANSWERING).await;
                     // this stops everything that the node does, which is the purpose
                     std::thread::sleep(pause);
@@ -142,7 +143,7 @@ impl Faults {
                 Ok(Value::Undefined)
             })
             .method("kill", |_, ()| {
-                actix_web::rt::spawn(async {
+                task::spawn(async {
                     sleep(ANSWERING).await;
                     std::process::exit(1);
                 });

@@ -27,7 +27,10 @@ use std::{
     time::Duration,
 };
 
-use chinwag_actors::launcher::{Launched, Launcher};
+use chinwag_actors::{
+    launcher::{Launched, Launcher},
+    task,
+};
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::NodeAddr,
@@ -270,7 +273,7 @@ impl Launcher for ChildLauncher {
         let (say, said) = oneshot::channel();
         let (died, dead) = oneshot::channel();
         let (output, on_exit) = (self.output.clone(), self.on_exit.clone());
-        actix_web::rt::spawn(attend(child, feeding, said, died, output, on_exit));
+        task::spawn(attend(child, feeding, said, died, output, on_exit));
         let say = Rc::new(RefCell::new(Some(say)));
         let tell = move |word: Word| {
             // nobody receives it if the child has ended

@@ -8,7 +8,7 @@ pub(crate) mod hedge;
 pub(crate) mod owner;
 pub(crate) mod random;
 pub(crate) mod supervise;
-pub(crate) mod task;
+pub mod task;
 pub(crate) mod thread_bound;
 pub mod time_limit;
 pub mod watch;

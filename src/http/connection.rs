@@ -157,12 +157,12 @@ pub(crate) struct NotAdmitted(pub String);
 
 /// A connection of the client.
 #[derive(Debug)]
-pub(super) struct Socket<W> {
-    stream: W,
+pub(super) struct Socket {
+    stream: Box<dyn Wire>,
     state: Rc<State>,
 }
 
-impl<W: Wire> AsyncRead for Socket<W> {
+impl AsyncRead for Socket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.state.idle_since.get().is_some() {
             let fresh = EXCHANGE.try_with(|exchange| exchange.0.fresh).unwrap_or(false);
@@ -182,7 +182,7 @@ impl<W: Wire> AsyncRead for Socket<W> {
     }
 }
 
-impl<W: Wire> AsyncWrite for Socket<W> {
+impl AsyncWrite for Socket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         if self.state.idle_since.take().is_some() {
             self.state.reused.set(true);
@@ -204,7 +204,7 @@ impl<W: Wire> AsyncWrite for Socket<W> {
     }
 }
 
-impl<W: Wire> ActixStream for Socket<W> {
+impl ActixStream for Socket {
     fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<Ready>> {
         ActixStream::poll_read_ready(self.stream.tcp(), cx)
     }
@@ -230,7 +230,7 @@ where
     S::Future: 'static,
     W: Wire,
 {
-    type Response = Connected<Uri, Socket<W>>;
+    type Response = Connected<Uri, Socket>;
     type Error = ConnectError;
     type Future = LocalBoxFuture<'static, Result<Self::Response, Self::Error>>;
 
@@ -245,7 +245,7 @@ where
             // a request must not wait until the one before it is acknowledged
             stream.tcp().set_nodelay(true).map_err(ConnectError::Io)?;
             let state = Rc::new(State { identity: stream.identity(), ..State::default() });
-            Ok(connected.replace_io(Socket { stream, state }).1)
+            Ok(connected.replace_io(Socket { stream: Box::new(stream), state }).1)
         })
     }
 }

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use actix_http::{Extensions, HttpService, Protocol, error::DispatchError};
+use actix_http::{Extensions, HttpService, error::DispatchError};
 use actix_server::Server;
 use actix_service::{ServiceFactoryExt as _, fn_service};
 use actix_web::rt::net::TcpStream;
@@ -126,7 +126,7 @@ where
         let served = serve().map(Rc::new);
         let upgraded = served.clone();
         let http = http.upgrade(fn_service(move |asked| upgrade(asked, upgraded.clone())));
-        let http = http.finish(server::service(served.clone()));
+        let http = http.h1(server::service(served.clone()));
         // A node counts as stopped once this is dropped, and actix-http drops a connection's service before its socket.
         let held = Rc::new(served);
         fn_service(move |socket: TcpStream| {
@@ -140,7 +140,7 @@ where
                     log::warn!(target: "chinwag::http", "refused a connection: {most} others have calls under way");
                     DispatchError::Io(io::Error::other("too many connections"))
                 })?;
-                Ok((accepted.holding(held), Protocol::Http1, peer))
+                Ok((accepted.holding(held), peer))
             }
         })
         .and_then(http)

@@ -12,6 +12,7 @@
 
 use std::{cell::RefCell, io, rc::Rc, time::Duration};
 
+use actix_service::boxed::rc_service;
 use actix_tls::connect::{ConnectInfo, Connection as Connected};
 use actix_web::{
     dev::Service,
@@ -26,6 +27,7 @@ use awc::{
     FrozenClientRequest,
     error::{ConnectError, FreezeRequestError, SendRequestError},
 };
+use chinwag_actors::task;
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, Rights, reply_from_pair},
     identity::NodeAddr,
@@ -117,7 +119,7 @@ impl Requests {
         let mut pool = self.pool.borrow_mut();
         let client = pool.get_or_insert_with(|| {
             let (left, life) = (Rc::downgrade(&self.pool), self.life);
-            actix_web::rt::spawn(async move {
+            task::spawn(async move {
                 tokio::time::sleep(life).await;
                 // a transport that is gone has no pool
                 if let Some(pool) = left.upgrade() {
@@ -220,11 +222,12 @@ impl Requests {
 fn client<S, W>(connections: S) -> awc::Client
 where
     S: Service<ConnectInfo<Uri>, Response = Connected<Uri, W>, Error = actix_tls::connect::ConnectError>,
-    S: Clone + 'static,
+    S: 'static,
     S::Future: 'static,
     W: Wire,
 {
-    let connector = awc::Connector::new().connector(Connect(connections)).limit(0);
+    // with one type for TCP and TLS, awc is compiled once
+    let connector = awc::Connector::new().connector(rc_service(Connect(connections))).limit(0);
     let connector = connector.conn_keep_alive(IDLE).conn_lifetime(POOL);
     let client = awc::Client::builder().connector(connector).disable_timeout().disable_redirects().no_default_headers();
     client.finish()
