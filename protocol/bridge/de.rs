@@ -13,7 +13,7 @@ use serde::{
 use super::native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, RAW, VALUE, key_number};
 use crate::{
     value::{
-        ConversionError, Value,
+        ConversionError, ErrorValue, Object, Value,
         number::exact_integer,
         reference::Step,
         walk::{Node, Visit, Walk},
@@ -28,7 +28,7 @@ impl Value {
     /// BigInt becomes an integer if it fits, and text otherwise. `{"$bytes": "BASE64"}` becomes bytes where the type expects them.
     /// A date can become ISO text, and a function its source.
     /// A reference becomes a copy of its target. [`Value`], [`Function`](crate::value::Function),
-    /// [`ErrorValue`](crate::value::ErrorValue), [`Date`](crate::value::Date) and [`BigInt`](crate::value::BigInt) stay
+    /// [`ErrorValue`], [`Date`](crate::value::Date) and [`BigInt`](crate::value::BigInt) stay
     /// as they are, except inside `#[serde(flatten)]` and `#[serde(untagged)]`: there serde buffers the value, and they
     /// arrive in plain form.
     ///
@@ -102,13 +102,11 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
             Value::Date(date) => visitor.visit_string(date.to_string()),
             Value::Function(function) => visitor.visit_str(function.source()),
             Value::Error(error) => {
-                let cause = self.walk.cause(&error.cause);
-                let fields = ErrorAccess {
-                    texts: [("name", &error.name), ("message", &error.message)].into_iter(),
-                    cause: Some(&cause).filter(|_| !matches!(error.cause, Value::Undefined)),
-                    next: None,
-                };
-                let read = visitor.visit_map(fields);
+                let (texts, cause) = (error_texts(error), self.walk.cause(&error.cause));
+                let root = Value::from(texts.clone());
+                let has_cause = !matches!(error.cause, Value::Undefined);
+                let read =
+                    visitor.visit_map(members(&Walk::new(&root).node().visit()?, &texts, has_cause.then_some(&cause)));
                 self.walk.resume(&cause);
                 read
             }
@@ -118,9 +116,7 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
                 let read = visitor.visit_seq(&mut elements)?;
                 all_read(read, array.len(), elements.left)
             }
-            Value::Object(object) => {
-                visitor.visit_map(Members { visit: &visit, left: object.len(), members: object.iter(), next: None })
-            }
+            Value::Object(object) => visitor.visit_map(members(&visit, object, None)),
         }
     }
 
@@ -177,12 +173,7 @@ impl<'de> Deserializer<'de> for Node<'_, '_> {
         match visit.value {
             Value::String(variant) => visitor.visit_enum(StrDeserializer::new(variant)),
             Value::Object(object) if object.len() == 1 => {
-                visitor.visit_enum(de::value::MapAccessDeserializer::new(Members {
-                    visit: &visit,
-                    left: 1,
-                    members: object.iter(),
-                    next: None,
-                }))
+                visitor.visit_enum(de::value::MapAccessDeserializer::new(members(&visit, object, None)))
             }
             other => Err(mistaken(&format!("a variant of {name}"), other)),
         }
@@ -293,69 +284,55 @@ where
     }
 }
 
-/// Reads the keys and values of an object.
-struct Members<'a, 'w, 'v, I> {
+/// Reads the keys and values of an object, or the fields of an error. With one type for both, each visitor is compiled once.
+struct Members<'a, 'w, 'v, 'c, I> {
     visit: &'a Visit<'w, 'v>,
     members: I,
     left: usize,
     next: Option<(&'v str, &'v Value)>,
+    /// The last field of an error. It has a walk of its own, because its references are relative to it.
+    cause: Option<&'a Walk<'c>>,
 }
 
-impl<'de, 'v, I> MapAccess<'de> for Members<'_, '_, 'v, I>
+fn members<'a, 'w, 'v, 'c>(
+    visit: &'a Visit<'w, 'v>,
+    object: &'v Object,
+    cause: Option<&'a Walk<'c>>,
+) -> Members<'a, 'w, 'v, 'c, impl Iterator<Item = (&'v str, &'v Value)>> {
+    let left = object.len() + usize::from(cause.is_some());
+    Members { visit, members: object.iter(), left, next: None, cause }
+}
+
+/// The fields of an error, without its cause.
+fn error_texts(error: &ErrorValue) -> Object {
+    Object::from_iter([("name", Value::from(error.name.as_str())), ("message", error.message.as_str().into())])
+}
+
+impl<'de, 'v, I> MapAccess<'de> for Members<'_, '_, 'v, '_, I>
 where
     I: Iterator<Item = (&'v str, &'v Value)>,
 {
     type Error = ConversionError;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
-        self.next = self.members.next();
-        let Some((key, _)) = self.next else {
+        let Some(left) = self.left.checked_sub(1) else {
             return Ok(None);
         };
-        self.left -= 1;
-        seed.deserialize(Key(key)).map(Some)
+        (self.left, self.next) = (left, self.members.next());
+        seed.deserialize(Key(self.next.map_or("cause", |(key, _)| key))).map(Some)
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {
-        let Some((key, value)) = self.next.take() else {
-            return Err(ConversionError::custom("a value was asked for before its key"));
+        let (key, read) = match (self.next.take(), self.cause) {
+            (Some((key, value)), _) => (key, self.visit.descend(Step::Key(key), value, |node| seed.deserialize(node))),
+            (None, Some(cause)) if self.left == 0 => ("cause", seed.deserialize(cause.node())),
+            (None, _) => return Err(ConversionError::custom("a value was asked for before its key")),
         };
-        self.visit.descend(Step::Key(key), value, |node| seed.deserialize(node)).map_err(|error| error.within(key))
+        read.map_err(|error| error.within(key))
     }
 
     fn size_hint(&self) -> Option<usize> {
         Some(self.left)
-    }
-}
-
-/// Reads the fields of an error.
-struct ErrorAccess<'a, 'v> {
-    texts: std::array::IntoIter<(&'static str, &'v String), 2>,
-    cause: Option<&'a Walk<'v>>,
-    next: Option<Result<&'v str, &'a Walk<'v>>>,
-}
-
-impl<'de> MapAccess<'de> for ErrorAccess<'_, '_> {
-    type Error = ConversionError;
-
-    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
-        let (key, next) = match self.texts.next() {
-            Some((key, text)) => (key, Ok(text.as_str())),
-            None => match self.cause.take() {
-                Some(cause) => ("cause", Err(cause)),
-                None => return Ok(None),
-            },
-        };
-        self.next = Some(next);
-        seed.deserialize(StrDeserializer::new(key)).map(Some)
-    }
-
-    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<S::Value> {
-        match self.next.take() {
-            Some(Ok(text)) => seed.deserialize(StrDeserializer::new(text)),
-            Some(Err(cause)) => seed.deserialize(cause.node()).map_err(|error: ConversionError| error.within("cause")),
-            None => Err(ConversionError::custom("a value was asked for before its key")),
-        }
     }
 }
 

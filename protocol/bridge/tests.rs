@@ -188,6 +188,21 @@ fn integers_beyond_two_to_the_53_are_bigints() {
 }
 
 #[test]
+fn an_error_is_read_as_an_object_with_its_fields() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Fields {
+        name: Option<String>,
+        message: String,
+        cause: Option<u8>,
+    }
+    let read = |cause: Value| Value::from(ErrorValue::new("boom").caused_by(cause)).deserialize::<Fields>();
+    let fields = |cause| Fields { name: Some("Error".into()), message: "boom".into(), cause };
+    assert_eq!(read(Value::Undefined).unwrap(), fields(None));
+    assert_eq!(read(7.into()).unwrap(), fields(Some(7)));
+    assert!(read("seven".into()).unwrap_err().to_string().contains("cause"));
+}
+
+#[test]
 fn values_have_their_plain_forms() {
     let error = ErrorValue::new("boom").caused_by(ErrorValue::new("inner").named("TypeError"));
     let mut array = Array::from(vec![Value::Undefined, f64::NAN.into(), 1.5.into()]);
