@@ -39,7 +39,7 @@ pub(super) struct ManArgs {
 /// Prints the manual page of the program, or writes the pages of all commands.
 pub(super) fn man(args: &ManArgs, declaration: Command) -> Result<(), Failure> {
     if let Some(folder) = &args.folder {
-        let written = clap_mangen::generate_to(declaration, folder);
+        let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(declaration, folder));
         return written.map_err(|why| Failure::Refused(format!("cannot write to {}: {why}", folder.display())));
     }
     let mut page = Vec::new();

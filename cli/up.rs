@@ -248,7 +248,8 @@ async fn run_group(
             log::warn!(target: "chinwag::node", cause:% = why; "no browser shows {page}: {why}");
         }
         say(&format_args!(
-            "\nto try next:\n  open {page} in a browser\n  chinwag call {gid} status get heapTotal --connect {node}\n  \
+            "\nto try next:\n  open {page} in a browser\n  chinwag members --connect {node}\n  \
+             chinwag call {gid} status get heapTotal --connect {node}\n  \
              curl -X POST {page}{gid}/status/get -d '[\"sid\"]'"
         ));
     }
@@ -267,7 +268,7 @@ async fn views(asking: &Node, gid: &str, nodes: &[NodeAddr]) -> String {
     let lines = join_all(nodes.iter().take(LISTED).map(view)).await.concat();
     match nodes.len().saturating_sub(LISTED) {
         0 => format!("\nwhat each node sees:{lines}"),
-        more => format!("\nwhat the first nodes see:{lines}\n  and {more} more nodes, which `chinwag members` lists"),
+        more => format!("\nwhat the first nodes see:{lines}\n  and {more} more nodes"),
     }
 }
 

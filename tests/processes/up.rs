@@ -7,7 +7,9 @@ use chinwag::{Call, Gid, Node, NodeAddr, membership};
 use futures_util::future::join_all;
 
 use crate::support::{
-    PATIENCE, free,
+    PATIENCE,
+    formed::Up,
+    free,
     process::{Process, StreamReader, node_command, run, text},
     until,
 };
@@ -50,6 +52,19 @@ fn up_once_sends_a_rumor_and_stops_all_its_nodes() {
         .collect();
     assert!(ports.len() >= 5);
     assert!(ports.iter().all(|&port| TcpStream::connect(("127.0.0.1", port)).is_err()), "all have stopped");
+}
+
+#[test]
+fn the_commands_that_up_suggests_reach_its_nodes() {
+    // more nodes than it lists
+    let mut up = Up::spawn(11, &[]);
+    let shown = up.reads_until("Ctrl-C");
+    let suggested: Vec<&str> = shown.iter().filter_map(|line| Some(line.split_once("chinwag ")?.1)).collect();
+    assert!(suggested.iter().any(|command| command.starts_with("members")), "{shown:#?}");
+    for command in suggested {
+        let output = run(&Vec::from_iter(command.split(' ')));
+        assert!(output.status.success(), "{command}: {}", text(&output.stderr));
+    }
 }
 
 #[tokio::test]

@@ -357,7 +357,6 @@ fn completions_and_manual_pages_know_every_command() {
     }
     assert!(printed(&["man"]).contains(".TH chinwag"));
     let folder = std::env::temp_dir().join(format!("chinwag-man-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
     printed(&["man", "--folder", folder.to_str().unwrap()]);
     assert!(folder.join("chinwag-groups-put.1").exists());
     std::fs::remove_dir_all(folder).unwrap();

@@ -45,7 +45,8 @@ impl Up {
         up
     }
 
-    fn spawn(nodes: usize, options: &[&str]) -> Up {
+    /// Starts the command, and reads none of its output.
+    pub fn spawn(nodes: usize, options: &[&str]) -> Up {
         let mut command = Command::new(env!("CARGO_BIN_EXE_chinwag"));
         let mut child = command.args(["up", &nodes.to_string()]).args(options).stdout(Stdio::piped()).spawn().unwrap();
         Up { lines: BufReader::new(child.stdout.take().unwrap()).lines(), child, nodes: Vec::new() }

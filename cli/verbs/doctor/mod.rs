@@ -168,7 +168,8 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
         1 => findings.well(format!("all members run version {}", Vec::from_iter(versions).join(""))),
         _ => findings.wrong(
             format!("members run different versions: {}", Vec::from_iter(versions).join(", ")),
-            "Finish the upgrade. Nodes work with the version of the protocol before their own, and with no older one.",
+            "Finish the upgrade; `chinwag members --versions` shows the version of each. \
+             Nodes work with the version of the protocol before their own, and with no older one.",
         ),
     }
     Ok(())
