@@ -3,6 +3,7 @@
 //! The members are made up (`tests/support/crowd.rs`). A process of `chinwag` with default settings joins them, and is watched at rest.
 //! A second one then joins through the first. The memory is the peak of resident memory.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+#![cfg_attr(not(target_os = "linux"), allow(unused_imports))]
 
 #[cfg(target_os = "linux")]
 #[path = "../tests/support/crowd.rs"]

@@ -4,7 +4,7 @@
 pub(crate) enum Standing<'a> {
     /// The node listens. This does not wait until the node has joined, because a manager would kill a node whose seeds are down.
     /// `/readyz` says whether it has joined.
-    Ready(&'a str),
+    Ready(#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has systemd"))] &'a str),
     /// The node reads its settings again. `Ready` follows.
     Reloading,
     Stopping,

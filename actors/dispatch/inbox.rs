@@ -412,8 +412,9 @@ impl Inbox {
             }
             drop(worked);
             if let Some(Letter { method, .. }) = message.letter(indices.start) {
-                let name = format_args!("{}.{}.{method}", message.call.gid, message.call.service);
-                self.pipeline.caller.doors().reports.ran_without_pause(&name, took);
+                let Call { gid, service, .. } = &message.call;
+                let reports = &self.pipeline.caller.doors().reports;
+                reports.ran_without_pause(&format_args!("{gid}.{service}.{method}"), took);
             }
             for (index, started) in indices.zip(started) {
                 let running = running.pop();

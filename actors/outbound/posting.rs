@@ -97,8 +97,11 @@ impl<E: Fn(Call, Packed) -> F, F: Future<Output = Result<Packed, CallError>>> Po
     }
 
     fn report(&self, letter: &Letter, why: &CallError) {
-        let name = format_args!("{}.{} of {}", self.target.key.actor, letter.method, self.target.node);
-        self.doors.reports.message_failed(MessageKind::OneWay, &name, why);
+        self.doors.reports.message_failed(
+            MessageKind::OneWay,
+            &format_args!("{}.{} of {}", self.target.key.actor, letter.method, self.target.node),
+            why,
+        );
     }
 
     fn set_stream(&self, stream: Option<Stream>) {

@@ -301,7 +301,7 @@ fn strings_are_quoted_like_json_wherever_their_escapes_are() {
         for before in 0..18 {
             let text = format!("{}{character}{}", "~".repeat(before), "é\"".repeat(before % 3));
             let mut quoted = Vec::new();
-            crate::stringify::string(&text, &mut quoted);
+            let Ok(()) = crate::stringify::string(&text, &mut quoted);
             assert_eq!(String::from_utf8(quoted).unwrap(), serde_json::to_string(&text).unwrap());
         }
     }

@@ -33,6 +33,7 @@ impl SocketOf {
     }
 
     /// Makes the system end the connection with this client within 30 s after its network is gone. Returns whether it will.
+    #[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix shows sockets as numbers"))]
     pub(super) fn watch(self, client: Option<SocketAddr>) -> bool {
         #[cfg(unix)]
         {
