@@ -133,6 +133,8 @@ impl Sqlite {
 fn connect(file: &Path) -> rusqlite::Result<Connection> {
     let connection = Connection::open_with_flags(file, OpenFlags::default() - OpenFlags::SQLITE_OPEN_URI)?;
     connection.busy_handler(Some(pause))?;
+    // On macOS, a plain `fsync` leaves the data in the cache of the drive. Other systems ignore this.
+    connection.pragma_update(None, "fullfsync", true)?;
     // two processes that switch to the log together can fail without a call of the handler
     let mut looks = 0..;
     while let Err(why) =
@@ -420,6 +422,15 @@ mod tests {
     use rusqlite::StatementStatus;
 
     use super::*;
+
+    #[test]
+    fn a_commit_asks_the_drive_to_empty_its_cache() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = connect(&folder.path().join("shop.db")).unwrap();
+        let setting = |name| file.pragma_query_value(None, name, |row| row.get::<_, u8>(0)).unwrap();
+        // 2 is FULL
+        assert_eq!(["synchronous", "fullfsync"].map(setting), [2, 1]);
+    }
 
     #[test]
     fn a_page_of_keys_takes_the_same_steps_among_a_hundred_times_the_rows() {
