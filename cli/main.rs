@@ -36,6 +36,7 @@ mod memory;
 mod node;
 mod outputs;
 mod outside;
+mod profile;
 mod reload;
 mod resolving;
 mod screen;

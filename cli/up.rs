@@ -35,7 +35,7 @@ use crate::{
     escape::OneLine,
     node,
     outputs::Outputs,
-    typed, values,
+    profile, typed, values,
     waiting::progress,
 };
 
@@ -226,6 +226,9 @@ async fn run_group(
     let heard = *counted.borrow();
     let (fanout, peers) = (args.fanout, args.fanout.count(nodes.into()).max(1));
     say(&format_args!("{heard} of {everyone} have heard the rumor ({rumor} ms)"));
+    if let Some(caveat) = profile::CAVEAT {
+        say(&caveat);
+    }
     say(&format_args!(
         "gossip: fan-out {fanout} ({peers} of {nodes} nodes), a comparison with one peer at most every {TICK} ms"
     ));

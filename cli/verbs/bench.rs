@@ -10,9 +10,9 @@ use tokio::time::Instant;
 use crate::{
     call::arguments,
     client::{Client, ConnectArgs, Failure, named},
-    ending::fail,
+    ending::{fail, note},
     listing::{Listing, Tone, millis, print_json},
-    values,
+    profile, values,
     waiting::waiting,
 };
 
@@ -107,6 +107,9 @@ pub(super) async fn run(args: BenchArgs) -> Result<(), Failure> {
         let [median, p90, p99, most] = times.map(millis);
         listing.row(tone, [format!("{rate:.0}"), median, p90, p99, most, errors.to_string()]);
         listing.print()?;
+        if let Some(caveat) = profile::CAVEAT {
+            note(&caveat);
+        }
     }
     let Some(why) = last_error else { return Ok(()) };
     fail(&format!("{errors} calls failed, the last one with {why}"));

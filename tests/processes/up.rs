@@ -45,6 +45,8 @@ fn up_once_sends_a_rumor_and_stops_all_its_nodes() {
     let shown = text(&output.stdout);
     assert!(output.status.success(), "{shown} {}", text(&output.stderr));
     assert!(shown.contains("5 nodes are up") && shown.contains("5 of 5 have heard"), "{shown}");
+    let after_times = shown.lines().skip_while(|line| !line.contains("have heard")).nth(1).unwrap();
+    assert_eq!(after_times.contains("--release"), cfg!(debug_assertions), "{shown}");
     assert!(!text(&output.stderr).contains("INFO"), "{}", text(&output.stderr));
     let ports: Vec<u16> = shown
         .lines()
