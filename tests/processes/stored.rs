@@ -105,6 +105,7 @@ fn at(number: u8) -> Json {
 const OF_36DB9E5: (u64, u64) = (17_047_502_761_898_437_455, 1_798_241_719_853);
 const OF_065608AC: (u64, u64) = (7_716_726_540_436_282_675, 1_798_300_159_004);
 const OF_DEE50EC4: (u64, u64) = (15_134_460_041_163_269_955, 1_798_368_800_528);
+const OF_4677255B: (u64, u64) = (11_226_163_498_739_499_034, 1_798_566_382_473);
 
 /// Checks the part of the state that neither a restart nor time changes.
 fn assert_lasting_state(memory: &Memory, (cluster, life): (u64, u64)) {
@@ -272,13 +273,27 @@ fn a_node_continues_with_the_data_directory_of_dee50ec4_and_has_its_values() {
 }
 
 #[test]
+fn a_node_continues_with_the_data_directory_of_4677255b_and_has_its_values() {
+    continue_with_values(released("../4677255b/data"), OF_4677255B);
+}
+
+#[test]
 fn a_node_imports_the_export_of_dee50ec4() {
-    let (node, export) = (Process::start(&["--port", "0", "--group", "town"]), released("../dee50ec4/export.jsonl"));
+    import_and_export(released("../dee50ec4/export.jsonl"), &["export", "town"]);
+}
+
+#[test]
+fn a_node_imports_the_sealed_export_of_4677255b() {
+    import_and_export(released("../4677255b/sealed.jsonl"), &["export", "town", "--sealed"]);
+}
+
+fn import_and_export(export: PathBuf, command: &[&str]) {
+    let node = Process::start(&["--port", "0", "--group", "town"]);
     let on_node = |arguments: &[&str]| run(&[arguments, &["--connect", &node.node.to_string()]].concat());
     let imported = on_node(&["import", "town", export.to_str().unwrap()]);
     assert!(imported.status.success(), "{}", text(&imported.stderr));
     let lines = |export: String| BTreeSet::from_iter(export.lines().map(str::to_owned));
-    assert_eq!(lines(text(&on_node(&["export", "town"]).stdout)), lines(fs::read_to_string(export).unwrap()));
+    assert_eq!(lines(text(&on_node(command).stdout)), lines(fs::read_to_string(export).unwrap()));
 }
 
 fn continue_with_values(stored: PathBuf, ids: (u64, u64)) {
