@@ -108,3 +108,15 @@ pub use self::{
     runtime::{backoff, clock, time_limit},
     telemetry::{meters, metrics},
 };
+
+#[cfg(test)]
+#[path = "../tests/support/needs.rs"]
+mod needs;
+
+#[test]
+fn no_test_is_left_out_of_this_build() {
+    needs::has(
+        "`--all-features`, for the tests of spans and schemas",
+        cfg!(all(feature = "schemars", feature = "tracing")),
+    );
+}

@@ -19,6 +19,9 @@
 
 #[path = "../tests/support/formed.rs"]
 mod formed;
+#[path = "../tests/support/signals.rs"]
+#[allow(unreachable_pub)]
+mod signals;
 mod support;
 
 use std::{
@@ -133,11 +136,11 @@ impl Launch {
         let (began, mut command) = (Instant::now(), Command::new(PROGRAM));
         command.args(["up", &nodes.to_string(), "--once", "--json"]).stdout(Stdio::piped()).stderr(Stdio::piped());
         let (child, (ended, end)) = (command.spawn().unwrap(), mpsc::channel());
-        let id = child.id().to_string();
+        let id = child.id();
         thread::spawn(move || ended.send(child.wait_with_output().unwrap()));
         let Ok(output) = end.recv_timeout(LONGEST_LAUNCH) else {
             // The nodes end with their parent, and then close its pipes.
-            Command::new("kill").args(["-KILL", &id]).status().unwrap();
+            signals::send(id, "-KILL");
             drop(end.recv());
             return Err(format!("not done within {LONGEST_LAUNCH:?}"));
         };

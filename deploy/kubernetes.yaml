@@ -45,7 +45,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: chinwag
-          image: chinwag:0.1.1
+          image: chinwag:0.1.2
           args:
             - --ip=0.0.0.0
             - --advertise=$(POD_NAME).chinwag:8080

@@ -103,6 +103,9 @@ pub mod durable;
 pub mod envelope;
 pub mod facts;
 pub mod fanout;
+#[cfg(test)]
+#[path = "../tests/support/form.rs"]
+mod form;
 pub mod group;
 pub mod host;
 pub mod identity;

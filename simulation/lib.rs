@@ -54,6 +54,9 @@ mod day;
 pub mod disk;
 mod encoding;
 mod error;
+#[cfg(test)]
+#[path = "../tests/support/form.rs"]
+mod form;
 mod handlers;
 mod history;
 mod keys;

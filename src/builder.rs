@@ -135,8 +135,8 @@ impl Builder {
     /// ```
     /// use chinwag::Node;
     /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-    /// let node = Node::builder().ip("127.0.0.2").port(0).start().await?;
-    /// assert_eq!(node.addr().ip(), "127.0.0.2");
+    /// let node = Node::builder().ip("localhost").port(0).start().await?;
+    /// assert_eq!(node.addr().ip(), "localhost");
     /// # node.stop().await;
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```

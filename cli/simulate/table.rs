@@ -133,12 +133,16 @@ mod tests {
 
     #[test]
     fn a_failed_swarm_prints_the_seeds_and_how_to_replay_them() {
-        let broken = r#"{"seed": 4, "nodes": 3, "overlay": "line", "latency": "constant:2", "events": [
-            {"at": 10, "do": "break", "from": 0, "to": 1}, {"at": 20, "do": "tell", "node": 0}]}"#;
+        let broken = r#"{"seed": 4, "nodes": 3, "overlay": "line", "latency": "constant:1", "events": [
+            {"at": 0, "do": "break", "from": 0, "to": 1}, {"at": 0, "do": "tell", "node": 0}]}"#;
         let broken: Scenario = serde_json::from_str(broken).unwrap();
         let tried = (1..=6).map(|seed| {
-            let mut scenario = if seed == 2 { Scenario::drawn(seed) } else { broken.clone() };
+            let mut scenario = broken.clone();
             scenario.seed = seed;
+            if seed == 2 {
+                // without the broken link, it passes
+                scenario.events.remove(0);
+            }
             let outcome = swarm::run(&scenario, false).unwrap();
             (scenario, outcome)
         });

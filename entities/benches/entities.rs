@@ -1,14 +1,18 @@
 //! Entities on real processes: durable writes beside a bare loop and beside other systems, the latency of calls, one-way messages, calls
 //! while hosts fail, listings, and the memory of idle entities.
 //!
-//! `cargo bench --bench entities -- [--quick] [--json] [writes] [latency] [http] [messages] [failures] [listing] [idle]`
+//! `cargo bench --features postgres --bench entities -- [--quick] [--json] [writes] [latency] [http] [messages] [failures] [listing] [idle]`
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 #[path = "../tests/entities/cluster.rs"]
 mod cluster;
 mod http;
+#[path = "../../tests/support/needs.rs"]
+mod needs;
 #[path = "../tests/entities/postgres.rs"]
 mod postgres;
+#[path = "../tests/entities/waiting.rs"]
+mod waiting;
 
 use std::{
     cell::{Cell, RefCell},
@@ -21,6 +25,7 @@ use chinwag_entities::{
     store::{Change, Row},
 };
 use futures_util::{StreamExt, future::join, stream::FuturesUnordered};
+use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -299,7 +304,7 @@ impl Bench {
         };
         (0..400).map(caller).collect::<FuturesUnordered<_>>().count().await;
         let taken = async || group.entity::<Tally>(&to).send(Add(0)).await.unwrap();
-        postgres::until("all messages have arrived", async || taken().await >= told.get()).await;
+        waiting::until("all messages have arrived", async || taken().await >= told.get()).await;
         let (rate, twice) = (told.get() as f64 / began.elapsed().as_secs_f64(), taken().await - told.get());
         node.stop().await;
         vec![shown(name, hosts), format!("{rate:.0}"), twice.to_string()]
@@ -334,9 +339,9 @@ impl Bench {
                     }
                     2 => drop(hosts.remove(0)),
                     _ => {
-                        hosts[0].signal("-STOP");
+                        hosts[0].signal(Signal::SIGSTOP);
                         sleep(Duration::from_secs(8)).await;
-                        hosts[0].signal("-CONT");
+                        hosts[0].signal(Signal::SIGCONT);
                     }
                 }
                 pause().await;
@@ -412,7 +417,10 @@ async fn main() {
         return;
     }
     if has("--help") {
-        return println!("usage: cargo bench --bench entities -- [--quick] [--json] [{}]", PARTS.join("] ["));
+        return println!(
+            "usage: cargo bench --features postgres --bench entities -- [--quick] [--json] [{}]",
+            PARTS.join("] [")
+        );
     }
     let wants = |part| has(part) || !PARTS.into_iter().any(has);
     let (keys, seconds) = if has("--quick") { (10_000, 1) } else { (100_000, 3) };

@@ -11,6 +11,7 @@ use stateright::{Checker, Model, Property};
 
 use super::{Claim, Incarnation, Input, Output, Statement, Status, Swim, SwimConfig, Update};
 use crate::Chance;
+use crate::form::sized;
 
 const NODES: u32 = 3;
 const LIFE: u64 = 1;
@@ -269,7 +270,14 @@ impl Model for Group {
 }
 
 fn check(group: Group) -> usize {
-    let checker = group.checker().threads(2).spawn_bfs().join();
+    // The short form searches in depth, so that its few states include the ends of schedules.
+    match sized(Some(8_000), None) {
+        Some(states) => judge(&group.checker().target_state_count(states).spawn_dfs().join()),
+        None => judge(&group.checker().threads(2).spawn_bfs().join()),
+    }
+}
+
+fn judge(checker: &impl Checker<Group>) -> usize {
     checker.assert_properties();
     println!("{} states", checker.unique_state_count());
     checker.unique_state_count()

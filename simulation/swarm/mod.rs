@@ -328,7 +328,7 @@ impl Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Disk;
+    use crate::{Disk, form::sized};
 
     #[test]
     fn a_seed_draws_one_valid_scenario_that_survives_serialization() {
@@ -343,24 +343,30 @@ mod tests {
     #[test]
     fn a_permanently_broken_link_is_found_and_shrunk_to() {
         let tell = |at, node| ScenarioEvent { at, what: Action::Tell { node, bytes: 0 } };
-        let scenario = Scenario {
-            nodes: 8,
+        let nodes = sized(4, 8);
+        // the link to this node breaks
+        let middle = nodes / 2;
+        let mut scenario = Scenario {
+            nodes,
             overlay: Overlay::Line,
             loss: 0.1,
             duplication: 0.1,
             bandwidth: None,
             realistic: false,
             seeds: Vec::new(),
-            clocks: vec![Skew { rate: 1.1, ..Skew::none(6) }],
-            disks: vec![Disk::new(5, Latency::Constant(40))],
+            clocks: vec![Skew { rate: 1.1, ..Skew::none(nodes - 2) }],
+            disks: vec![Disk::new(nodes - 3, Latency::Constant(40))],
             events: vec![
                 tell(10, 1),
-                ScenarioEvent { at: 50, what: Action::Crash { node: 7 } },
-                ScenarioEvent { at: 60, what: Action::Pause { node: 2 } },
-                ScenarioEvent { at: 90, what: Action::Break { from: 3, to: 4 } },
-                ScenarioEvent { at: 300, what: Action::Partition { sides: vec![vec![0, 1, 2], vec![3, 4]] } },
-                tell(320, 3),
-                ScenarioEvent { at: 400, what: Action::Restart { node: 7 } },
+                ScenarioEvent { at: 50, what: Action::Crash { node: nodes - 1 } },
+                ScenarioEvent { at: 60, what: Action::Pause { node: middle - 2 } },
+                ScenarioEvent { at: 90, what: Action::Break { from: middle - 1, to: middle } },
+                ScenarioEvent {
+                    at: 300,
+                    what: Action::Partition { sides: vec![Vec::from_iter(0..middle - 1), vec![middle - 1, middle]] },
+                },
+                tell(320, middle - 1),
+                ScenarioEvent { at: 400, what: Action::Restart { node: nodes - 1 } },
             ],
             latency: Latency::Uniform(1, 9),
             seed: 11,
@@ -371,9 +377,11 @@ mod tests {
             retained: None,
             links: vec![Link { from: 1, to: 0, latency: Some(Latency::Constant(90)), loss: Some(0.5) }],
         };
+        // each halving of the times takes a run
+        scenario.events.iter_mut().for_each(|event| event.at /= sized(40, 1));
         let found = scenario.run(false).unwrap().violations;
         assert_eq!(found.len(), 1, "{found:?}");
-        assert!(found[0].what.contains("and node 4 has not"), "{found:?}");
+        assert!(found[0].what.contains(&format!("and node {middle} has not")), "{found:?}");
         let failure = Failure::of(scenario, found.clone(), Failure::replay_of(11, &usual())).unwrap();
         assert_eq!((failure.seed, failure.replay.as_str()), (11, "chinwag simulate --swarm 1 --seed 11"));
         assert_eq!(failure.violations, found);

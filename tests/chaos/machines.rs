@@ -22,6 +22,7 @@ use tokio::time::sleep;
 
 use crate::support::{
     folder::Folder,
+    form::sized,
     members::{Member, Plan, Town},
     needs::has_programs,
     process::{is_unshared, unshared},
@@ -30,7 +31,7 @@ use crate::support::{
 
 /// Starts the nodes. The plans of all but one, which is in this process, can be changed.
 async fn town(prepare: impl FnMut(usize, &mut Plan)) -> Town {
-    let count = crate::support::number("CHINWAG_NODES", 8) as usize;
+    let count = crate::support::number("CHINWAG_NODES", sized(4, 8)) as usize;
     // the default period, if there are more nodes than two cores can run at a faster pace
     let mut plan = Plan::new(if count > 20 { 1_000 } else { 500 });
     plan.secret = Some("5f2c7be0a1d94c3e5f2c7be0a1d94c3e".to_owned());
@@ -247,7 +248,9 @@ async fn failing(town: &Town) -> usize {
 
 #[test]
 fn a_full_disk_stops_no_node_and_what_happens_meanwhile_is_saved_later() {
-    unshared(&["--mount"], "machines::with_a_disk_of_its_own");
+    if has_programs(&["mount"]) {
+        unshared(&["--mount"], "machines::with_a_disk_of_its_own");
+    }
 }
 
 #[tokio::test]

@@ -32,7 +32,7 @@ const MEMBERS: usize = 7;
 
 #[test]
 fn a_group_outlasts_losses_delays_and_a_partition() {
-    if !has_programs(&["ip", "nsenter"]) {
+    if !has_programs(&["ip", "mount", "nsenter"]) {
         return;
     }
     unshared(&["--mount", "--net"], "namespaces::on_a_network_of_its_own");

@@ -137,6 +137,7 @@ async fn a_killed_node_is_removed_and_every_subscriber_receives_one_failed_event
 }
 
 #[tokio::test]
+#[cfg_attr(not(unix), ignore = "needs signals")]
 async fn a_suspended_node_that_resumes_in_time_is_not_removed() {
     let nodes = quick_nodes(3).await;
     let slow = quick_process();
@@ -155,6 +156,7 @@ async fn a_suspended_node_that_resumes_in_time_is_not_removed() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(unix), ignore = "needs signals")]
 async fn a_removed_node_that_resumes_returns_to_the_groups_that_no_operator_changed() {
     let nodes = quick_nodes(3).await;
     let away = quick_process();
@@ -273,6 +275,7 @@ async fn busy_and_unreachable_members_stay_and_an_expelled_member_stays_out() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(unix), ignore = "needs signals")]
 async fn nodes_that_stop_or_leave_are_reported_as_left_and_not_as_failed() {
     let mut nodes = quick_nodes(4).await;
     let process = quick_process();
@@ -312,6 +315,7 @@ async fn one_of_two_members_removes_the_other_alone() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(unix), ignore = "needs signals")]
 async fn newcomers_and_members_learn_of_each_other() {
     let start = async |seeds: &[String]| {
         let builder = Node::builder().port(0).membership(quick()).group("web");

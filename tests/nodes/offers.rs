@@ -15,19 +15,20 @@ use chinwag::{
     CallError, ErrorKind, Gid, GroupActor, Node, Offer, Remote, RemoteMessage, RemoteRecipient, Service, Sid,
     protocol::call::Performed,
 };
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::support::*;
 
-#[derive(Clone, Debug, Message, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Message, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 #[rtype(result = "Result<u32, OutOfStock>")]
 struct Reserve {
     item: String,
     count: u32,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 struct OutOfStock {
     left: u32,
 }
@@ -116,7 +117,11 @@ async fn shop(seed: Option<&Node>) -> Node {
 async fn offer(node: &Node) -> Arc<AtomicU32> {
     let heard = Arc::new(AtomicU32::new(0));
     let inventory = Inventory { port: node.addr().port(), stock: 3, heard: heard.clone() }.start();
-    let offer = Offer::new("inventory", inventory).handles_described::<Reserve>("reserve").handles::<Port>("port");
+    #[cfg(feature = "schemars")]
+    let offer = Offer::new("inventory", inventory).handles_described::<Reserve>("reserve");
+    #[cfg(not(feature = "schemars"))]
+    let offer = Offer::new("inventory", inventory).handles::<Reserve>("reserve");
+    let offer = offer.handles::<Port>("port");
     node.offer(offer.handles::<Stop>("stop").handles::<Tell>("tell").handles::<Told>("told")).await.unwrap();
     heard
 }
@@ -308,9 +313,11 @@ async fn the_program_calls_an_actor_of_a_member_that_has_a_tag() {
         assert!(row.starts_with("inventory  all") && sids.iter().all(|sid| row.contains(sid)), "{listed}");
         assert!(row.contains("reserve") && row.len() <= columns.parse::<usize>().unwrap(), "{listed}");
     }
-    let (schema, why) = program(&["offers", "get", "inventory"], "80").await;
-    let schema: serde_json::Value = serde_json::from_str(&schema).unwrap_or_else(|_| panic!("{schema}{why}"));
-    assert_eq!(schema["reserve"]["message"]["properties"]["count"]["type"], "integer", "{schema}");
+    if needs::has("`--features schemars`", cfg!(feature = "schemars")) {
+        let (schema, why) = program(&["offers", "get", "inventory"], "80").await;
+        let schema: serde_json::Value = serde_json::from_str(&schema).unwrap_or_else(|_| panic!("{schema}{why}"));
+        assert_eq!(schema["reserve"]["message"]["properties"]["count"]["type"], "integer", "{schema}");
+    }
     assert!(program(&["offers", "get", "inventry"], "80").await.1.contains("nobody offers inventry"));
     stop(vec![second, first]).await;
 }

@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 
 use crate::support::{
     PATIENCE,
+    form::one_in,
     hostile::{HOSTILE, Outcome},
     logged::Logged,
     object,
@@ -385,7 +386,7 @@ async fn no_hostile_function_keeps_a_node_from_answering() {
     settings.scripts.processor_time = Duration::from_millis(250);
     let node = Node::builder().port(0).settings(settings).start().await.unwrap();
     let patient = node.with_deadline(PATIENCE);
-    let hostile = HOSTILE.iter().filter(|(_, _, outcome)| *outcome != Outcome::EndsInProcess);
+    let hostile = one_in(4, HOSTILE).filter(|(_, _, outcome)| *outcome != Outcome::EndsInProcess);
     // the calls that were answered while functions used up their processor time, and the number of these functions
     let (mut others, mut functions) = (0, 0);
     for (name, source, outcome) in hostile {

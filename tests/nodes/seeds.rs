@@ -101,8 +101,8 @@ async fn a_node_waits_while_the_lookup_of_srv_records_fails_and_then_joins_throu
 
 #[actix::test]
 async fn a_cluster_on_ipv6_forms_gossips_and_removes_a_member() {
-    if TcpListener::bind("[::1]:0").is_err() {
-        return needs::announce("skipped: this machine has no IPv6 on loopback");
+    if !needs::has("IPv6 on loopback", TcpListener::bind("[::1]:0").is_ok()) {
+        return;
     }
     let start = async |builder: Builder| builder.ip("::1").service(counter()).start().await.unwrap();
     let mut nodes = vec![start(builder()).await];

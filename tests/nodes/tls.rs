@@ -126,6 +126,9 @@ fn in_actix(test: impl Future<Output = ()>) {
 
 #[tokio::test]
 async fn nodes_with_certificates_of_their_own_form_a_group_and_gossip() {
+    if !needs::has_loopback_range() {
+        return;
+    }
     let authority = Authority::new();
     let hosts = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
     let mut nodes: Vec<Node> = Vec::new();
@@ -152,6 +155,9 @@ async fn nodes_with_certificates_of_their_own_form_a_group_and_gossip() {
 
 #[test]
 fn a_node_is_called_only_at_an_address_that_its_certificate_is_for() {
+    if !needs::has_loopback_range() {
+        return;
+    }
     in_actix(async {
         let authority = Authority::new();
         let tool = authority.signs("tool", &[]);

@@ -11,7 +11,9 @@ use std::{
 };
 
 use crate::support::{
-    PATIENCE, free,
+    PATIENCE,
+    form::{one_in, sized},
+    free,
     hostile::{HOSTILE, Outcome},
     longest_wait, object,
     process::{Process, children},
@@ -145,7 +147,8 @@ async fn every_hostile_function_ends_while_another_caller_is_answered_as_ever() 
     assert_eq!(other.call("good", "call", vec![0.into()]).await, Ok(untouched(&process.node, 0)));
     let start = engines_time(&process);
     let (mut waits, mut work, mut calls, mut stopped) = (Vec::new(), Vec::new(), 0, 0);
-    for (name, source, _) in HOSTILE {
+    let functions = Vec::from_iter(one_in(4, HOSTILE));
+    for (name, source, _) in &functions {
         let misbehaving = async {
             let strict = source.replacen("() => {", "() => { 'use strict';", 1);
             for source in [*source, &strict] {
@@ -180,7 +183,10 @@ async fn every_hostile_function_ends_while_another_caller_is_answered_as_ever() 
     println!("{stopped} functions were stopped because this caller waited");
     assert!(longest.0 < longest_wait(), "{longest:?}");
     assert!(most.0 <= engines_work(start), "{most:?}, and a start takes {start:?}");
-    assert!(stopped > 20 && calls as usize > HOSTILE.len(), "{stopped} functions were stopped, during {calls} calls");
+    assert!(
+        stopped > sized(5, 20) && calls as usize > functions.len(),
+        "{stopped} functions were stopped, during {calls} calls"
+    );
     hostile.client.stop().await;
     other.client.stop().await;
 }

@@ -6,3 +6,9 @@ mod memory;
 mod overload;
 #[path = "../support/mod.rs"]
 mod support;
+
+#[test]
+fn no_test_is_left_out_of_this_build() {
+    support::needs::has("Linux, for the tests that watch script engines in /proc", cfg!(target_os = "linux"));
+    support::needs::has("the feature `scripts`", cfg!(feature = "scripts"));
+}

@@ -1,5 +1,4 @@
 //! The memory of a node's process.
-#![cfg(all(target_os = "linux", target_env = "gnu"))]
 
 use std::{
     io::{Read, Write},
@@ -7,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use crate::support::{process::Process, *};
+use crate::support::{form::one_in, process::Process, *};
 
 /// Makes a call on a connection, reads the whole answer, and returns whether the server keeps the connection.
 fn call(connection: &mut TcpStream, request: &[u8]) -> bool {
@@ -53,13 +52,14 @@ fn burst(process: &Process, request: &[u8]) -> (u64, Vec<TcpStream>) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "needs /proc and the allocator of glibc")]
 async fn resident_memory_shrinks_after_a_peak() {
     let text = format!("[{:?}]", "x".repeat(1_000_000));
     let objects: Vec<_> =
         (0..8_000).map(|i| serde_json::json!({"number": i, "text": "longer than is inline"})).collect();
     let values = serde_json::json!([objects]).to_string();
     // one large value, and many small values
-    for (what, body) in [("text", &text), ("values", &values)] {
+    for (what, body) in one_in(2, [("text", &text), ("values", &values)]) {
         let process = Process::start(&["--port", "0"]);
         let sid = put("/status/get", r#"["sid"]"#);
         assert!(raw(process.node.authority().parse().unwrap(), &sid).contains(process.node.sid().as_str()));

@@ -10,6 +10,7 @@ use std::{
 };
 
 use crate::support::{
+    form::sized,
     process::{Process, node_command},
     *,
 };
@@ -160,8 +161,8 @@ async fn requests_sent_ahead_are_answered_in_order() {
     node.stop().await;
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn requests_sent_ahead_take_little_memory_while_a_call_is_under_way() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = silent.local_addr().unwrap().port();
@@ -270,8 +271,8 @@ async fn unused_connections_give_way_to_new_ones() {
     node.stop().await;
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the long backlog of a listener on Linux")]
 fn a_burst_of_connections_waits_and_leaves_the_node_some_files() {
     use std::process::Stdio;
 
@@ -465,8 +466,8 @@ async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
 
 /// A thousand clients that stall in every way, or wait for peers that do. `CHINWAG_WAIT_MS=200` with an optimized build on a machine
 /// that does nothing else is the requirement.
-#[cfg(unix)]
 #[test]
+#[cfg_attr(not(unix), ignore = "needs a limit on open files that it can raise")]
 fn a_thousand_connections_that_stall_delay_no_other_caller() {
     chinwag::tools::raise_file_limit();
     let process = Process::start(&["--port", "0"]);
@@ -518,7 +519,7 @@ async fn messages_that_hang_keep_no_calls_out() {
         node.groups().put("g", both.clone()).await.unwrap();
     }
     let hanging = other.with_deadline(Duration::from_millis(20));
-    for _ in 0..200 {
+    for _ in 0..sized(40, 200) {
         // nobody waits for the outcomes
         let _ = hanging.group("g").gossip().send((), &Remote::new("counter", "never")).await;
     }

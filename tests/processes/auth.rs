@@ -33,6 +33,7 @@ const OTHER: &str = "c0ffee00c0ffee00c0ffee00c0ffee00";
 fn file(folder: &Folder, name: &str, text: &str) -> String {
     let path = folder.0.join(name);
     std::fs::write(&path, text).unwrap();
+    #[cfg(unix)]
     std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     path.to_str().unwrap().to_owned()
 }
@@ -370,6 +371,7 @@ fn with_secret(file: &str, arguments: &[&str]) -> Output {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn no_process_shows_the_secret() {
     let folder = Folder::new("processes");
     let file = file(&folder, "key", SECRET);
@@ -427,6 +429,7 @@ async fn a_spawned_node_gets_a_secret_that_is_in_no_file() {
 }
 
 #[test]
+#[cfg_attr(not(unix), ignore = "needs signals")]
 fn the_first_line_says_that_every_user_of_the_machine_can_call_the_node() {
     let folder = Folder::new("open");
     let file = file(&folder, "key", SECRET);
@@ -454,6 +457,7 @@ async fn a_key_is_not_removed_while_a_member_does_not_answer() {
 }
 
 #[test]
+#[cfg_attr(not(unix), ignore = "needs signals")]
 fn a_member_that_is_down_counts_when_keys_change() {
     let folder = Folder::new("down");
     let (own, old, new) = (file(&folder, "own", SECRET), file(&folder, "old", SECRET), file(&folder, "new", OTHER));
@@ -577,8 +581,8 @@ async fn a_cluster_changes_its_key_without_a_failed_call() {
     let secret = std::fs::read_to_string(&new).unwrap();
     for file in &files {
         assert_eq!(std::fs::read_to_string(file).unwrap(), secret, "each node has the key after a restart");
-        let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(file).unwrap().permissions());
-        assert_eq!(mode & 0o777, 0o600);
+        #[cfg(unix)]
+        assert_eq!(std::os::unix::fs::MetadataExt::mode(&std::fs::metadata(file).unwrap()) & 0o777, 0o600);
     }
     asking.stop().await;
 }

@@ -25,8 +25,8 @@ fn piped(on: &Process, command: &str, input: &str) -> Result<String, String> {
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }
 
-#[cfg(unix)]
 #[test]
+#[cfg_attr(not(unix), ignore = "needs `cat`")]
 fn integers_keep_their_digits_everywhere() {
     const NUMBERS: &str = r#"[1234567890123456789,1798286400123456000,-9223372036854775808,18446744073709551615,123456789012345678901234567890,"9007199254740993",19.99]"#;
     let [one, two] = pair(&["--offer", "echo=cat"]);

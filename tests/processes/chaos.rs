@@ -8,6 +8,7 @@ use std::{
 use chinwag::NodeAddr;
 
 use crate::support::{
+    form::sized,
     process::{PROGRAM, Process, StreamReader, run, text},
     until, wait_for,
 };
@@ -137,7 +138,7 @@ async fn the_nodes_of_up_lose_and_delay_messages_and_repeat_a_scenario_of_the_si
     scenario(r#""nodes": 4, "watch": 1000"#);
     let simulated = run(&["simulate", "--scenario", path]);
     assert!(simulated.status.success(), "{}{}", text(&simulated.stdout), text(&simulated.stderr));
-    let live = on(at, &["chaos", "run", path]);
+    let live = on(at, &["chaos", "run", path, "--watch", sized("6s", "10s")]);
     let says = |what: &str| live.lines().any(|line| line.trim_start().starts_with(what));
     assert!(live.contains("node 0") && live.contains("is killed") && says("failed"), "{live}");
 

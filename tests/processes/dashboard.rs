@@ -18,6 +18,7 @@ use chinwag::{
 use serde::{Deserialize, Serialize};
 
 use crate::support::{
+    form::sized,
     process::{self, Process},
     *,
 };
@@ -256,14 +257,15 @@ fn a_recorded_run_of_ten_thousand_requests_fits_two_megabytes() {
     let path = |end: &str| std::env::temp_dir().join(format!("chinwag-many-{}.{end}", std::process::id()));
     let (scenario, page) = (path("json"), path("html"));
     // a hundred nodes pass each message on with about 650 requests
-    let events = (0..16).map(|number| format!(r#"{{"at": {}, "do": "tell", "node": {number}}}"#, 100 * number));
+    let messages = sized(2, 16);
+    let events = (0..messages).map(|number| format!(r#"{{"at": {}, "do": "tell", "node": {number}}}"#, 100 * number));
     let events = events.collect::<Vec<String>>().join(", ");
     let text = format!(r#"{{"seed": 1, "nodes": 100, "latency": "constant:1", "events": [{events}]}}"#);
     std::fs::write(&scenario, text).unwrap();
     let done = process::run(&["simulate", "--scenario", scenario.to_str().unwrap(), "--html", page.to_str().unwrap()]);
     assert!(done.status.success(), "{}", process::text(&done.stderr));
     let bytes = std::fs::metadata(&page).unwrap().len();
-    assert!(bytes <= 2_000_000, "{bytes}");
+    assert!(bytes <= 2_000_000 * messages / 16, "{bytes}");
     std::fs::remove_file(scenario).unwrap();
     std::fs::remove_file(page).unwrap();
 }

@@ -175,6 +175,7 @@ fn limits_that_are_too_low_or_reached_are_found() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs LD_PRELOAD")]
 fn a_clock_that_is_off_is_found() {
     if !has_programs(&["cc"]) {
         return;

@@ -13,7 +13,6 @@ use std::{
     collections::BTreeSet,
     fs,
     io::Write as _,
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::{ChildStdin, Command, Stdio},
     time::{Duration, Instant},
@@ -279,7 +278,8 @@ fn install_board(folder: &Path) {
     );
     fs::create_dir_all(folder).unwrap();
     fs::write(folder.join("board"), script).unwrap();
-    fs::set_permissions(folder.join("board"), fs::Permissions::from_mode(0o755)).unwrap();
+    #[cfg(unix)]
+    fs::set_permissions(folder.join("board"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
 }
 
 /// Waits until a command in the background has written something to its file.

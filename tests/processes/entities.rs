@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{Builder, DashboardMode, Node};
+use chinwag::{Builder, DashboardMode, Node, Remote};
 use chinwag_entities::{BuilderExt, Context, Entities, Entity, GroupExt, Handle, Message, Store, store::MemoryStore};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -71,10 +71,29 @@ impl Handle<Read> for Note {
     }
 }
 
+/// Makes a call on the group that only nodes may make. The answer is the number of members that have performed it.
+#[derive(Serialize, Deserialize)]
+struct ListKeys;
+
+impl Message for ListKeys {
+    const NAME: &str = "keys";
+    type Reply = usize;
+}
+
+impl Handle<ListKeys> for Note {
+    async fn handle(&mut self, _: ListKeys, context: &mut Context<Self>) -> usize {
+        context.group().comm().send((), &Remote::new("keyring", "list")).await.unwrap().values.len()
+    }
+}
+
 /// Starts a host on a thread of its own, so that the test may block.
 async fn host(builder: Builder) -> (Node, MemoryStore) {
+    host_with(builder, |notes| notes).await
+}
+
+async fn host_with(builder: Builder, more: fn(Entities<Note>) -> Entities<Note>) -> (Node, MemoryStore) {
     let store = MemoryStore::new(1);
-    let notes = Entities::<Note>::new(Store::new(store.clone())).takes::<Write>().takes::<Read>();
+    let notes = more(Entities::<Note>::new(Store::new(store.clone())).takes::<Write>().takes::<Read>());
     let node = builder.port(0).scripts(false).host("shop", notes).unwrap().start().await.unwrap();
     node.ready().await.unwrap();
     (node, store)
@@ -159,18 +178,34 @@ async fn a_watch_over_http_streams_answers_and_refusals_and_a_bad_request_gets_i
     node.drain().await;
 }
 
+/// A host with separate secrets for nodes, tools and readers.
+struct Guarded {
+    node: Node,
+    store: MemoryStore,
+    secrets: Folder,
+}
+
+impl Guarded {
+    async fn start() -> Guarded {
+        let folder = Folder::new("entity-rights");
+        let file = |name: &str| {
+            let path = folder.0.join(name);
+            fs::write(&path, name.repeat(8)).map(|()| path).unwrap()
+        };
+        let builder = Node::builder().secret("node".repeat(8)).tool_secret_file(file("tool"));
+        let (node, store) = host_with(builder.reader_secret_file(file("reader")), Entities::takes::<ListKeys>).await;
+        Guarded { node, store, secrets: folder }
+    }
+
+    /// Makes a request as the `tool` or the `reader`.
+    fn ask(&self, who: &str, line: &str, body: &str) -> String {
+        request(&self.node, line, &format!("Authorization: Bearer {}\r\n", who.repeat(8)), body)
+    }
+}
+
 #[tokio::test]
 async fn a_tool_may_call_list_inspect_and_delete_entities_and_a_reader_may_not_even_watch() {
-    let folder = Folder::new("entity-rights");
-    let file = |name: &str| {
-        let path = folder.0.join(name);
-        fs::write(&path, name.repeat(8)).map(|()| path).unwrap()
-    };
-    let builder = Node::builder().secret("node".repeat(8)).tool_secret_file(file("tool"));
-    let (node, _) = host(builder.reader_secret_file(file("reader"))).await;
-    let ask = |who: &str, line: &str, body| {
-        request(&node, line, &format!("Authorization: Bearer {}\r\n", who.repeat(8)), body)
-    };
+    let host = Guarded::start().await;
     let (key, with_message) = (r#"[{"key": "ada"}]"#, r#"[{"key": "ada", "message": "text"}]"#);
     for (method, body) in [
         ("write", with_message),
@@ -180,12 +215,62 @@ async fn a_tool_may_call_list_inspect_and_delete_entities_and_a_reader_may_not_e
         ("@drop", with_message),
         ("delete", key),
     ] {
-        let [tool, reader] = ["tool", "reader"].map(|who| ask(who, &format!("POST /shop/note/{method}"), body));
+        let [tool, reader] = ["tool", "reader"].map(|who| host.ask(who, &format!("POST /shop/note/{method}"), body));
         assert!(tool.contains("\r\n[null,") && reader.contains("Forbidden"), "{method}: {tool}\n{reader}");
     }
-    assert!(ask("reader", "POST /shop/note.host/call", key).contains("Forbidden"));
-    assert!(ask("reader", "GET /shop/note/read/watch?key=ada", "").starts_with("HTTP/1.1 403"));
-    node.stop().await;
+    assert!(host.ask("reader", "POST /shop/note.host/call", key).contains("Forbidden"));
+    assert!(host.ask("reader", "GET /shop/note/read/watch?key=ada", "").starts_with("HTTP/1.1 403"));
+    host.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_reader_sees_the_kinds_their_messages_their_figures_and_a_trouble_with_its_key() {
+    let host = Guarded::start().await;
+    write(&host.node, "ada", "stuck").await;
+    let read = |line: &str, body: &str| host.ask("reader", line, body);
+    let kinds =
+        succeeds(&format!("entities ls --connect {} --secret-file {}/reader", host.node.addr(), host.secrets.path()));
+    assert!(["note", "write", "read"].iter().all(|name| kinds.contains(name)), "{kinds}");
+    until_it_has("chinwag_part_call_duration_seconds_count{part=\"entities.shop.note\"}", || read("GET /metrics", ""));
+    let troubles = until_it_has("does not take untaken", || {
+        host.store.advance_clock(Duration::from_secs(60));
+        read("POST /local/status/get", r#"["metrics"]"#)
+    });
+    assert!(troubles.contains("ada"), "{troubles}");
+    host.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_tool_can_send_a_message_in_the_name_of_an_entity_and_choose_the_number_of_its_call() {
+    let host = Guarded::start().await;
+    let micros = std::time::UNIX_EPOCH.elapsed().unwrap().as_micros() as u64;
+    let forge = |text: &str, post: Value| {
+        let (body, number) = (json!(text).to_string(), [7, micros, micros]);
+        let call =
+            json!({"key": "ada", "method": "write", "body": body, "number": number, "left": 60_000, "post": post});
+        let response = host.ask("tool", "POST /shop/note.host/call", &json!([call]).to_string());
+        serde_json::from_str::<Value>(response.split_once("\r\n\r\n").unwrap().1).unwrap()[1].take()
+    };
+    let text = async || host.node.group("shop").entity::<Note>("ada").with_deadline(PATIENCE).send(Read).await.unwrap();
+    // the host believes the number, so it takes the second call for a repetition
+    ["first", "second"].into_iter().for_each(|text| assert_eq!(forge(text, Value::Null), json!({"Answer": "null"})));
+    assert_eq!(text().await.as_deref(), Ok("first"));
+    // the refusal of an old message tells a number that the host takes
+    let from_bob = |count: u64| forge("from bob", json!({"from": "shop/note/bob", "number": [1, count]}));
+    let horizon = from_bob(1)["Posted"]["TooOld"].as_u64().unwrap();
+    assert_eq!(from_bob(horizon + 3_600_000_000), json!({"Posted": {"Arrived": 1}}));
+    assert_eq!(text().await.as_deref(), Ok("from bob"));
+    host.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_handler_makes_calls_with_the_rights_of_its_node_also_for_a_tool() {
+    let host = Guarded::start().await;
+    let direct = host.ask("tool", "POST /shop/comm/send", r#"[[], {"service": "keyring", "method": "list"}]"#);
+    assert!(direct.contains("Forbidden"), "{direct}");
+    let through_handler = host.ask("tool", "POST /shop/note/keys", r#"[{"key": "ada"}]"#);
+    assert!(through_handler.ends_with("[null,1]"), "{through_handler}");
+    host.node.stop().await;
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ use std::{
 use chinwag::NodeAddr;
 
 use crate::support::{
+    form::sized,
     free,
     process::{PROGRAM, Process, StreamReader, node_command, text},
     put, raw,
@@ -209,8 +210,10 @@ fn printed(place: Place, lines: &str, node: &NodeAddr) -> String {
 
 #[test]
 fn every_line_of_the_handout_works_wherever_it_is_run() {
-    for example in EXAMPLES {
-        for &place in example.places {
+    for (number, example) in EXAMPLES.iter().enumerate() {
+        // the short form runs each example in one of its places
+        let places = example.places;
+        for &place in sized(&places[number % places.len()..][..1], places) {
             let process =
                 (place == Connected).then(|| Process::up(node_command(&["--port", "0"]).stderr(Stdio::piped())));
             let (node, new) = (process.as_ref().map_or_else(free, |process| process.node.clone()), free());

@@ -48,3 +48,10 @@ mod verbs;
 fn member() {
     restarts::member();
 }
+
+#[test]
+fn no_test_is_left_out_of_this_build() {
+    support::needs::has("Unix, for the tests with signals, shells and terminals", cfg!(unix));
+    support::needs::has("Linux, for the tests with systemd and with made-up addresses", cfg!(target_os = "linux"));
+    support::needs::has("the feature `scripts`", cfg!(feature = "scripts"));
+}

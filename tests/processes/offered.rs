@@ -18,7 +18,7 @@ use crate::{
         PATIENCE,
         folder::Folder,
         free,
-        process::{OwnedChild, Process, StreamReader, node_command},
+        process::{OwnedChild, Process, StreamReader, node_command, runs},
         put, raw, wait_for,
     },
     verbs::typed,
@@ -122,11 +122,10 @@ fn a_command_answers_when_it_exits_learns_of_its_call_and_ends_with_a_killed_nod
     assert_eq!(call(&node, "chat/t/fail", json!([]))[0]["cause"], json!({"left": 0}));
     log.shows("no paper");
 
-    let job = call(&node, "chat/t/job", json!([]))[1].as_u64().unwrap();
-    let runs = || fs::read(format!("/proc/{job}/cmdline")).is_ok_and(|line| !line.is_empty());
-    wait_for(|| (runs() || cfg!(not(target_os = "linux"))).then_some(()).ok_or("the job".into()));
+    let job = call(&node, "chat/t/job", json!([]))[1].as_u64().unwrap().try_into().unwrap();
+    wait_for(|| runs(job).then_some(()).ok_or("the job".into()));
     node.signal("-KILL");
-    wait_for(|| (!runs()).then_some(()).ok_or("the end of the job".into()));
+    wait_for(|| (!runs(job)).then_some(()).ok_or("the end of the job".into()));
 }
 
 #[test]

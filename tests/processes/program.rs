@@ -4,9 +4,8 @@
 use std::{
     cell::RefCell,
     collections::BTreeSet,
-    io::{BufRead, BufReader, Read, Write},
+    io::{BufRead, BufReader, Write},
     net::{TcpListener, TcpStream},
-    os::unix::process::ExitStatusExt,
     path::Path,
     process::{Command, Stdio},
     sync::Arc,
@@ -167,8 +166,11 @@ fn the_call_command_calls_any_service_and_prints_answers_and_errors() {
     assert!(text(&nobody.stderr).contains("Unreachable"));
 }
 
+#[cfg(unix)]
 #[test]
 fn a_stopped_node_ends_although_clients_keep_connections_open() {
+    use std::{io::Read as _, os::unix::process::ExitStatusExt as _};
+
     for (end, code, signal) in
         [("-INT", None, Some(2)), ("-TERM", None, Some(15)), ("-HUP", None, Some(1)), ("stop", Some(0), None)]
     {
@@ -193,6 +195,7 @@ fn a_stopped_node_ends_although_clients_keep_connections_open() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(unix), ignore = "needs the children of a process")]
 async fn twenty_nodes_spawned_at_once_join_all_and_are_reaped_when_they_stop() {
     let (say, ended) = std::sync::mpsc::channel();
     let builder = Node::builder().port(0).program(PROGRAM);
@@ -223,6 +226,7 @@ async fn twenty_nodes_spawned_at_once_join_all_and_are_reaped_when_they_stop() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(unix), ignore = "needs a shell")]
 async fn a_failed_spawn_returns_what_the_process_wrote() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
@@ -342,6 +346,7 @@ async fn a_node_spawned_in_a_group_is_known_to_all_its_members() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(unix), ignore = "needs signals")]
 async fn a_group_call_returns_one_error_for_a_killed_or_suspended_member() {
     let mut processes: Vec<Process> = (0..3).map(|_| Process::start(&["--port", "0"])).collect();
     let asking = node().await;

@@ -1,6 +1,9 @@
 //! `chinwag call --reduce`, directly and down a tree.
 
-use crate::support::process::{Process, run, text};
+use crate::support::{
+    needs::has_loopback_range,
+    process::{Process, run, text},
+};
 
 #[test]
 fn the_answers_of_a_group_become_one_value_and_the_missing_members_are_named() {
@@ -8,6 +11,9 @@ fn the_answers_of_a_group_become_one_value_and_the_missing_members_are_named() {
     let living = nodes.each_ref().map(|process| process.node.to_string());
     let call = |arguments: &[&str]| run(&[&["call"], arguments, &["--connect", &living[0]]].concat());
     for dead in [0, 600] {
+        if dead > 0 && !has_loopback_range() {
+            continue;
+        }
         let member = |ip: String, port: u16| serde_json::json!({"ip": ip, "port": port});
         let made_up = (0..dead).map(|number| member(format!("127.9.{}.{}", number / 200, number % 200 + 1), 9));
         let members = nodes.iter().map(|process| member("127.0.0.1".to_owned(), process.node.port())).chain(made_up);

@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::support::{
     folder::Folder,
+    form::sized,
     members::{self, Member, Plan},
     process::{Process, StreamReader, limited, run, text},
     *,
@@ -120,7 +121,7 @@ async fn a_process_that_is_killed_while_it_writes_performs_nothing_twice() {
     member.until_up().await;
     let town = sender.group("town");
     let mut sent = 0_u64;
-    for _ in 0..number("CHINWAG_KILLS", 5) {
+    for _ in 0..number("CHINWAG_KILLS", sized(2, 5)) {
         let nid = member.node().nid();
         until("it is a member", async || town.members().await.is_ok_and(|members| members.contains(&nid))).await;
         for _ in 0..rand::random_range(5..50) {
@@ -153,7 +154,7 @@ async fn a_process_that_is_killed_while_it_writes_performs_nothing_twice() {
 #[test]
 fn no_call_is_lost_while_all_nodes_are_restarted_one_after_another() {
     actix::System::new().block_on(async {
-        let (count, calls) = (number("CHINWAG_ROLLING_NODES", 3), number("CHINWAG_ROLLING_CALLS", 3_000));
+        let (count, calls) = (number("CHINWAG_ROLLING_NODES", 3), number("CHINWAG_ROLLING_CALLS", sized(500, 3_000)));
         let folder = Folder::new("rolling");
         fs::create_dir_all(&folder.0).unwrap();
         let client = Node::builder().port(0).group("town").start().await.unwrap();

@@ -198,8 +198,8 @@ fn values_are_on_the_disk_when_a_write_returns() {
     );
 }
 
-#[cfg(unix)]
 #[test]
+#[cfg_attr(not(unix), ignore = "needs a shell")]
 fn a_command_is_a_service_and_one_that_fails_hangs_or_floods_costs_only_its_call() {
     let folder = Folder::new("offers");
     fs::create_dir_all(&folder.0).unwrap();
@@ -220,14 +220,17 @@ fn a_command_is_a_service_and_one_that_fails_hangs_or_floods_costs_only_its_call
         assert!(error.contains(cause), "{method}: {error}");
     }
     std::thread::scope(|scope| {
-        let hanging = scope.spawn(|| call(&two, "chat/tool/hang", json!([])));
+        let hanging = scope.spawn(|| send(&two, "POST /chat/tool/hang HTTP/1.1\r\nChinwag-Deadline: 2000", "[]"));
         let child = wait_for(|| {
             fs::read_to_string(folder.0.join("child")).ok().filter(|id| id.ends_with('\n')).ok_or("the child".into())
         });
         assert_eq!(call(&two, "chat/tool/echo", json!([1]))[1], 1);
-        assert_eq!(hanging.join().unwrap()[0]["name"], "DeadlineExceeded");
-        let runs = || fs::read(format!("/proc/{}/cmdline", child.trim())).is_ok_and(|line| !line.is_empty());
-        wait_for(|| (!runs()).then_some(()).ok_or("the end of the handler's child".into()));
+        let answer = hanging.join().unwrap();
+        assert!(answer.contains(r#""name":"DeadlineExceeded""#), "{answer}");
+        let child = child.trim().parse().unwrap();
+        wait_for(|| {
+            (!crate::support::process::runs(child)).then_some(()).ok_or("the end of the handler's child".into())
+        });
     });
     (0..5).for_each(|number| {
         drop(call(&two, "chat/gossip/send", json!([[number], {"service": "tool", "method": "note"}])))

@@ -105,8 +105,8 @@ fn a_library_resumes_by_a_parameter_and_adds_its_own() {
     assert!(send(&node, &format!("HEAD {ROOM} HTTP/1.1"), "").contains("text/event-stream"));
 }
 
-#[cfg(unix)]
 #[test]
+#[cfg_attr(not(unix), ignore = "needs signals")]
 fn a_stream_ends_with_its_secret() {
     let (folder, [old, new]) = (Folder::new("streams"), ["the-former-secret-of-nodes", "the-present-secret-of-nodes"]);
     let [of_node, of_sub] = ["node", "sub"].map(|name| format!("{}/{name}.key", folder.path()));

@@ -9,13 +9,15 @@ use chinwag_simulation::{Latency, Net, Simulation};
 use faults::Fault;
 
 use super::simulator::ms;
+use crate::support::form::{one_in, sized};
 
 #[test]
 fn silent_members_and_loss_delay_a_rumor_by_few_latencies() {
     for (fault, most) in [(Fault::Loss(10), 24.0), (Fault::Silent(10), 24.0), (Fault::Silent(30), 45.0)] {
-        for bytes in [200, 4_096] {
-            let latencies = faults::latencies(Simulation::new, fault, bytes, 10);
-            assert!(latencies[8] <= most, "{fault:?}, {bytes} bytes: {latencies:?}");
+        for bytes in one_in(2, [200, 4_096]) {
+            let latencies = faults::latencies(Simulation::new, fault, bytes, sized(1, 10));
+            // nine of ten runs
+            assert!(latencies[sized(0, 8)] <= most, "{fault:?}, {bytes} bytes: {latencies:?}");
         }
     }
 }
@@ -28,7 +30,7 @@ fn has_spread(net: &Net, message: &str) -> bool {
 #[test]
 fn nodes_that_die_halfway_lose_nobody_a_rumor() {
     // the first relays have the rumor after one latency, and have given their receipts
-    for (seed, survives) in (1..=6).zip([false, true].into_iter().cycle()) {
+    for (seed, survives) in (1..=sized(2, 6)).zip([false, true].into_iter().cycle()) {
         let run = Simulation::new(seed).nodes(40).without_scripts().latency(Latency::Constant(10)).run(async |net| {
             net.advance(Duration::from_secs(20)).await;
             net.tell(0, "it rains");
@@ -68,11 +70,11 @@ fn a_member_that_two_others_cannot_reach_has_their_rumors_without_a_comparison()
 #[test]
 fn slow_nodes_make_a_burst_slow_and_add_little_to_its_frames() {
     let burst = |each| {
-        let run = Simulation::realistic(1).nodes(20).without_scripts().run(async |net| {
+        let run = Simulation::realistic(1).nodes(sized(8, 20)).without_scripts().run(async |net| {
             net.advance(Duration::from_secs(10)).await;
             (0..net.len()).for_each(|node| net.slow(node, each));
             let (before, began) = (net.counts(), net.now());
-            let messages = Vec::from_iter((0..100).map(|number| number.to_string()));
+            let messages = Vec::from_iter((0..sized(50, 100)).map(|number| number.to_string()));
             for message in &messages {
                 net.tell(0, message);
                 net.advance(ms(5)).await;

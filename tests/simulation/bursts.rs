@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use chinwag_simulation::{Latency, Net, Overlay, Simulation};
 
+use crate::support::form::sized;
+
 fn network(seed: u64, nodes: usize) -> Simulation {
     Simulation::new(seed).nodes(nodes).latency(Latency::Uniform(1, 20))
 }
@@ -20,7 +22,7 @@ async fn all_nodes_hear(net: &Net, messages: &[String]) {
 
 #[test]
 fn a_thousand_messages_of_one_node_reach_all_nodes() {
-    let result = network(1, 6).loss(0.1).duplication(0.1).run(|net| async move {
+    let result = network(1, sized(4, 6)).loss(0.1).duplication(0.1).run(|net| async move {
         let messages: Vec<String> = (0..1_000).map(|number| format!("message {number}")).collect();
         for message in &messages {
             net.tell(3, message);
@@ -43,7 +45,7 @@ fn one_message_of_each_reaches_all(nodes: usize) {
 
 #[test]
 fn one_message_of_each_of_many_nodes_reaches_all() {
-    one_message_of_each_reaches_all(80);
+    one_message_of_each_reaches_all(sized(30, 80));
 }
 
 /// A million deliveries. Run it by hand with `cargo test --release --test simulation -- --ignored bursts`.
@@ -91,7 +93,7 @@ fn a_restarted_node_hears_messages_sent_after_its_entry_and_no_older_ones() {
 fn a_rumor_reaches_everyone_over_every_overlay() {
     use Overlay::{Clique, Hypercube, Line, RandomRegular, Ring, Star, Torus};
     for overlay in [Clique, Star, RandomRegular(4), Hypercube, Torus, Ring, Line] {
-        for seed in 1..=3 {
+        for seed in 1..=sized(1, 3) {
             let reached = Simulation::new(seed).nodes(64).overlay(overlay).run(|net| async move {
                 net.advance(Duration::from_millis(1_500)).await;
                 for from in [0, 40] {

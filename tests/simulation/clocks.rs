@@ -18,6 +18,7 @@ use chinwag_actors::durable::{Durable, Storage, StorageFuture};
 use chinwag_protocol::durable::{self, Change, Entries, Memory};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::support::form::one_in;
 use crate::testbed::*;
 
 const MINUTE: i64 = 60;
@@ -167,11 +168,13 @@ async fn are_whole(machines: &[Machine], case: &str) {
 /// Runs a test with clocks that are off by each of these times, with and without disks. The clock is corrected while its node runs, or
 /// between two starts.
 fn with_wrong_clocks(offsets: &[i64], test: impl AsyncFn(&Testbed, i64, bool, bool, &str)) {
-    for &ahead in offsets {
-        for (has_disks, restarts) in [(false, false), (false, true), (true, false), (true, true)] {
-            let case = format!("{ahead} s ahead, disks: {has_disks}, restart: {restarts}");
-            in_virtual_time(async |network| test(&network, ahead, has_disks, restarts, &case).await);
-        }
+    let setups = [(false, false), (false, true), (true, false), (true, true)];
+    // the short form has each offset in another setup
+    for (ahead, (has_disks, restarts)) in
+        one_in(5, offsets.iter().flat_map(|ahead| setups.map(|setup| (*ahead, setup))))
+    {
+        let case = format!("{ahead} s ahead, disks: {has_disks}, restart: {restarts}");
+        in_virtual_time(async |network| test(&network, ahead, has_disks, restarts, &case).await);
     }
 }
 

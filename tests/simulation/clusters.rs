@@ -12,7 +12,11 @@ use chinwag::{
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep};
 
-use crate::{support::until, testbed::*};
+use crate::{
+    support::form::{one_in, sized},
+    support::until,
+    testbed::*,
+};
 
 fn joining(seed: &NodeAddr) -> Settings {
     let mut settings = Settings::default();
@@ -47,7 +51,7 @@ fn a_newcomer_and_more_than_258_members_learn_of_each_other() {
     in_virtual_time(async |network| {
         let seed = network.start_life(&at(1), 1, Settings::default());
         let mut nodes = vec![seed];
-        for port in 2..=270 {
+        for port in 2..=sized(40, 270) {
             nodes.push(network.start_life(&at(port), 1, joining(&at(1))));
         }
         for node in &nodes {
@@ -55,7 +59,7 @@ fn a_newcomer_and_more_than_258_members_learn_of_each_other() {
         }
         let newcomer = network.start_life(&at(900), 1, joining(&at(1)));
         until("it sees all", async || size(&newcomer, "all").await == nodes.len() + 1).await;
-        until("the last sees it", || sees(&nodes[200], "all", newcomer.nid())).await;
+        until("the last sees it", || sees(&nodes[sized(30, 200)], "all", newcomer.nid())).await;
     });
 }
 
@@ -64,16 +68,17 @@ fn members_that_only_one_node_reports_are_dropped_and_have_no_vote() {
     // The bound is that of a typical run: seeds 2 to 8 take two to three seconds, and seed 1 takes seven.
     Testbed::run(2, async |network| {
         let nodes = cluster(&network, 1..=4).await;
-        // three hundred unreachable nodes, in the news of node 2
+        // unreachable nodes, in the news of node 2
+        let count: u16 = sized(30, 300);
         let by = nodes[1].nid().to_string();
-        for chunk in (0..300_u16).collect::<Vec<_>>().chunks(100) {
+        for chunk in (0..count).collect::<Vec<_>>().chunks(100) {
             let entries = chunk.iter().map(|number| {
                 serde_json::json!({"peer": {"ip": "10.9.9.9", "port": 1 + number}, "life": 1, "turn": 0, "claim": "alive", "by": by})
             });
             let news = chinwag::Value::from_json(serde_json::Value::Array(entries.collect()));
             nodes[0].comm().send((news,), &Remote::new("gossip", "news").on(at(3))).await.unwrap();
         }
-        until("they are taken for members", async || size(&nodes[2], "all").await == 304).await;
+        until("they are taken for members", async || size(&nodes[2], "all").await == 4 + usize::from(count)).await;
         let victim = nodes[3].nid();
         let began = Instant::now();
         network.crash(&at(4));
@@ -87,7 +92,7 @@ fn members_that_only_one_node_reports_are_dropped_and_have_no_vote() {
 
 #[test]
 fn a_node_killed_at_any_time_after_a_put_is_removed_by_all() {
-    for after in [0, 50, 200, 500, 1_000, 2_000] {
+    for after in one_in(2, [0, 50, 200, 500, 1_000, 2_000]) {
         in_virtual_time(async |network| {
             let all: Vec<NodeAddr> = (1..=6).map(at).collect();
             let nodes: Vec<NodeHandle> = all.iter().map(|at| network.start_life(at, 1, Settings::default())).collect();
@@ -454,11 +459,12 @@ fn a_newcomer_receives_two_hundred_large_groups_in_pages() {
         let seed = network.start_life(&at(1), 1, Settings::default());
         let members: Vec<NodeAddr> =
             (0..400).map(|number| NodeAddr::new("10.8.8.8", 1 + number)).chain([at(1), at(2)]).collect();
-        for number in 0..40 {
+        let count = sized(12, 40);
+        for number in 0..count {
             seed.groups().put(format!("group{number}").as_str(), members.clone()).await.unwrap();
         }
         let newcomer = network.start_life(&at(2), 1, joining(&at(1)));
-        for number in [0, 7, 39] {
+        for number in [0, 7, count - 1] {
             let gid = format!("group{number}");
             until("it has the group", async || size(&newcomer, &gid).await == 402).await;
         }

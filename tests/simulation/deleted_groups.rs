@@ -9,6 +9,8 @@ use chinwag::{
 };
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 
+use crate::support::form::sized;
+
 fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
@@ -36,13 +38,14 @@ fn more_groups_can_be_put_and_deleted_in_turn_than_at_once() {
     nodes(2)
         .run(|net| async move {
             let node = net.node(0);
-            for number in 0..MAX_GROUPS + 10 {
+            let groups = sized(200, MAX_GROUPS + 10);
+            for number in 0..groups {
                 let gid = format!("g{number}");
                 node.groups().put(gid.as_str(), [net.addr(0)]).await.unwrap();
                 let _ = gossip_count(&node, &gid).await;
                 node.groups().del(&gid).await.unwrap();
             }
-            assert_eq!(count(&node).await, Value::from((MAX_GROUPS + 10) as u64));
+            assert_eq!(count(&node).await, Value::from(groups as u64));
             let load = node.status().load().await.unwrap();
             for (name, fill) in &load {
                 assert!(fill.held <= fill.most, "{name}: {fill:?}");

@@ -18,7 +18,11 @@ use chinwag_protocol::durable::{Change, Entries, LeftRumor, Memory, apply, read_
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use crate::{support::until, testbed::*};
+use crate::{
+    support::form::{one_in, sized},
+    support::until,
+    testbed::*,
+};
 
 /// The disk of one node, and the messages that the node has performed, in all of its processes.
 #[derive(Clone, Default)]
@@ -300,7 +304,7 @@ fn a_node_that_crashes_at_any_moment_performs_nothing_twice() {
         };
         let mut cluster = Cluster::of(network, 2).await;
         let (mut sent, mut skipped) = (0, 0);
-        for _ in 0..crate::support::number("CHINWAG_KILLS", 40) {
+        for _ in 0..crate::support::number("CHINWAG_KILLS", sized(10, 40)) {
             for _ in 0..1 + draw(20) {
                 sent += 1;
                 cluster.send(0, sent).await;
@@ -384,7 +388,7 @@ fn a_member_that_is_gone_for_good_does_not_remain_after_a_restart() {
 
 #[test]
 fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends() {
-    for (stops, pause) in (0..40).step_by(10).flat_map(|pause| [(false, pause), (true, pause)]) {
+    for (stops, pause) in one_in(3, (0..40).step_by(10).flat_map(|pause| [(false, pause), (true, pause)])) {
         println!("stopped before: {stops}; the other ends {pause} ms after the start");
         in_virtual_time(async |network| {
             let mut cluster = Cluster::of(network, 5).await;
@@ -407,7 +411,8 @@ fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends()
 fn more_restarts_than_a_node_remembers_lives_repeat_no_rumor() {
     in_virtual_time(async |network| {
         let mut cluster = Cluster::of(network, 3).await;
-        for number in 0..24 {
+        let restarts = sized(6, 24);
+        for number in 0..restarts {
             let index = number as usize % 3;
             cluster.stop(index).await;
             cluster.restart(index);
@@ -419,7 +424,7 @@ fn more_restarts_than_a_node_remembers_lives_repeat_no_rumor() {
         for machine in &cluster.machines {
             let mut performed = machine.performed();
             performed.sort_unstable();
-            assert_eq!(performed, Vec::from_iter(0..24));
+            assert_eq!(performed, Vec::from_iter(0..restarts));
         }
     });
 }
@@ -432,8 +437,8 @@ fn nodes_at_rest_write_nothing() {
         sleep(Duration::from_secs(60)).await;
         let before: Vec<usize> = cluster.machines.iter().map(Machine::writes).collect();
         assert!(before.iter().all(|writes| (1..100).contains(writes)), "{before:?}");
-        // twice the time for which rumors are retained
-        sleep(Duration::from_secs(1_200)).await;
+        // in the long form, twice the time for which rumors are retained
+        sleep(Duration::from_secs(sized(120, 1_200))).await;
         assert_eq!(cluster.machines.iter().map(Machine::writes).collect::<Vec<_>>(), before);
     });
 }

@@ -15,11 +15,9 @@ use chinwag_protocol::{
 use chinwag_simulation::{Latency, Net, Simulation};
 
 use crate::{
-    support::{number, until},
+    support::{form::sized, number, until},
     testbed::*,
 };
-
-const NODES: usize = 100;
 
 /// The number of tags of each node. A debug build has few, because it needs minutes for a hundred.
 fn tags_of_each() -> usize {
@@ -67,8 +65,9 @@ async fn bytes_by_node(net: &Net) -> (u64, u64) {
 /// Changes all tags of a cluster whose nodes know each other, on a network that loses this share of its messages.
 fn time_to_agree(loss: f64) -> Duration {
     const VALUE: &str = "zone 1";
+    let nodes = sized(15, 100);
     let settings = Settings::from(membership::Settings::default());
-    let cluster = Simulation::new(7).nodes(NODES).settings(settings).acquainted().without_scripts();
+    let cluster = Simulation::new(7).nodes(nodes).settings(settings).acquainted().without_scripts();
     let cluster = cluster.latency(Latency::Uniform(5, 15)).loss(loss);
     let run = cluster.run(async |net| {
         net.advance(Duration::from_secs(5)).await;
@@ -77,7 +76,7 @@ fn time_to_agree(loss: f64) -> Duration {
     });
     let (time, (held, sent)) = run.unwrap();
     let tags = tags_of_each();
-    println!("{tags} tags of each of {NODES} nodes, {loss} lost: {time:?}; bytes by node: {held} held, {sent} sent");
+    println!("{tags} tags of each of {nodes} nodes, {loss} lost: {time:?}; bytes by node: {held} held, {sent} sent");
     time
 }
 

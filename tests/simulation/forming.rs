@@ -5,9 +5,11 @@ use std::{collections::BTreeMap, time::Duration};
 use chinwag::{Gid, NodeAddr, Offer, Settings, Value, actors::metrics::Metrics, membership};
 use chinwag_simulation::{Latency, Net, Simulation};
 
+use crate::support::form::sized;
+
 /// The sizes at which costs are compared. `CHINWAG_NODES=1000` sets another second size.
 fn sizes() -> [usize; 2] {
-    [30, std::env::var("CHINWAG_NODES").map_or(120, |nodes| nodes.parse().unwrap())]
+    [sized(20, 30), crate::support::number("CHINWAG_NODES", sized(40, 120)) as usize]
 }
 
 /// Nodes that detect failures and know nobody.

@@ -5,6 +5,8 @@ use std::time::Duration;
 use chinwag::{GroupConfig, membership::Settings};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 
+use crate::support::form::sized;
+
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Opens the links between all nodes.
@@ -46,11 +48,11 @@ fn in_rounds_twice_as_many_rumors_take_hardly_more_frames_and_arrive_in_time() {
     let frames = |pause: u64| {
         let group = GroupConfig::new(GROUP.parse().unwrap()).with("round", 80);
         let simulation =
-            Simulation::realistic(1).nodes(12).without_scripts().latency(Latency::Constant(100)).group(group);
+            Simulation::realistic(1).nodes(sized(8, 12)).without_scripts().latency(Latency::Constant(100)).group(group);
         let frames = simulation.run(async |net| {
             link_all(&net).await;
             let (before, mut sent) = (net.counts(), Vec::new());
-            for number in 0..1_600 / pause as usize {
+            for number in 0..sized(800, 1_600) / pause as usize {
                 sent.push((number.to_string(), net.now()));
                 net.tell(number * 7 % net.len(), &number.to_string());
                 net.advance(Duration::from_millis(pause)).await;

@@ -2,6 +2,8 @@
 
 use chinwag_simulation::membership::{Drill, Incident, Recovery};
 
+use crate::support::form::sized;
+
 /// Runs a drill, and checks what holds in each.
 fn recovery(incident: Incident, nodes: usize, seconds: f64) -> Recovery {
     let mut recovery = Drill::new(incident, nodes).run().unwrap();
@@ -14,7 +16,7 @@ fn recovery(incident: Incident, nodes: usize, seconds: f64) -> Recovery {
 
 /// Checks that a node among twice as many pays at most for twice as much news.
 fn grows_with_the_news(incident: Incident, seconds: f64) {
-    let [small, large] = [18, 36].map(|nodes| recovery(incident, nodes, seconds));
+    let [small, large] = sized([6, 12], [18, 36]).map(|nodes| recovery(incident, nodes, seconds));
     assert!(large.requests_per_node <= 2.0 * small.requests_per_node, "{small:?}, {large:?}");
     assert!(large.bytes_per_node <= 2.5 * small.bytes_per_node, "{small:?}, {large:?}");
 }
@@ -41,11 +43,11 @@ fn a_third_is_cut_off() {
 
 #[test]
 fn a_node_that_loses_most_messages_has_no_other_removed() {
-    recovery(Incident::Loss, 18, 15.0);
+    recovery(Incident::Loss, sized(8, 18), 15.0);
 }
 
 #[test]
 fn a_restart_does_not_slow_the_median_rumor() {
-    let Recovery { rumor_ms, rumor_at_rest_ms, .. } = recovery(Incident::Churn, 18, 10.0);
+    let Recovery { rumor_ms, rumor_at_rest_ms, .. } = recovery(Incident::Churn, sized(8, 18), 10.0);
     assert!(rumor_ms.unwrap() <= 2.0 * rumor_at_rest_ms.unwrap(), "{rumor_ms:?}, {rumor_at_rest_ms:?}");
 }

@@ -7,6 +7,7 @@ use chinwag_simulation::{Disk, Latency, Net, Simulation, Skew};
 use futures_util::future::join_all;
 
 use crate::sink::{Note, Sink, failures, metrics};
+use crate::support::form::{one_in, sized};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -74,7 +75,8 @@ fn a_slow_actor_makes_its_sender_wait_and_delays_no_other_actor() {
         net.node(1).offer(quick.offer("quick")).await.unwrap();
         sinks[1].pause(10);
         let (slow, quick) = (sink(&net, 1), net.node(0).recipient::<Note>(&net.addr(1), "quick", "note"));
-        for number in 0..1_500 {
+        let count = sized(850, 1_500);
+        for number in 0..count {
             slow.tell(Note(number, vec![0; 50_000])).await.unwrap();
             assert!(
                 number.saturating_sub(sinks[1].count()) < 800,
@@ -85,8 +87,8 @@ fn a_slow_actor_makes_its_sender_wait_and_delays_no_other_actor() {
         let began = net.now();
         quick.do_send(Note(0, Vec::new())).unwrap();
         quick.send(Note(1, Vec::new())).await.unwrap();
-        assert!(net.now() - began < Duration::from_millis(100) && sinks[1].count() < 1_500);
-        assert!(net.until(MINUTE, |_| sinks[1].count() == 1_500).await && sinks[1].has_all(1_500));
+        assert!(net.now() - began < Duration::from_millis(100) && sinks[1].count() < count);
+        assert!(net.until(MINUTE, |_| sinks[1].count() == count).await && sinks[1].has_all(count));
     });
 }
 
@@ -129,7 +131,7 @@ fn rumors_keep_their_order_under_loss_and_after_a_restart() {
 
 #[test]
 fn rumors_under_load_travel_together_and_each_payload_arrives_about_once() {
-    for nodes in [5, 20] {
+    for nodes in one_in(2, [5, 20]) {
         with_sinks(Simulation::new(6), nodes, async |net, sinks| {
             let (all, before) = (all(&net), net.counts().requests);
             for round in 0..40 {
@@ -153,7 +155,7 @@ fn rumors_under_load_travel_together_and_each_payload_arrives_about_once() {
 #[test]
 fn a_stream_takes_one_round_trip_for_each_bundle_and_few_requests() {
     const ROUNDS: usize = 60;
-    for nodes in [10, 30] {
+    for nodes in one_in(2, [10, 30]) {
         with_sinks(Simulation::new(8).latency(Latency::Constant(2)), nodes, async |net, sinks| {
             let (all, began, before) = (all(&net), net.now(), net.counts().requests);
             for round in 0..ROUNDS {
@@ -243,7 +245,7 @@ fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_mi
 
 #[test]
 fn rumors_keep_their_order_when_their_origin_has_to_take_a_later_life() {
-    for seed in 0..8 {
+    for seed in 0..sized(2, 8) {
         let run = Simulation::realistic(seed).nodes(4).seeds([]).with_membership().run(async |net| {
             net.advance(Duration::from_secs(5)).await;
             net.set_clock(Skew::none(3).offset(-600_000)).unwrap();

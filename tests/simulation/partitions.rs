@@ -5,6 +5,8 @@ use std::{ops::Range, time::Duration};
 use chinwag::{Gid, actors::settings::Settings};
 use chinwag_simulation::{GROUP, Latency, Net, Simulation, scenario::Scenario};
 
+use crate::support::form::sized;
+
 /// Nodes with membership at its default pace, on a network with a latency of 5 ms.
 fn network(seed: u64, nodes: usize) -> Simulation {
     let settings = Settings::default();
@@ -66,14 +68,14 @@ fn becomes_one_group_after(seed: u64, apart: Duration) {
 
 #[test]
 fn a_partition_that_heals_becomes_one_group_again() {
-    for seed in 1..=2 {
+    for seed in 1..=sized(1, 2) {
         becomes_one_group_after(seed, seconds(10));
     }
 }
 
 #[test]
 fn a_long_partition_that_heals_becomes_one_group_again() {
-    becomes_one_group_after(7, seconds(600));
+    becomes_one_group_after(7, seconds(sized(100, 600)));
 }
 
 #[test]
@@ -97,7 +99,7 @@ fn a_crashed_node_is_removed_and_readmitted_when_it_restarts() {
 fn no_live_node_is_removed_while_a_third_of_all_messages_is_lost() {
     let result = network(1, 12).loss(0.3).run(|net| async move {
         let everyone: Vec<usize> = (0..12).collect();
-        for _ in 0..10 {
+        for _ in 0..sized(2, 10) {
             net.advance(seconds(10)).await;
             assert!(see(&net, 0..12, &everyone).await, "someone was removed after {:?}", net.now());
         }

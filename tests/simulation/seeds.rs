@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    support::{until, until_within},
+    support::{form::sized, until, until_within},
     testbed::*,
 };
 
@@ -182,7 +182,7 @@ fn islands_behind_one_name_merge_and_then_ask_the_name_rarely() {
 fn swarms_of_nodes_with_the_same_seeds_keep_the_guarantees() {
     let swarm = Swarm::new().nodes(2).kinds([Kind::Seeds]);
     let drawn = (1..).filter(|seed| (1..=8).contains(&swarm.scenario(*seed).beside.len()));
-    let report = swarm.run(drawn.take(4)).unwrap();
+    let report = swarm.run(drawn.take(sized(1, 4))).unwrap();
     assert!(report.shown.is_empty(), "{}", serde_json::to_string_pretty(&report.shown).unwrap());
 }
 

@@ -6,6 +6,7 @@ use chinwag_simulation::{Swarm, kinds::Kind};
 use serde_json::Value;
 
 use crate::support::{
+    form::sized,
     number,
     process::{run, text},
 };
@@ -220,18 +221,22 @@ fn invalid_arguments_print_one_line() {
 #[test]
 fn every_seed_of_a_swarm_keeps_the_guarantees() {
     // few seeds, because a debug build takes about thirty times as long as a release build: `cargo run --release -- simulate --swarm 1000`
-    let (code, out, error) = simulate(&["--swarm", "6", "--seed", "23", "--json"]);
+    let seeds: u64 = sized(2, 6);
+    let (code, out, error) = simulate(&["--swarm", &seeds.to_string(), "--seed", "23", "--json"]);
     let report: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(code, Some(0), "{report:#} {error}");
     assert_eq!(error, "", "a swarm does not warn of the failures that it has drawn");
-    assert_eq!((&report["seeds"], &report["failed"]), (&6.into(), &0.into()));
-    assert!(report["checked"].as_u64().unwrap() >= 300 && report["told"].as_u64().unwrap() >= 30, "{report:#}");
+    assert_eq!((&report["seeds"], &report["failed"]), (&seeds.into(), &0.into()));
+    assert!(
+        report["checked"].as_u64().unwrap() >= 50 * seeds && report["told"].as_u64().unwrap() >= 5 * seeds,
+        "{report:#}"
+    );
 }
 
 /// Small networks show most faults, and take a fraction of the time. What adds further nodes is left to the test above.
 #[test]
 fn many_small_networks_keep_the_guarantees() {
-    let seeds = number("CHINWAG_SEEDS", 32);
+    let seeds = number("CHINWAG_SEEDS", sized(6, 32));
     let kinds = [
         Kind::Silent,
         Kind::Restarts,
@@ -277,12 +282,16 @@ fn a_scenario_is_replayed_from_a_file() {
     assert!(outcome["healed_after_ms"].as_u64().unwrap() > 0 && outcome["checked"].as_u64().unwrap() > 10, "{outcome}");
     // the link between two nodes stays broken: the run finds the violation, and the shrunk scenario fails in the same
     // way
-    write(
-        r#"{"seed": 3, "nodes": 9, "overlay": "line", "latency": "constant:2", "loss": 0.2, "events": [
-        {"at": 10, "do": "break", "from": 0, "to": 1}, {"at": 20, "do": "tell", "node": 0},
-        {"at": 30, "do": "crash", "node": 8}, {"at": 900, "do": "restart", "node": 8},
-        {"at": 950, "do": "clock", "node": 3, "rate": 1.1, "offset": -40}]}"#,
-    );
+    let nodes = sized(4, 9);
+    write(&format!(
+        r#"{{"seed": 3, "nodes": {nodes}, "overlay": "line", "latency": "constant:2", "loss": 0.2, "events": [
+        {{"at": 10, "do": "break", "from": 0, "to": 1}}, {{"at": 20, "do": "tell", "node": 0}},
+        {{"at": 30, "do": "crash", "node": {last}}}, {{"at": {later}, "do": "restart", "node": {last}}},
+        {{"at": {latest}, "do": "clock", "node": 3, "rate": 1.1, "offset": -40}}]}}"#,
+        last = nodes - 1,
+        later = sized(31, 900),
+        latest = sized(31, 950),
+    ));
     let (code, out, error) = simulate(&["--scenario", path]);
     assert_eq!(code, Some(1), "{error}");
     let lines: Vec<&str> = out.lines().collect();

@@ -21,6 +21,8 @@ use chinwag_actors::local::routes;
 use chinwag_protocol::peer;
 use chinwag_simulation::{GROUP, Latency, Net, Overlay, Simulation, Skew};
 
+use crate::support::form::sized;
+
 pub(super) fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
@@ -103,7 +105,7 @@ fn a_day_of_drains_and_returns_gives_the_same_trace_each_time() {
     let run = || chinwag_simulation::scenario::Scenario::drawn(31_807).run(true).unwrap();
     let first = run();
     assert_eq!(first.violations, []);
-    assert!((0..3).all(|_| run().trace == first.trace));
+    assert!((0..sized(1, 3)).all(|_| run().trace == first.trace));
 }
 
 #[test]

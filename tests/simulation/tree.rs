@@ -17,7 +17,7 @@ use chinwag::{
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use serde::{Deserialize, Serialize};
 
-use crate::support::number;
+use crate::support::{form::one_in, number};
 
 const NODES: usize = 600;
 
@@ -62,7 +62,7 @@ fn by_key(net: &Net) -> Vec<usize> {
 
 #[test]
 fn a_sum_takes_two_round_trips_and_one_request_for_each_member_of_which_the_caller_sends_64() {
-    for nodes in [NODES, 2 * NODES] {
+    for nodes in one_in(2, [NODES, 2 * NODES]) {
         run(nodes, async |net, _| {
             assert_eq!(sum(&net, 0).await, (nodes, BTreeSet::new(), Duration::from_millis(100)));
             let trace = net.trace();

@@ -117,7 +117,7 @@ impl Drop for Up {
     fn drop(&mut self) {
         // the command then waits for its nodes
         if matches!(self.child.try_wait(), Ok(None)) {
-            let _ = Command::new("kill").arg(self.child.id().to_string()).status();
+            super::signals::send(self.child.id(), "-TERM");
             let _ = self.child.wait();
         }
     }

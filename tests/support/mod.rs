@@ -2,6 +2,7 @@
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 pub mod folder;
+pub mod form;
 pub mod formed;
 pub mod hostile;
 pub mod logged;
@@ -11,6 +12,7 @@ pub mod needs;
 pub mod process;
 pub mod program;
 pub mod shipped;
+pub mod signals;
 #[cfg(unix)]
 pub mod terminal;
 pub mod views;
@@ -111,8 +113,10 @@ pub async fn until<F: Future<Output = bool>>(what: &str, condition: impl FnMut()
 /// If the condition does not hold within this time.
 pub async fn until_within<F: Future<Output = bool>>(time: Duration, what: &str, mut condition: impl FnMut() -> F) {
     let waiting = async {
+        let began = tokio::time::Instant::now();
         while !condition().await {
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            // a look can cost more than all that happens meanwhile, so a long wait looks less often
+            tokio::time::sleep(Duration::from_millis(1).max(began.elapsed() / 64)).await;
         }
     };
     tokio::time::timeout(time, waiting).await.unwrap_or_else(|_| panic!("timed out: {what}"));

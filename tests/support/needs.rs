@@ -2,10 +2,15 @@
 //!
 //! A test that lacks something says so and passes, so that `cargo test` needs only Rust. With `CHINWAG_NO_SKIPS` set, as in
 //! `.ci/run`, it fails.
+//!
+//! A test that only some systems can run is marked as ignored on the others, with the reason. Where tests do not even compile without a
+//! system or a feature, their program has the test `no_test_is_left_out_of_this_build`, which reports them.
+#![allow(dead_code, unreachable_pub, reason = "each program uses a part")]
 
 use std::{
     env,
     io::{self, Write as _},
+    net::TcpListener,
     panic::Location,
     path::PathBuf,
 };
@@ -28,6 +33,12 @@ pub fn has(what: &str, is_there: bool) -> bool {
 pub fn has_programs(programs: &[&str]) -> bool {
     let missing: Vec<&str> = programs.iter().copied().filter(|program| find(program).is_none()).collect();
     has(&format!("`{}` on the path", missing.join("` and `")), missing.is_empty())
+}
+
+/// Does what [`has`] does, for the addresses of 127.0.0.0/8. On macOS, loopback has only the first one.
+#[track_caller]
+pub fn has_loopback_range() -> bool {
+    has("127.0.0.2 and the other addresses of loopback", TcpListener::bind("127.9.9.9:0").is_ok())
 }
 
 /// Looks for a program on the path.

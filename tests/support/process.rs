@@ -1,6 +1,7 @@
 //! The program under test, and nodes in processes of their own.
 
 use std::{
+    fs,
     io::{BufRead, BufReader},
     process::{Child, Command, ExitStatus, Output, Stdio},
     sync::{
@@ -11,8 +12,11 @@ use std::{
 
 use chinwag::NodeAddr;
 
-pub use super::program::{OwnedChild, PROGRAM, listening_address, node_command};
 use super::{needs, wait_for};
+pub use super::{
+    program::{OwnedChild, PROGRAM, listening_address, node_command},
+    signals::send,
+};
 
 /// Runs the program to its end, without input.
 pub fn run(arguments: &[&str]) -> Output {
@@ -70,10 +74,9 @@ impl Process {
         send(self.child.id(), signal);
     }
 
-    /// The resident memory of the process, in kB.
-    #[cfg(target_os = "linux")]
+    /// The resident memory of the process, in kB. This needs Linux.
     pub fn resident(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).expect("the process runs");
+        let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).expect("the process runs");
         let line = status.lines().find(|line| line.starts_with("VmRSS:")).expect("the kernel says it");
         line.split_whitespace().nth(1).and_then(|number| number.parse().ok()).expect("a number")
     }
@@ -127,17 +130,36 @@ pub fn unshared(namespaces: &[&str], test: &str) {
     assert!(command.env(UNSHARED, "1").status().expect("unshare runs").success(), "{test} has failed");
 }
 
-/// Sends a signal to a process.
-pub fn send(process: u32, signal: &str) {
-    assert!(Command::new("kill").args([signal, &process.to_string()]).status().expect("kill runs").success());
-}
-
 /// The IDs and names of the children of a process that it has not reaped.
 pub fn children(of: u32) -> Vec<(u32, String)> {
-    let output = Command::new("ps").args(["-o", "pid=,comm=", "--ppid", &of.to_string()]).output().expect("ps runs");
-    let text = text(&output.stdout);
-    let lines = text.lines().filter_map(|line| line.trim().split_once(' '));
-    lines.filter_map(|(process, name)| Some((process.parse().ok()?, name.trim().to_owned()))).collect()
+    let of = of.to_string();
+    if cfg!(target_os = "linux") {
+        // `ps` is a package of its own there
+        let child = |entry: fs::DirEntry| {
+            let process = entry.file_name().to_str()?.parse().ok()?;
+            let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
+            let (name, fields) = stat.split_once('(')?.1.rsplit_once(") ")?;
+            (fields.split(' ').nth(1)? == of).then(|| (process, name.to_owned()))
+        };
+        return fs::read_dir("/proc").expect("Linux has /proc").flatten().filter_map(child).collect();
+    }
+    let columns = ["-A", "-o", "ppid=", "-o", "pid=", "-o", "ucomm="];
+    let listing = text(&Command::new("ps").args(columns).output().expect("ps runs").stdout);
+    let child = |line: &str| {
+        let mut words = line.split_whitespace();
+        words.next().filter(|parent| *parent == of)?;
+        Some((words.next()?.parse().ok()?, Vec::from_iter(words).join(" ")))
+    };
+    listing.lines().filter_map(child).collect()
+}
+
+/// Whether a process runs. One that has ended does not, even if nobody has reaped it.
+pub fn runs(process: u32) -> bool {
+    if cfg!(target_os = "linux") {
+        return fs::read(format!("/proc/{process}/cmdline")).is_ok_and(|line| !line.is_empty());
+    }
+    let listing = Command::new("ps").args(["-o", "state=", "-p", &process.to_string()]).output().expect("ps runs");
+    text(&listing.stdout).trim().starts_with(|state| state != 'Z')
 }
 
 /// The lines of a stream, which a thread reads as they arrive.

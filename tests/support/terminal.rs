@@ -47,8 +47,8 @@ impl Terminal {
             command.pre_exec(|| {
                 // the tests may run in the background of a script, which ignores Ctrl-C for them
                 libc::signal(libc::SIGINT, libc::SIG_DFL);
-                // the terminal sends signals to the session that it belongs to
-                if libc::setsid() < 0 || libc::ioctl(0, libc::TIOCSCTTY, 0) < 0 {
+                // the terminal sends signals to the session that it belongs to; the type of the request differs between systems
+                if libc::setsid() < 0 || libc::ioctl(0, libc::TIOCSCTTY as _, 0) < 0 {
                     return Err(std::io::Error::last_os_error());
                 }
                 Ok(())

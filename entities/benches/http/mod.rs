@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use crate::postgres::{free_port, until};
+use crate::{postgres::free_port, waiting::until};
 
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/http");
 

@@ -7,9 +7,13 @@ use std::{
 
 use chinwag::{CallError, Config, Group, Node, NodeAddr};
 use chinwag_entities::Store;
+use nix::sys::signal::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::postgres::{self, free_port, until};
+use crate::{
+    postgres::{self, free_port},
+    waiting::until,
+};
 
 /// The variable that makes this program a host: its port, that of its seed, and the URL of its store.
 const HOST: &str = "CHINWAG_TEST_HOST";
@@ -62,13 +66,13 @@ impl Host {
         host
     }
 
-    pub(crate) fn signal(&self, name: &str) {
-        postgres::signal(&self.process, name);
+    pub(crate) fn signal(&self, signal: Signal) {
+        postgres::signal(&self.process, signal);
     }
 
     /// Drains the host, and waits for its end.
     pub(crate) async fn drain(mut self) -> NodeAddr {
-        self.signal("-TERM");
+        self.signal(Signal::SIGTERM);
         while self.process.try_wait().unwrap().is_none() {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }

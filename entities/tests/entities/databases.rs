@@ -1,4 +1,4 @@
-//! Hosts beside a PostgreSQL server that is in trouble, is copied or is replaced.
+//! The store in PostgreSQL: its contract and its tables, and hosts beside a server that is in trouble, is copied or is replaced.
 
 use std::{
     sync::{Arc, Barrier, OnceLock},
@@ -17,9 +17,10 @@ use tokio_postgres::Client;
 
 use crate::{
     bank::{Account, accounts, deposit},
-    postgres::{Postgres, until},
+    postgres::Postgres,
     relay::Relay,
-    stores::{balance, host, pay},
+    stores::{balance, check, check_second_tables, check_stored, edit, host, pay, refusal, stored},
+    waiting::until,
 };
 
 async fn count(client: &Client, rows: &str) -> i64 {
@@ -39,6 +40,65 @@ async fn reload(client: &Client, name: &str, value: &str) {
 fn insert(key: &str) -> Change {
     let token = key.bytes().fold(0_i64, |token, byte| token.wrapping_mul(257).wrapping_add(byte.into()));
     Change { key: key.into(), expected: None, row: Arc::new(Row { token, calls: "{}".into(), ..Row::default() }) }
+}
+
+#[tokio::test]
+async fn postgres_keeps_the_contract_checks_certificates_takes_edits_and_opens_its_first_tables() {
+    let Some(postgres) = Postgres::start().await else { return };
+    let (url, client) = (postgres.url(), postgres.client().await);
+    let verified = format!("{url}?sslmode=verify-full&sslrootcert={}", postgres.certificate().display());
+    check(&verified.replace("127.0.0.1", "localhost")).await;
+    assert!(refusal(&verified).await.contains("certificate"));
+    assert!(
+        refusal(&format!("{url}?sslmode=verify-full").replace("127.0.0.1", "localhost")).await.contains("certificate")
+    );
+    edit(&format!("{url}?sslmode=require"), async |sql| client.batch_execute(sql).await.unwrap()).await;
+
+    for upgrades_first in [false, true] {
+        client.batch_execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public").await.unwrap();
+        client.batch_execute(str::from_utf8(&stored("entities/postgres.sql")).unwrap()).await.unwrap();
+        client.batch_execute("RESET ALL").await.unwrap();
+        check_stored(&url, upgrades_first, async |sql| client.batch_execute(sql).await.is_ok()).await;
+    }
+
+    client
+        .batch_execute("DROP SCHEMA public CASCADE; CREATE ROLE shop LOGIN; CREATE SCHEMA AUTHORIZATION shop")
+        .await
+        .unwrap();
+    let node = host(&url.replace("test@", "shop@")).await;
+    assert_eq!(pay(&node, "ada", "pay").await, 1);
+    client.batch_execute("UPDATE shop.chinwag_entities SET state = NULL").await.unwrap();
+    assert_eq!(balance(&node, "ada").await, 0);
+    client.batch_execute("DELETE FROM shop.chinwag_entities").await.unwrap();
+    assert!(client.query("SELECT FROM shop.chinwag_calls", &[]).await.unwrap().is_empty());
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_second_tables_of_postgres_open() {
+    let Some(postgres) = Postgres::start().await else { return };
+    let client = postgres.client().await;
+    let execute = async |sql: &str| client.batch_execute(sql).await.unwrap();
+    execute(str::from_utf8(&stored("4677255b/entities/postgres.sql")).unwrap()).await;
+    execute("RESET ALL").await;
+    check_second_tables(&postgres.url(), execute).await;
+}
+
+#[tokio::test]
+async fn a_row_that_an_operator_has_locked_holds_up_no_other_key() {
+    let Some(postgres) = Postgres::start().await else { return };
+    let (node, operator) = (host(&postgres.url()).await, postgres.client().await);
+    let deposits = || join_all(["ada", "bob"].map(|key| node.group("all").entity::<Account>(key).send(deposit(1))));
+    assert_eq!(deposits().await, [Ok(Ok(1)), Ok(Ok(1))]);
+    operator.batch_execute("BEGIN; UPDATE chinwag_entities SET state = state WHERE key = 'ada'").await.unwrap();
+    let answers = deposits().await;
+    assert!(
+        answers[0].as_ref().is_err_and(|why| why.message.contains("is locked")) && answers[1] == Ok(Ok(2)),
+        "{answers:?}"
+    );
+    operator.batch_execute("ROLLBACK").await.unwrap();
+    assert_eq!(deposits().await[1], Ok(Ok(3)));
+    node.stop().await;
 }
 
 #[tokio::test]
@@ -216,23 +276,6 @@ async fn a_restored_dump_is_another_store_until_all_hosts_have_moved_to_it_and_a
     .await;
     assert_eq!([pay(&second, "ada", "third").await, pay(&third, "ada", "fourth").await], [1, 2]);
     join_all([second.stop(), third.stop()]).await;
-}
-
-#[tokio::test]
-async fn a_node_whose_builder_has_the_kind_is_not_ready_while_its_store_is_away() {
-    let store = chinwag_entities::store::MemoryStore::new(1);
-    store.set_away(true);
-    let builder = Node::builder().port(0).scripts(false).group("shop");
-    let node = builder.host("shop", accounts(Store::new(store.clone()))).unwrap().start().await.unwrap();
-    assert!(!node.health().await.is_ready());
-    until("it says why", async || node.handle().waits_for().into_values().any(|what| what.contains("it is away")))
-        .await;
-    store.set_away(false);
-    node.ready().await.unwrap();
-    assert_eq!(node.group("shop").entity::<Account>("ada").send(deposit(1)).await, Ok(Ok(1)));
-    node.stop().await;
-    let twice = accounts(Store::new(store)).takes::<crate::bank::Show>();
-    assert_eq!(Node::builder().host("shop", twice).unwrap_err().kind, ErrorKind::BadArgument);
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Clients that keep a history of their calls, and its check by `porcupine-rs`.
+//! Clients that keep a history of their calls, and its check by the algorithm of Wing, Gong and Lowe.
 //!
 //! The entity is a list, so its last state shows which calls with an unknown outcome have taken effect.
 
@@ -9,8 +9,8 @@ use std::{
 
 use chinwag::{Group, Performed, protocol::routing::mix};
 use chinwag_entities::{Context, Entities, Entity, GroupExt, Handle, Message, Store};
-use porcupine_rs::{Model, Operation, check_operations};
 use serde::{Deserialize, Serialize};
+use todc_utils::{Action, WGLChecker, specifications::Specification};
 
 pub(crate) const KEYS: usize = 4;
 
@@ -130,19 +130,25 @@ enum Call {
     Nothing,
 }
 
-#[derive(Clone)]
+/// A call, and the events at which it began and ended.
+#[derive(Clone, Copy)]
+struct Operation {
+    call: Call,
+    began: i64,
+    ended: i64,
+}
+
 struct ListModel;
 
-impl Model for ListModel {
+impl Specification for ListModel {
     type State = Digest;
-    type Op = Call;
-    type Metadata = ();
+    type Operation = Call;
 
     fn init() -> Digest {
         (0, 0)
     }
 
-    fn step(list: &Digest, call: &Call) -> (bool, Digest) {
+    fn apply(call: &Call, list: &Digest) -> (bool, Digest) {
         let append = |entry| if refuses(*list, entry) { Err(*list) } else { Ok(extended(*list, entry)) };
         match *call {
             Call::Took(entry, place) => (place == list.0 && append(entry).is_ok(), extended(*list, entry)),
@@ -153,10 +159,21 @@ impl Model for ListModel {
     }
 }
 
+fn is_linearizable(operations: &[Operation]) -> bool {
+    // each call is a process of its own for the checker
+    let events = operations.iter().enumerate().flat_map(|(process, &Operation { call, began, ended })| {
+        [(began, (process, Action::Call(call))), (ended, (process, Action::Response(call)))]
+    });
+    let mut events = Vec::from_iter(events);
+    events.sort_by_key(|(at, _)| *at);
+    let actions = events.into_iter().map(|(_, action)| action).collect();
+    WGLChecker::<ListModel>::is_linearizable(todc_utils::History::from_actions(actions))
+}
+
 /// The calls of all clients, by key. All clients run on one thread, so a counter orders their events.
 #[derive(Default)]
 pub(crate) struct History {
-    calls: [RefCell<Vec<Operation<ListModel>>>; KEYS],
+    calls: [RefCell<Vec<Operation>>; KEYS],
     events: Cell<i64>,
     /// Makes reads skip the store, which the check has to notice.
     pub reads_cached: Cell<bool>,
@@ -173,19 +190,14 @@ impl History {
     async fn record(&self, key: usize, open: Call, call: impl Future<Output = Option<Call>>) {
         let calls = &self.calls[key];
         let index = calls.borrow().len();
-        calls.borrow_mut().push(Operation {
-            client_id: None,
-            call_time: self.tick(),
-            return_time: i64::MAX,
-            op: open,
-            metadata: None,
-        });
+        calls.borrow_mut().push(Operation { call: open, began: self.tick(), ended: i64::MAX });
         let outcome = call.await;
         let count = if matches!(outcome, None | Some(Call::Nothing)) { &self.failed } else { &self.answered };
         count.set(count.get() + 1);
         if let Some(outcome) = outcome {
-            let call = &mut calls.borrow_mut()[index];
-            (call.op, call.return_time) = (outcome, self.tick());
+            let operation = &mut calls.borrow_mut()[index];
+            operation.call = outcome;
+            operation.ended = self.tick();
         }
     }
 
@@ -220,23 +232,17 @@ impl History {
         for key in 0..KEYS {
             let began = self.tick();
             let list = read(key.to_string()).await?;
-            let last = Operation {
-                client_id: None,
-                call_time: began,
-                return_time: self.tick(),
-                op: Call::Read(list.digest),
-                metadata: None,
-            };
-            let resolved = |call: Operation<ListModel>| match call.op {
+            let last = Operation { call: Call::Read(list.digest), began, ended: self.tick() };
+            let resolved = |operation: Operation| match operation.call {
                 Call::Nothing => None,
                 Call::Open(entry) => Some(Operation {
-                    op: Call::Took(entry, list.entries.iter().position(|held| *held == entry)?),
-                    ..call
+                    call: Call::Took(entry, list.entries.iter().position(|held| *held == entry)?),
+                    ..operation
                 }),
-                _ => Some(call),
+                _ => Some(operation),
             };
-            let calls: Vec<_> = self.calls[key].borrow().iter().cloned().filter_map(resolved).chain([last]).collect();
-            if !check_operations(&calls) {
+            let calls: Vec<_> = self.calls[key].borrow().iter().copied().filter_map(resolved).chain([last]).collect();
+            if !is_linearizable(&calls) {
                 return Err(format!("the {} calls on the key {key} are not linearizable", calls.len()));
             }
             let copy = read(format!("copy of {key}")).await?.entries;

@@ -5,30 +5,42 @@ mod alarms;
 mod audience;
 mod bank;
 mod calls;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "postgres"))]
 mod certificates;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "postgres"))]
 mod cluster;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "postgres"))]
 mod databases;
 mod delayed;
 mod failures;
+#[path = "../../../tests/support/form.rs"]
+mod form;
 mod handlers;
 mod history;
 mod listing;
 mod mail;
 mod messages;
+#[path = "../../../tests/support/needs.rs"]
+mod needs;
 mod observed;
 mod operators;
 mod plain;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "postgres"))]
 mod postgres;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "postgres"))]
 mod processes;
 mod publications;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "postgres"))]
 mod relay;
 #[cfg(unix)]
 mod stores;
 mod swarm;
+#[cfg(unix)]
+mod waiting;
 mod watches;
+
+#[test]
+fn no_test_is_left_out_of_this_build() {
+    needs::has("Unix, for the tests of stores, which remove and copy open files", cfg!(unix));
+    needs::has("`--features postgres`, for the tests of PostgreSQL", cfg!(feature = "postgres"));
+}

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::bank::{Bank, Echo, as_it_is, in_bank};
+use crate::form::one_in;
 
 pub(crate) async fn call(bank: &Bank, node: usize, method: &str, body: Value) -> Result<Value, CallError> {
     bank.net.node(node).group(GROUP).call("account", method, (body,)).await
@@ -36,7 +37,7 @@ async fn check_deposits(bank: &Bank, node: usize, happen: impl Fn()) {
 fn no_call_in_plain_json_fails_or_runs_twice_when_another_node_drains_dies_or_hangs() {
     for end in [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause] {
         // node 0 is a host, and node 3 is none
-        for node in [0, 3] {
+        for node in one_in(2, [3, 0]) {
             in_bank(as_it_is, async |bank| check_deposits(&bank, node, || end(&bank.net, 1)).await);
         }
     }

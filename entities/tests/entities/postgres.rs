@@ -9,10 +9,15 @@ use std::{
     },
     path::PathBuf,
     process::{Child, Command, Stdio},
-    time::Duration,
 };
 
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use tempfile::TempDir;
+
+use crate::{needs, waiting::until};
 
 /// PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65_534;
@@ -29,20 +34,8 @@ pub(crate) fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
-pub(crate) fn signal(process: &Child, name: &str) {
-    assert!(Command::new("kill").args([name, &process.id().to_string()]).status().unwrap().success());
-}
-
-/// Waits until something holds, for a minute at the most.
-pub(crate) async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let waiting = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), waiting)
-        .await
-        .unwrap_or_else(|_| panic!("waited in vain until {what}"));
+pub(crate) fn signal(process: &Child, signal: Signal) {
+    kill(Pid::from_raw(process.id().try_into().unwrap()), signal).unwrap();
 }
 
 fn programs() -> Option<PathBuf> {
@@ -56,11 +49,9 @@ fn programs() -> Option<PathBuf> {
 impl Postgres {
     /// Starts a server with a certificate for `localhost`. Returns `None` if PostgreSQL is not installed.
     pub(crate) async fn start() -> Option<Postgres> {
-        let Some(programs) = programs() else {
-            assert!(std::env::var_os("CHINWAG_NO_SKIPS").is_none(), "PostgreSQL is not installed");
-            println!("SKIPPED: PostgreSQL is not installed");
-            return None;
-        };
+        let programs = programs();
+        needs::has("the programs of a PostgreSQL server", programs.is_some());
+        let programs = programs?;
         let folder = tempfile::tempdir().unwrap();
         let user = Some(folder.path().metadata().unwrap().uid()).filter(|user| *user != 0).unwrap_or(NOBODY);
         chown(folder.path(), Some(user), None).unwrap();
@@ -105,7 +96,7 @@ impl Postgres {
     /// Ends the server without a checkpoint, as a crash does.
     pub(crate) fn crash(&mut self) {
         if let Some(mut server) = self.server.take() {
-            signal(&server, "-QUIT");
+            signal(&server, Signal::SIGQUIT);
             server.wait().unwrap();
         }
     }

@@ -4,12 +4,14 @@ use std::{cell::Cell, time::Duration};
 
 use chinwag::{Call, Gid, Node, NodeAddr, Value, protocol::routing::mix};
 use futures_util::future::{join, join_all};
+use nix::sys::signal::Signal;
 use tokio::time::sleep;
 
 use crate::{
     cluster::{self, GROUP, Host},
     history::{self, History},
-    postgres::{Postgres, until},
+    postgres::Postgres,
+    waiting::until,
 };
 
 #[tokio::test]
@@ -57,9 +59,9 @@ async fn calls_are_linearizable_under_kills_pauses_a_partition_and_a_crash_of_th
         progress().await;
         hosts.push(Host::start(&operator, &url, "list", None).await);
         for host in &hosts[..2] {
-            host.signal("-STOP");
+            host.signal(Signal::SIGSTOP);
             progress().await;
-            host.signal("-CONT");
+            host.signal(Signal::SIGCONT);
             progress().await;
         }
         let (one, two) = ([clients[0].addr(), &hosts[0].addr], [clients[1].addr(), &hosts[1].addr, &hosts[2].addr]);

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, sync::Arc, time::Duration};
 
-use chinwag::Node;
+use chinwag::{ErrorKind, Node};
 use chinwag_entities::{
     BuilderExt, GroupExt, Store,
     store::{Change, MemoryStore, Row, check_backend},
@@ -12,14 +12,14 @@ use futures_util::{FutureExt, future::join_all};
 use crate::{
     bank::{Account, Perform, Show, Step, accounts, deposit},
     observed::Released,
-    postgres::{Postgres, until},
+    waiting::until,
 };
 
 fn sqlite(file: &Path) -> String {
     format!("sqlite:{}", file.display())
 }
 
-async fn refusal(url: &str) -> String {
+pub(crate) async fn refusal(url: &str) -> String {
     Store::open(url).await.unwrap_err().to_string()
 }
 
@@ -44,7 +44,7 @@ async fn row(store: &Store, key: &str) -> Row {
 }
 
 /// Opens a new store several times at once, and checks one of them.
-async fn check(url: &str) {
+pub(crate) async fn check(url: &str) {
     let stores: Vec<Store> = join_all((0..4).map(|_| Store::open(url))).await.into_iter().map(Result::unwrap).collect();
     assert!(stores.iter().all(|store| store.backend().id() == stores[0].backend().id()));
     let store = stores[0].backend();
@@ -65,7 +65,7 @@ async fn check(url: &str) {
 }
 
 /// Checks that a host takes edits in SQL and minds a constraint, and that tables of a later release are refused.
-async fn edit(url: &str, execute: impl AsyncFn(&str)) {
+pub(crate) async fn edit(url: &str, execute: impl AsyncFn(&str)) {
     let node = host(url).await;
     let ada = node.group("all").entity::<Account>("ada");
     assert_eq!(ada.send(deposit(5)).await, Ok(Ok(5)));
@@ -111,7 +111,7 @@ async fn edit(url: &str, execute: impl AsyncFn(&str)) {
 
 /// Checks the rows in `tests/stored/entities/`: a state, an id, an alarm that is due, and a message that waits.
 /// The tables are upgraded before a host begins, or once it has served them. `execute` returns whether the store has taken a statement.
-async fn check_stored(url: &str, upgrades_first: bool, execute: impl AsyncFn(&str) -> bool) {
+pub(crate) async fn check_stored(url: &str, upgrades_first: bool, execute: impl AsyncFn(&str) -> bool) {
     // the release that has written the tables begins `calls` so
     let write = r#"UPDATE chinwag_entities SET token = token / 2, calls = '{"horizon":0}' WHERE key = 'old'"#;
     let insert = |key| {
@@ -160,19 +160,53 @@ async fn check_stored(url: &str, upgrades_first: bool, execute: impl AsyncFn(&st
     node.stop().await;
 }
 
+/// Checks the rows in `tests/stored/4677255b/entities/`, which also have a watermark and a delayed message.
+pub(crate) async fn check_second_tables(url: &str, execute: impl AsyncFn(&str)) {
+    let store = Store::open(url).await.unwrap();
+    assert_eq!(store.backend().tables_version(), 2);
+    assert!(row(&store, "eve").await.calls.contains("all/account/dan"));
+    // A row forgets an id after a day, so the stored one is dated to the present. Its place is its time in microseconds.
+    let calls: serde_json::Value = serde_json::from_str(&row(&store, "ada").await.calls).unwrap();
+    let then = calls["entries"].as_u64().unwrap() / 1_000;
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    execute(&format!(
+        r#"UPDATE chinwag_calls SET place = {now}000, call = replace(call, '"at":{then}', '"at":{now}');
+        UPDATE chinwag_entities SET calls = replace(calls, '"entries":{then}', '"entries":{now}') WHERE key = 'ada'"#
+    ))
+    .await;
+
+    let node = host(url).await;
+    let show = async |key| node.group("all").entity::<Account>(key).send(Show).await.unwrap();
+    assert_eq!(pay(&node, "ada", "pay").await, 5);
+    assert_eq!(show("ada").await.deposits, [5]);
+    until("the alarm has fired", async || show("bob").await.alarms == 1).await;
+    for sender in ["bob", "fay"] {
+        until("its message has arrived", async || row(&store, sender).await.outbox.is_none()).await;
+    }
+    assert_eq!([show("cleo").await.deposits, show("eve").await.deposits], [vec![3], vec![7, 2]]);
+    node.stop().await;
+}
+
 #[tokio::test]
 #[ignore = "writes these rows to the store that CHINWAG_STORE names"]
 async fn write_stored() {
     let node = host(&std::env::var("CHINWAG_STORE").unwrap()).await;
     let account = |key| node.group("all").entity::<Account>(key);
     account("ada").send_with_id("pay", deposit(5)).await.unwrap().unwrap();
+    account("dan").send(Perform(vec![Step::Tell("eve".into(), vec![Step::Deposit(7)])])).await.unwrap().unwrap();
+    until("the message has arrived", async || balance(&node, "eve").await == 7).await;
+    account("fay")
+        .send(Perform(vec![Step::TellAfter(1_000, "eve".into(), vec![Step::Deposit(2)])]))
+        .await
+        .unwrap()
+        .unwrap();
     let steps = vec![Step::WakeAfter(1_000), Step::Tell("cleo".into(), vec![Step::Sleep(500), Step::Deposit(3)])];
     account("bob").send(Perform(steps)).await.unwrap().unwrap();
     std::process::exit(0);
 }
 
-fn stored(file: &str) -> Vec<u8> {
-    fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/stored/entities").join(file)).unwrap()
+pub(crate) fn stored(file: &str) -> Vec<u8> {
+    fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/stored").join(file)).unwrap()
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,10 +246,19 @@ async fn the_first_tables_of_sqlite_open() {
     for upgrades_first in [false, true] {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("shop.db");
-        fs::write(&file, stored("sqlite.db")).unwrap();
+        fs::write(&file, stored("entities/sqlite.db")).unwrap();
         let execute = async |sql: &str| rusqlite::Connection::open(&file).unwrap().execute_batch(sql).is_ok();
         check_stored(&sqlite(&file), upgrades_first, execute).await;
     }
+}
+
+#[tokio::test]
+async fn the_second_tables_of_sqlite_open() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("shop.db");
+    fs::write(&file, stored("4677255b/entities/sqlite.db")).unwrap();
+    let execute = async |sql: &str| rusqlite::Connection::open(&file).unwrap().execute_batch(sql).unwrap();
+    check_second_tables(&sqlite(&file), execute).await;
 }
 
 #[tokio::test]
@@ -273,52 +316,20 @@ async fn the_log_of_sqlite_shrinks_after_a_long_read() {
 }
 
 #[tokio::test]
-async fn postgres_keeps_the_contract_checks_certificates_takes_edits_and_opens_its_first_tables() {
-    let Some(postgres) = Postgres::start().await else { return };
-    let (url, client) = (postgres.url(), postgres.client().await);
-    let verified = format!("{url}?sslmode=verify-full&sslrootcert={}", postgres.certificate().display());
-    check(&verified.replace("127.0.0.1", "localhost")).await;
-    assert!(refusal(&verified).await.contains("certificate"));
-    assert!(
-        refusal(&format!("{url}?sslmode=verify-full").replace("127.0.0.1", "localhost")).await.contains("certificate")
-    );
-    edit(&format!("{url}?sslmode=require"), async |sql| client.batch_execute(sql).await.unwrap()).await;
-
-    for upgrades_first in [false, true] {
-        client.batch_execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public").await.unwrap();
-        client.batch_execute(str::from_utf8(&stored("postgres.sql")).unwrap()).await.unwrap();
-        client.batch_execute("RESET ALL").await.unwrap();
-        check_stored(&url, upgrades_first, async |sql| client.batch_execute(sql).await.is_ok()).await;
-    }
-
-    client
-        .batch_execute("DROP SCHEMA public CASCADE; CREATE ROLE shop LOGIN; CREATE SCHEMA AUTHORIZATION shop")
-        .await
-        .unwrap();
-    let node = host(&url.replace("test@", "shop@")).await;
-    assert_eq!(pay(&node, "ada", "pay").await, 1);
-    client.batch_execute("UPDATE shop.chinwag_entities SET state = NULL").await.unwrap();
-    assert_eq!(balance(&node, "ada").await, 0);
-    client.batch_execute("DELETE FROM shop.chinwag_entities").await.unwrap();
-    assert!(client.query("SELECT FROM shop.chinwag_calls", &[]).await.unwrap().is_empty());
+async fn a_node_whose_builder_has_the_kind_is_not_ready_while_its_store_is_away() {
+    let store = MemoryStore::new(1);
+    store.set_away(true);
+    let builder = Node::builder().port(0).scripts(false).group("shop");
+    let node = builder.host("shop", accounts(Store::new(store.clone()))).unwrap().start().await.unwrap();
+    assert!(!node.health().await.is_ready());
+    until("it says why", async || node.handle().waits_for().into_values().any(|what| what.contains("it is away")))
+        .await;
+    store.set_away(false);
+    node.ready().await.unwrap();
+    assert_eq!(node.group("shop").entity::<Account>("ada").send(deposit(1)).await, Ok(Ok(1)));
     node.stop().await;
-}
-
-#[tokio::test]
-async fn a_row_that_an_operator_has_locked_holds_up_no_other_key() {
-    let Some(postgres) = Postgres::start().await else { return };
-    let (node, operator) = (host(&postgres.url()).await, postgres.client().await);
-    let deposits = || join_all(["ada", "bob"].map(|key| node.group("all").entity::<Account>(key).send(deposit(1))));
-    assert_eq!(deposits().await, [Ok(Ok(1)), Ok(Ok(1))]);
-    operator.batch_execute("BEGIN; UPDATE chinwag_entities SET state = state WHERE key = 'ada'").await.unwrap();
-    let answers = deposits().await;
-    assert!(
-        answers[0].as_ref().is_err_and(|why| why.message.contains("is locked")) && answers[1] == Ok(Ok(2)),
-        "{answers:?}"
-    );
-    operator.batch_execute("ROLLBACK").await.unwrap();
-    assert_eq!(deposits().await[1], Ok(Ok(3)));
-    node.stop().await;
+    let twice = accounts(Store::new(store)).takes::<Show>();
+    assert_eq!(Node::builder().host("shop", twice).unwrap_err().kind, ErrorKind::BadArgument);
 }
 
 #[tokio::test]
@@ -326,7 +337,8 @@ async fn no_write_is_acknowledged_after_the_file_of_sqlite_was_removed() {
     let folder = tempfile::tempdir().unwrap();
     let node = host(&sqlite(&folder.path().join("shop.db"))).await;
     fs::remove_file(folder.path().join("shop.db")).unwrap();
-    let why = node.group("all").entity::<Account>("ada").send(deposit(1)).await.unwrap_err();
+    let ada = node.group("all").entity::<Account>("ada").with_deadline(Duration::from_secs(2));
+    let why = ada.send(deposit(1)).await.unwrap_err();
     assert!(why.message.contains("has been removed"), "{why}");
     assert!(crate::bank::metrics(node.handle()).await.troubles.values().any(|what| what.contains("has been removed")));
     node.stop().await;
@@ -337,6 +349,7 @@ async fn a_store_that_cannot_be_opened_says_why_and_shows_no_password() {
     let folder = tempfile::tempdir().unwrap();
     let text = folder.path().join("notes.txt");
     fs::write(&text, "These are notes, and no database. ".repeat(9)).unwrap();
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let urls = [
         ("mysql://ada:secret@127.0.0.1/shop", "begins with sqlite:"),
         ("shop.db", "begins with sqlite:"),
@@ -344,8 +357,12 @@ async fn a_store_that_cannot_be_opened_says_why_and_shows_no_password() {
         ("sqlite:shop.db?mode=rwc", "no options"),
         (&sqlite(&folder.path().join("missing/shop.db")), "unable to open"),
         (&sqlite(&text), "not a database"),
-        (&format!("postgres://ada:secret@127.0.0.1:{}/shop", crate::postgres::free_port()), "refused"),
+        #[cfg(feature = "postgres")]
+        (&format!("postgres://ada:secret@127.0.0.1:{closed}/shop"), "refused"),
+        #[cfg(feature = "postgres")]
         ("postgres://ada:secret@127.0.0.1/shop?sslrootcert=/missing", "/missing"),
+        #[cfg(not(feature = "postgres"))]
+        (&format!("postgres://ada:secret@127.0.0.1:{closed}/shop"), "needs the feature `postgres`"),
     ];
     for (url, cause) in urls {
         let why = refusal(url).await;

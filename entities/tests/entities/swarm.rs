@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use crate::{
     audience::Audience,
     bank::Database,
+    form::sized,
     history::{self, History},
     mail::{self, Mail},
 };
@@ -120,7 +121,7 @@ fn run(seed: u64, flaw: Option<Flaw>) -> (Vec<String>, [usize; 4]) {
 }
 
 fn seeds() -> Range<u64> {
-    let Ok(range) = std::env::var("CHINWAG_SEEDS") else { return 0..6 };
+    let Ok(range) = std::env::var("CHINWAG_SEEDS") else { return 0..sized(1, 6) };
     let (first, end) = range.split_once("..").expect("CHINWAG_SEEDS is a range, such as 0..2000");
     first.parse().unwrap()..end.parse().unwrap()
 }

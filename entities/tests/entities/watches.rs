@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use crate::{
     bank::{Account, Bank, Perform, RUNS, Show, Step::*, as_it_is, deposit, in_bank},
+    form::{one_in, sized},
     operators::held,
 };
 
@@ -66,7 +67,7 @@ fn a_write_without_a_notification_reaches_old_watchers_within_a_second_and_new_o
 fn a_watch_has_the_last_version_within_three_seconds_of_the_end_of_its_host() {
     for end in [Net::drain as fn(&Net, usize), Net::crash, Net::vanish, Net::pause] {
         // before and after a renewal
-        for moment in [0, 700, 760] {
+        for moment in one_in(3, [700, 0, 760]) {
             in_bank(as_it_is, async |bank| {
                 let mut watch = bank.account("ada").watch(Show);
                 assert_eq!([within(100, &mut watch).await, within(moment, &mut watch).await], [Some(0), None]);
@@ -83,7 +84,7 @@ fn a_watch_has_the_last_version_within_three_seconds_of_the_end_of_its_host() {
 
 #[test]
 fn any_number_of_watchers_cost_one_run_for_each_change_and_distinct_message() {
-    for count in [8, 10_000] {
+    for count in [8, sized(1_000, 10_000)] {
         in_bank(as_it_is, async |bank| {
             let open = |index: usize| {
                 bank.net

@@ -8,6 +8,7 @@ use rand::RngExt;
 
 use super::numbered;
 use crate::Chance;
+use crate::form::sized;
 use crate::rumor::seen::{Mark, Seen};
 use crate::rumor::{GossipConfig, Id};
 
@@ -21,7 +22,8 @@ fn a_million_messages_of_ten_thousand_origins_are_remembered_in_bounded_memory()
     let mut next = vec![(1u64, 1u64); 10_000];
     let mut recent: VecDeque<(Id<u32>, i64)> = VecDeque::new();
     let (mut taken, mut most) = (0u32, (0, 0, 0));
-    for message in 0..1_000_000i64 {
+    let messages: u32 = sized(100_000, 1_000_000);
+    for message in 0..i64::from(messages) {
         let now = message * SECOND / 50;
         let origin = chance.random_range(0..10_000u32);
         let (incarnation, sequence) = &mut next[origin as usize];
@@ -47,7 +49,7 @@ fn a_million_messages_of_ten_thousand_origins_are_remembered_in_bounded_memory()
         }
     }
     assert!(most.0 <= 1_000 && most.1 <= 8 * 1_000, "{most:?}");
-    assert!(taken >= 999_000, "{taken} of a million");
+    assert!(taken >= messages / 1_000 * 999, "{taken} of {messages}");
 }
 
 #[test]

@@ -194,6 +194,17 @@ fn a_node_states_no_view_while_it_holds_a_stream_of_newcomers() {
 }
 
 #[test]
+fn a_node_makes_room_for_twice_as_many_reported_members_as_were_vouched_for() {
+    let listed = |vouched| {
+        let mut node = Node::among([1]);
+        node.swim.vouch_for(vouched);
+        (2..2_002).for_each(|peer| drop(node.tell(Input::Update(says(1, peer, 0, Claim::Alive)))));
+        node.swim.size()
+    };
+    assert_eq!(listed(300), listed(0) + 600);
+}
+
+#[test]
 fn a_cluster_that_grows_by_news_costs_a_node_a_few_samples() {
     let mut node = Node::among([1]);
     let mut probes = 0;

@@ -5,10 +5,13 @@ use chinwag_protocol::fanout::Fanout;
 use chinwag_protocol::rumor::GossipConfig;
 
 mod figures;
+#[path = "../../../tests/support/form.rs"]
+mod form;
 mod network;
 mod schedules;
 
 use figures::{Scenario, Summary, spread, summarize};
+use form::sized;
 
 fn scenario(members: u32, loss: f64, bytes: usize) -> Scenario {
     Scenario { members, loss, fanout: Fanout::Log, bytes, has_arcs: true, dead: 0.0, config: GossipConfig::default() }
@@ -101,7 +104,7 @@ fn the_epidemic_alone_reaches_all_and_sends_a_large_payload_about_once() {
 #[test]
 fn no_node_waits_for_a_comparison_without_loss() {
     for (members, bytes, runs) in [(100, 4096, 300), (100, 100, 300), (1_000, 4096, 20), (1_000, 100, 20)] {
-        for seed in 1..=runs {
+        for seed in 1..=runs / sized(10, 1) {
             let run = spread(&scenario(members, 0.0, bytes), seed);
             // a comparison is worth 200 latencies; ticks are spread over that time, so one may come by chance at any
             // moment

@@ -6,6 +6,8 @@ use std::time::Duration;
 use crate::swim_world::{Network, World};
 use chinwag_protocol::swim::{Claim, Incarnation, Input, MemberEvent, Status, SwimConfig, Update};
 
+use crate::form::{one_in, sized};
+
 const NODES: u32 = 10;
 const VICTIM: u32 = 7;
 const LIAR: u32 = 3;
@@ -128,7 +130,7 @@ fn made_up_members_are_bounded_and_disappear() {
         let mut world = world();
         world.nowhere_refuses = refuses;
         let most = 512 + 4 * NODES as usize;
-        for first in (1_000..51_000).step_by(2_000) {
+        for first in (1_000..sized(11_000, 51_000)).step_by(2_000) {
             for peer in first..first + 2_000 {
                 let incarnation = Incarnation::of_life(5);
                 let update = Update { peer, incarnation, claim: Claim::Alive, by: LIAR };
@@ -147,7 +149,7 @@ fn made_up_members_are_bounded_and_disappear() {
 
 #[test]
 fn three_nodes_remove_hundreds_of_made_up_members_that_stay_silent() {
-    for count in [50, 250, 640] {
+    for count in one_in(3, [250, 50, 640]) {
         let mut world = World::new(3, 0, SwimConfig::default(), Network::default(), 1);
         world.nowhere_refuses = false;
         world.run(seconds(20));

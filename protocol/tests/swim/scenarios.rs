@@ -5,6 +5,8 @@ use std::time::Duration;
 use crate::swim_world::{INCIDENTS, Network, World, go_through};
 use chinwag_protocol::swim::{Input, MemberEvent, Status, SwimConfig};
 
+use crate::form::sized;
+
 fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
@@ -155,7 +157,7 @@ fn leaving_is_not_a_failure_and_passive_peers_are_watched() {
 #[test]
 fn the_news_of_an_incident_grow_with_the_affected_nodes_alone() {
     for incident in INCIDENTS {
-        let [small, large] = [100, 300].map(|n| go_through(incident, n, 1, |_| {}));
+        let [small, large] = sized([40, 120], [100, 300]).map(|n| go_through(incident, n, 1, |_| {}));
         for recovery in [&small, &large] {
             assert!(recovery.time.is_some_and(|time| time <= seconds(15)), "{incident}: {recovery:?}");
             assert_eq!(recovery.false_removals, 0, "{incident}");

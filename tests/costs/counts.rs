@@ -2,9 +2,7 @@
 //!
 //! This program counts its own allocations, and puts counting functions in the place of three of the C library. The nodes are in this process,
 //! so a count covers both ends. It is the difference between a long run and a short one, which leaves out what happens once.
-#![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![allow(unsafe_code, reason = "an allocator and functions of the C library")]
-#![allow(clippy::unwrap_used)]
 
 use std::{
     alloc::{GlobalAlloc, Layout, System},

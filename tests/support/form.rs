@@ -1,0 +1,15 @@
+//! The short and the long form of tests.
+//!
+//! A test of many seeds, nodes or cases runs a few of them, so that `cargo test` is quick. With `CHINWAG_LONG` set, as in `.ci/run`, it
+//! runs all of them. Both forms make the same assertions. The tests of every crate include this file.
+#![allow(dead_code, unreachable_pub, reason = "each program uses a part")]
+
+/// Returns the size for the form that runs.
+pub fn sized<T>(short: T, long: T) -> T {
+    if std::env::var_os("CHINWAG_LONG").is_some() { long } else { short }
+}
+
+/// Iterates over all cases in the long form, and over one in `step` in the short form.
+pub fn one_in<I: IntoIterator>(step: usize, cases: I) -> impl Iterator<Item = I::Item> {
+    cases.into_iter().step_by(sized(step, 1))
+}
