@@ -252,7 +252,7 @@ async fn run_group(
         }
         say(&format_args!(
             "\nto try next:\n  open {page} in a browser\n  chinwag members --connect {node}\n  \
-             chinwag call {gid} status get heapTotal --connect {node}\n  \
+             chinwag call {gid} status get counts --connect {node}\n  \
              curl -X POST {page}{gid}/status/get -d '[\"sid\"]'"
         ));
     }

@@ -15,8 +15,16 @@ pub(crate) fn heap() -> Option<Heap> {
     Some(Heap::new(total, used))
 }
 
+/// The figures of the system's allocator, which is Rust's default allocator.
+#[cfg(target_os = "macos")]
+pub(crate) fn heap() -> Option<Heap> {
+    // SAFETY: mstats takes no argument, and returns its counts by value.
+    let counts = unsafe { libc::mstats() };
+    Some(Heap::new(counts.bytes_total as u64, counts.bytes_used as u64))
+}
+
 /// `None`, because this platform's allocator does not say.
-#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+#[cfg(not(any(all(target_os = "linux", target_env = "gnu"), target_os = "macos")))]
 pub(crate) fn heap() -> Option<Heap> {
     None
 }
@@ -38,11 +46,12 @@ pub(crate) fn resident_memory() -> Option<u64> {
     Some(kilobytes.parse::<u64>().ok()? << 10)
 }
 
-#[cfg(all(test, target_os = "linux", target_env = "gnu"))]
+#[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "needs the allocator of glibc")]
     fn an_allocation_changes_the_figures() {
         let before = heap().unwrap();
         assert!(before.used > 0 && before.used <= before.total);

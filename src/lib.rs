@@ -22,10 +22,10 @@
 //! let counts = pair.comm().send((), &Remote::new("counter", "count")).await?;
 //! assert_eq!(counts.values.len(), 2);
 //!
-//! // the memory that both hold together, and the view that each has of a group
-//! let heap = pair.status().heap_total().await?;
+//! // the calls that both have counted together, and the view that each has of a group
+//! let calls = pair.status().counts().await?;
 //! let views = pair.groups().get("all").await?;
-//! assert!(heap.errors.is_empty() && views.errors.is_empty());
+//! assert!(calls.errors.is_empty() && views.errors.is_empty());
 //!
 //! pair.status().stop().await?;
 //! # Ok(()) })
