@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::{
     args::SimulateArgs,
     frame::{Plot, Stroke},
-    output::{SimulateError, json, print},
+    output::{SimulateError, print_timed},
     table::{number, two_columns},
 };
 use crate::{listing::width, usage, waiting::Steps};
@@ -53,7 +53,7 @@ pub(super) fn measure(args: &SimulateArgs, incident: Incident) -> Result<ExitCod
         wall_seconds: began.elapsed().as_secs_f64(),
         peak_memory_bytes: usage::peak_memory(),
     };
-    print(&if args.json { json(&report)? } else { table(&report) })?;
+    print_timed(&report, args.json, table)?;
     if let Some(plot) = plot {
         plot.draw(plot_of(&report))?;
     }

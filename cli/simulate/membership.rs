@@ -15,7 +15,7 @@ use plotters::prelude::*;
 use super::{
     args::SimulateArgs,
     frame::{Line, Plot, Stroke},
-    output::{SimulateError, json, print},
+    output::{SimulateError, print_timed},
     table::{number, two_columns},
 };
 use crate::{listing::width, usage, waiting::progress};
@@ -46,7 +46,7 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
     let report =
         Report::of(figures, wall.times.get(), processor.map(|stopwatch| stopwatch.times.get()), usage::peak_memory());
     // the figures are printed first, even if a file then cannot be written
-    print(&if args.json { json(&report)? } else { table(&report) })?;
+    print_timed(&report, args.json, table)?;
     if let Some(trace) = trace {
         trace.write(&lines)?;
     }

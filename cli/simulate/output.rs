@@ -9,6 +9,7 @@ use std::{
 use chinwag_simulation::SimulationError;
 
 use super::picture::{self, Picture};
+use crate::profile;
 
 /// Why nothing was simulated, or why its results could not be written.
 pub(super) enum SimulateError {
@@ -59,6 +60,19 @@ pub(super) fn print(text: &str) -> Result<(), SimulateError> {
         Err(why) if why.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         said => said.map_err(|why| SimulateError::Failed(format!("cannot print: {why}"))),
     }
+}
+
+/// Prints a report that has times of this machine, as JSON or as a table.
+pub(super) fn print_timed<T: serde::Serialize>(
+    report: &T,
+    is_json: bool,
+    table: fn(&T) -> String,
+) -> Result<(), SimulateError> {
+    if is_json {
+        return print(&json(report)?);
+    }
+    print(&table(report))?;
+    profile::CAVEAT.map_or(Ok(()), print)
 }
 
 /// A value as JSON.

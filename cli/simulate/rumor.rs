@@ -14,7 +14,7 @@ use chinwag_simulation::{
 use super::{
     args::SimulateArgs,
     compare,
-    output::{SimulateError, json, print},
+    output::{SimulateError, print_timed},
     page,
     parallel::each,
     plot, table,
@@ -54,7 +54,7 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
     let mut report = spread.report(&runs, began.elapsed());
     report.spreading_seconds = Some(spreading.iter().sum::<Duration>().as_secs_f64() / runs.len() as f64);
     // the figures are printed first, even if a file then cannot be written
-    print(&if args.json { json(&report)? } else { table::report(&report) })?;
+    print_timed(&report, args.json, table::report)?;
     if let (Some(trace), Some(first)) = (trace, runs.first()) {
         let title = format!("{} nodes, latency {}, loss {}, seed {}", args.nodes, args.latency, args.loss, args.seed);
         trace.write(page::written(args, &title, &first.trace))?;

@@ -11,7 +11,7 @@ use chinwag_simulation::{SimulationError, Tracing, scenario::Scenario, swarm};
 
 use super::{
     args::SimulateArgs,
-    output::{SimulateError, json, print},
+    output::{SimulateError, json, print, print_timed},
     page,
     parallel::each,
     table,
@@ -63,6 +63,6 @@ pub(super) fn swarm(args: &SimulateArgs, seeds: u64) -> Result<ExitCode, Simulat
         }
     }
     let report = swarm::Report::of(args.seed, &args.kinds.0, tried, began.elapsed())?;
-    print(&if args.json { json(&report)? } else { table::swarm(&report) })?;
+    print_timed(&report, args.json, table::swarm)?;
     Ok(if report.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
