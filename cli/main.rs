@@ -25,6 +25,9 @@ mod ending;
 mod escape;
 mod files;
 mod first;
+#[cfg(test)]
+#[path = "../tests/support/form.rs"]
+mod form;
 mod keys;
 mod limits;
 mod listing;
@@ -33,6 +36,9 @@ mod logging;
 mod manager;
 mod manual;
 mod memory;
+#[cfg(test)]
+#[path = "../tests/support/needs.rs"]
+mod needs;
 mod node;
 mod outputs;
 mod outside;

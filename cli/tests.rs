@@ -71,3 +71,8 @@ fn every_argument_takes_the_ordinary_spellings_of_its_kind() {
     });
     assert_eq!(kinds.len(), 9, "{kinds:?}");
 }
+
+#[test]
+fn no_test_is_left_out_of_this_build() {
+    crate::needs::has("Unix, for the test with a terminal", cfg!(unix));
+}

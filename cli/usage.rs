@@ -51,11 +51,12 @@ pub(super) fn processor_time() -> Option<Duration> {
     None
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn peak_memory_covers_what_was_allocated() {
         let block = std::hint::black_box(vec![1_u8; 32 << 20]);
         assert!(peak_memory().unwrap() >= 32 << 20);

@@ -138,8 +138,8 @@ mod tests {
         assert_eq!(find(None, Some(&path)).unwrap_err().kind, ErrorKind::SpawnFailed);
     }
 
-    #[cfg(unix)]
     #[test]
+    #[cfg_attr(not(unix), ignore = "needs the modes of files on Unix")]
     fn a_file_that_cannot_be_executed_is_skipped() {
         let (text, program) =
             (Directory::new("text").with_chinwag(false), Directory::new("program").with_chinwag(true));

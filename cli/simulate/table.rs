@@ -136,13 +136,12 @@ mod tests {
         let broken = r#"{"seed": 4, "nodes": 3, "overlay": "line", "latency": "constant:1", "events": [
             {"at": 0, "do": "break", "from": 0, "to": 1}, {"at": 0, "do": "tell", "node": 0}]}"#;
         let broken: Scenario = serde_json::from_str(broken).unwrap();
+        let mut unbroken = broken.clone();
+        unbroken.events.remove(0);
+        let sound = crate::form::sized(unbroken, Scenario::drawn(2));
         let tried = (1..=6).map(|seed| {
-            let mut scenario = broken.clone();
+            let mut scenario = if seed == 2 { sound.clone() } else { broken.clone() };
             scenario.seed = seed;
-            if seed == 2 {
-                // without the broken link, it passes
-                scenario.events.remove(0);
-            }
             let outcome = swarm::run(&scenario, false).unwrap();
             (scenario, outcome)
         });

@@ -212,6 +212,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.2")]
     async fn a_name_that_fails_or_hangs_is_reached_at_the_address_that_worked() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (port, (resolver, results)) = (listener.local_addr().unwrap().port(), resolver());

@@ -87,7 +87,9 @@ async fn figures_are_served_in_the_formats_of_prometheus() {
     assert_eq!(value("chinwag_gossip_started_total", &[]), 1.0);
     assert_eq!(value("chinwag_gossip_sent_total", &[]), 1.0);
     assert_eq!(value("chinwag_call_errors_total", &[("service", "other"), ("scope", "node")]), 1.0);
-    assert!(value("process_resident_memory_bytes", &[]) > 1e6);
+    if needs::has("/proc", cfg!(target_os = "linux")) {
+        assert!(value("process_resident_memory_bytes", &[]) > 1e6);
+    }
     // a full cache must not raise the alert on full nodes
     let has = |figure: &str, part: &str| text.contains(&format!("chinwag_load_{figure}{{part=\"{part}\"}}"));
     assert!(has("ratio", "calls") && has("entries", "gossip.retained"), "{text}");

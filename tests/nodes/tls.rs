@@ -627,6 +627,7 @@ async fn plain_requests_and_stalled_handshakes_keep_nobody_out() {
     let answer = raw(to, &put("/status/get", r#"["sid"]"#));
     assert!(!answer.contains("HTTP"), "{answer}");
 
+    chinwag::tools::raise_file_limit();
     let mut stalled: Vec<TcpStream> = (0..300).map(|_| TcpStream::connect(to).unwrap()).collect();
     let valid = signed(&authority.issuer, &[], |_| {});
     let answer = asks(&mut connect(&stranger(&authority, Some(valid)), to)).unwrap();

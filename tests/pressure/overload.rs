@@ -34,6 +34,13 @@ fn patient(path: &str, body: &str, deadline: u64) -> Vec<u8> {
         .into_bytes()
 }
 
+/// Returns the lock of the tests that open many files. Together, they would need more than some systems allow.
+fn files() -> &'static tokio::sync::Mutex<()> {
+    static FILES: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    chinwag::tools::raise_file_limit();
+    &FILES
+}
+
 /// Opens connections, and sends the same bytes over each.
 fn open(to: SocketAddr, count: usize, bytes: &[u8]) -> Vec<TcpStream> {
     let connect = |_| {
@@ -59,6 +66,7 @@ async fn answers(node: &Node) -> bool {
 
 #[tokio::test]
 async fn calls_of_clients_that_have_hung_up_end() {
+    let _files = files().lock().await;
     // the service of this member never answers
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = silent.local_addr().unwrap().port();
@@ -96,6 +104,7 @@ fn read_answer(stream: &mut TcpStream) -> String {
 
 #[tokio::test]
 async fn calls_that_wait_for_the_thread_of_a_node_count_as_under_way() {
+    let _files = files().lock().await;
     let (begun, over) = (Arc::new(Barrier::new(2)), Arc::new(Barrier::new(2)));
     let (in_method, until_over) = (begun.clone(), over.clone());
     let busy = Service::new("busy", |_| ()).method("hold", move |(), ()| {
@@ -217,6 +226,7 @@ async fn answers_that_nobody_reads_take_bounded_memory() {
 
 #[tokio::test]
 async fn bodies_that_do_not_arrive_leave_room_for_those_that_do() {
+    let _files = files().lock().await;
     let mut limits = Limits::default();
     (limits.bytes, limits.written) = (1_024, 1_024);
     let node = Node::builder().port(0).limits(limits).service(counter()).start().await.unwrap();
@@ -255,6 +265,7 @@ async fn bodies_that_do_not_arrive_leave_room_for_those_that_do() {
 
 #[tokio::test]
 async fn unused_connections_give_way_to_new_ones() {
+    let _files = files().lock().await;
     let node = with(|settings| settings.connections = 50).await;
     let address = node.server().address();
     let halves: [&[u8]; 3] =
@@ -276,6 +287,7 @@ async fn unused_connections_give_way_to_new_ones() {
 fn a_burst_of_connections_waits_and_leaves_the_node_some_files() {
     use std::process::Stdio;
 
+    let _files = files().blocking_lock();
     let mut limited = process::limited("ulimit -n 384", &["--port", "0"]);
     let mut child = limited.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let log = process::StreamReader::start(child.stderr.take().unwrap());
@@ -381,6 +393,7 @@ async fn short_bodies_of_large_values_are_charged_and_leave_room_to_others() {
 
 #[tokio::test]
 async fn few_short_bodies_of_large_values_wait_to_be_decoded() {
+    let _files = files().lock().await;
     let node = with(|_| {}).await;
     let holes = r#"{"type":"array","value":{"0":{"type":"array","value":{"990000":{"type":"null","value":""}}}}}"#;
     let mut clients = open(node.server().address(), 200, b"");
@@ -415,6 +428,7 @@ async fn a_node_answers_others_while_it_decodes_a_large_body_or_answer() {
 
 #[tokio::test]
 async fn answers_that_do_not_end_take_bounded_memory_and_leave_room_to_other_peers() {
+    let _files = files().lock().await;
     let mut limits = Limits::default();
     (limits.bytes, limits.written) = (200_000, 200_000);
     let large = Service::new("large", |_| ()).method("text", |(), ()| "x".repeat(190_000));
@@ -436,6 +450,7 @@ async fn answers_that_do_not_end_take_bounded_memory_and_leave_room_to_other_pee
 
 #[tokio::test]
 async fn large_requests_of_gossip_that_a_peer_does_not_answer_take_bounded_memory() {
+    let _files = files().lock().await;
     let mut limits = Limits::default();
     (limits.bytes, limits.written) = (200_000, 200_000);
     let node = Node::builder().port(0).limits(limits).start().await.unwrap();
@@ -469,7 +484,8 @@ async fn a_head_or_a_body_that_does_not_arrive_in_time_is_answered() {
 #[test]
 #[cfg_attr(not(unix), ignore = "needs a limit on open files that it can raise")]
 fn a_thousand_connections_that_stall_delay_no_other_caller() {
-    chinwag::tools::raise_file_limit();
+    let _files = files().blocking_lock();
+    let share = if process::may_open(2_048) { 1 } else { 2 };
     let process = Process::start(&["--port", "0"]);
     let address: SocketAddr = process.node.authority().parse().unwrap();
     let silent = peer(|mut stream| while stream.read(&mut [0; 4_096]).is_ok_and(|read| read > 0) {});
@@ -487,11 +503,11 @@ fn a_thousand_connections_that_stall_delay_no_other_caller() {
         patient("/local/comm/send", &to, 60_000)
     };
     let half_a_body = b"PUT /local/groups/get HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n[";
-    let mut stalled = open(address, 250, b"PUT /local/groups/get HTTP/1.1\r\nX-Slow: ");
+    let mut stalled = open(address, 250 / share, b"PUT /local/groups/get HTTP/1.1\r\nX-Slow: ");
     let _others = [
-        open(address, 250, b""),
-        open(address, 250, half_a_body),
-        open(address, 240, &through(&silent)),
+        open(address, 250 / share, b""),
+        open(address, 250 / share, half_a_body),
+        open(address, 240 / share, &through(&silent)),
         open(address, 5, &through(&garbage)),
         open(address, 5, &through(&endless)),
     ];

@@ -76,6 +76,9 @@ fn after_a_line_that_ends_the_engine_a_prompt_says_what_is_gone_and_keeps_its_na
 
 #[test]
 fn the_examples_of_the_handout_work_as_typed() {
+    if !crate::support::needs::has_heap_figures() {
+        return;
+    }
     let own = free();
     let (second, third) = (free().port(), free().port());
     let mut prompt = Prompt::open(&["--port", &own.port().to_string()]);

@@ -11,7 +11,7 @@ use crate::{
     support::{
         free,
         needs::has_programs,
-        process::{Process, is_unshared, limited, node_command, run, text, unshared},
+        process::{Process, is_unshared, limited, may_open, node_command, run, text, unshared},
         wait_for,
     },
     verbs::typed,
@@ -36,7 +36,15 @@ fn finds(node: &Process, at: &str, finding: &str, remedy: &str) {
 fn is_well(at: &str) {
     wait_for(|| {
         let printed = typed(&format!("doctor --connect {at}"), 200);
-        if printed.code == Some(0) { Ok(()) } else { Err(format!("{}{}", printed.out, printed.err)) }
+        let findings = Vec::from_iter(printed.out.lines().filter(|line| line.starts_with("!! ")));
+        // no test can correct this finding
+        let lacks_only_files =
+            !findings.is_empty() && findings.iter().all(|finding| finding.contains(" may open ")) && !may_open(8_192);
+        if printed.code == Some(0) || lacks_only_files {
+            Ok(())
+        } else {
+            Err(format!("{}{}", printed.out, printed.err))
+        }
     });
 }
 

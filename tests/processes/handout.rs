@@ -210,6 +210,9 @@ fn printed(place: Place, lines: &str, node: &NodeAddr) -> String {
 
 #[test]
 fn every_line_of_the_handout_works_wherever_it_is_run() {
+    if !crate::support::needs::has_heap_figures() {
+        return;
+    }
     for (number, example) in EXAMPLES.iter().enumerate() {
         // the short form runs each example in one of its places
         let places = example.places;

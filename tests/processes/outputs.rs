@@ -160,9 +160,8 @@ async fn the_id_of_a_request_is_in_the_logs_of_all_nodes_that_it_reaches() {
     };
     let [(first, said_by_first), (second, said_by_second)] = [start(), start()];
     let (ip, port) = (second.node.ip(), second.node.port());
-    let body = format!(
-        r#"[["heapTotal"], {{"node": {{"ip": "{ip}", "port": {port}}}, "service": "status", "method": "get"}}]"#
-    );
+    let body =
+        format!(r#"[["counts"], {{"node": {{"ip": "{ip}", "port": {port}}}, "service": "status", "method": "get"}}]"#);
     let length = body.len();
     let head = "PUT /local/comm/send HTTP/1.1\r\nHost: localhost\r\nChinwag-Request: r-7";
     let answer = raw(address(&first.node), format!("{head}\r\nContent-Length: {length}\r\n\r\n{body}").as_bytes());

@@ -128,8 +128,11 @@ ok  2 of 2 members are alive, and none has failed
 ok  all members see the same nodes in all, town
 ok  the members that answer are far from all of their limits"
         .replace("VERSION", env!("CARGO_PKG_VERSION"));
-    prints("doctor", 120, &well);
-    prints("doctor", 60, &well.replace("8080, the address that it tells", "8080, the\naddress that it tells"));
+    let has_files = crate::support::process::may_open(8_192);
+    if has_files {
+        prints("doctor", 120, &well);
+        prints("doctor", 60, &well.replace("8080, the address that it tells", "8080, the\naddress that it tells"));
+    }
     // with --json, each line is an object
     for command in [
         "members",
@@ -149,7 +152,7 @@ ok  the members that answer are far from all of their limits"
         "gossip send all status get sid",
     ] {
         let printed = typed(&format!("{command} --json"), 60);
-        assert_eq!(printed.code, Some(0), "{command}: {}", printed.err);
+        assert_eq!(printed.code, Some(i32::from(command == "doctor" && !has_files)), "{command}: {}", printed.err);
         for line in printed.out.lines() {
             let object = serde_json::from_str::<serde_json::Value>(line);
             assert!(object.is_ok_and(|object| object.is_object()), "{command}: {line}");

@@ -168,7 +168,7 @@ async fn are_whole(machines: &[Machine], case: &str) {
 /// Runs a test with clocks that are off by each of these times, with and without disks. The clock is corrected while its node runs, or
 /// between two starts.
 fn with_wrong_clocks(offsets: &[i64], test: impl AsyncFn(&Testbed, i64, bool, bool, &str)) {
-    let setups = [(false, false), (false, true), (true, false), (true, true)];
+    let setups = [(true, true), (false, false), (false, true), (true, false)];
     // the short form has each offset in another setup
     for (ahead, (has_disks, restarts)) in
         one_in(5, offsets.iter().flat_map(|ahead| setups.map(|setup| (*ahead, setup))))

@@ -41,6 +41,13 @@ pub fn has_loopback_range() -> bool {
     has("127.0.0.2 and the other addresses of loopback", TcpListener::bind("127.9.9.9:0").is_ok())
 }
 
+/// Does what [`has`] does, for `heapTotal` and `heapUsed`.
+#[track_caller]
+pub fn has_heap_figures() -> bool {
+    let is_known = cfg!(any(all(target_os = "linux", target_env = "gnu"), target_os = "macos"));
+    has("an allocator that reports its figures", is_known)
+}
+
 /// Looks for a program on the path.
 pub fn find(program: &str) -> Option<PathBuf> {
     env::split_paths(&env::var_os("PATH")?).map(|folder| folder.join(program)).find(|file| file.is_file())

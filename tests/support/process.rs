@@ -90,6 +90,16 @@ impl Process {
     }
 }
 
+/// Raises the limit on open files as a node does, and returns whether it is that high. If not, the caller [skips](needs::has) something.
+#[track_caller]
+pub fn may_open(files: u64) -> bool {
+    #[cfg(unix)]
+    let most = rlimit::increase_nofile_limit(u64::MAX).expect("the limit can be read");
+    #[cfg(not(unix))]
+    let most = u64::MAX;
+    needs::has(&format!("{files} open files (`ulimit -Hn`)"), most >= files)
+}
+
 /// The variable that says that a test runs in namespaces of its own.
 const UNSHARED: &str = "CHINWAG_UNSHARED";
 

@@ -57,6 +57,9 @@ async fn a_quorum_fails_as_soon_as_it_cannot_be_reached() {
 
 #[tokio::test]
 async fn typed_calls_read_each_answer_and_name_the_members_that_failed() {
+    if !needs::has_heap_figures() {
+        return;
+    }
     let nodes = clerks(["answers", "refuses"]).await;
     let g = nodes[0].group("g");
     let numbers = g.call_each::<u32>("clerk", "number", ()).await.unwrap();

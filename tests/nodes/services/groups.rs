@@ -199,6 +199,9 @@ async fn a_groups_services_come_and_go_with_it() {
 
 #[tokio::test]
 async fn a_call_on_a_group_is_answered_by_all_members() {
+    if !needs::has_heap_figures() {
+        return;
+    }
     let nodes = nodes(3).await;
     group(&nodes, "g").await;
     let g = nodes[0].group("g");

@@ -12,6 +12,9 @@ use crate::support::*;
 
 #[tokio::test]
 async fn status_says_what_a_node_is() {
+    if !needs::has_heap_figures() {
+        return;
+    }
     let node = node().await;
     let status = node.status();
     assert_eq!(status.get("nid").await.unwrap(), Value::from(node.nid().to_string()));
