@@ -250,9 +250,13 @@ async fn run_group(
         {
             log::warn!(target: "chinwag::node", cause:% = why; "no browser shows {page}: {why}");
         }
+        // after `cargo run`, the program is not on the path
+        let program = std::env::args_os().next().unwrap_or_else(|| "chinwag".into());
+        let program = program.to_string_lossy();
+        let program = shlex::try_quote(&program).unwrap_or("chinwag".into());
         say(&format_args!(
-            "\nto try next:\n  open {page} in a browser\n  chinwag members --connect {node}\n  \
-             chinwag call {gid} status get counts --connect {node}\n  \
+            "\nto try next:\n  open {page} in a browser\n  {program} members --connect {node}\n  \
+             {program} call {gid} status get counts --connect {node}\n  \
              curl -X POST {page}{gid}/status/get -d '[\"sid\"]'"
         ));
     }

@@ -1,7 +1,10 @@
 //! `chinwag up`, and nodes that spawn many others: what they print.
 #![cfg(unix)]
 
-use std::{net::TcpStream, process::Stdio};
+use std::{
+    net::TcpStream,
+    process::{Command, Stdio},
+};
 
 use chinwag::{Call, Gid, Node, NodeAddr, membership};
 use futures_util::future::join_all;
@@ -61,10 +64,11 @@ fn the_commands_that_up_suggests_reach_its_nodes() {
     // more nodes than it lists
     let mut up = Up::spawn(11, &[]);
     let shown = up.reads_until("Ctrl-C");
-    let suggested: Vec<&str> = shown.iter().filter_map(|line| Some(line.split_once("chinwag ")?.1)).collect();
-    assert!(suggested.iter().any(|command| command.starts_with("members")), "{shown:#?}");
+    let suggested = Vec::from_iter(shown.iter().filter(|line| line.contains("--connect")));
+    assert!(suggested.iter().any(|command| command.contains(" members ")), "{shown:#?}");
     for command in suggested {
-        let output = run(&Vec::from_iter(command.split(' ')));
+        // as after `cargo run`, the program is not on the path
+        let output = Command::new("/bin/sh").args(["-c", command]).env("PATH", "").output().unwrap();
         assert!(output.status.success(), "{command}: {}", text(&output.stderr));
     }
 }

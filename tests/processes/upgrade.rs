@@ -25,7 +25,7 @@ const NODES: usize = 5;
 #[track_caller]
 fn released() -> Option<String> {
     let path = env::var("CHINWAG_RELEASED").ok();
-    needs::has("the program of the last release in CHINWAG_RELEASED", path.is_some());
+    needs::has("the program of the last release: CHINWAG_RELEASED=$(.ci/released)", path.is_some());
     path
 }
 

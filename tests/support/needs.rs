@@ -23,7 +23,9 @@ use std::{
 pub fn has(what: &str, is_there: bool) -> bool {
     if !is_there {
         assert!(env::var_os("CHINWAG_NO_SKIPS").is_none(), "this test needs {what}, and CHINWAG_NO_SKIPS is set");
-        announce(&format!("SKIPPED: {} needs {what}", Location::caller()));
+        // the harness names each thread after its test
+        let thread = std::thread::current();
+        announce(&format!("SKIPPED: {} ({}) needs {what}", thread.name().unwrap_or("a test"), Location::caller()));
     }
     is_there
 }

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{ErrorKind, Node, Phase};
+use chinwag::{Node, Phase};
 use chinwag_entities::{
     BuilderExt, Context, Entities, Entity, GroupExt, Handle, Message, Store,
     store::{Change, Row, Write, Written},
