@@ -51,6 +51,9 @@ const STOP: Duration = Duration::from_secs(3);
 /// The least time between two comparisons of gossip, in milliseconds. It is the default of every group.
 const TICK: u32 = 200;
 
+/// How many unoptimized nodes share a core at the default pace of probes. A guess: a slow core carries 50, and not 100.
+const NODES_PER_CORE: f64 = 32.0;
+
 /// The most nodes that are listed.
 const LISTED: usize = 10;
 
@@ -123,6 +126,9 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     config.chaos = true;
     config.settings.membership = membership::Settings::off();
     let builder = node::builder(config, outputs).port(0).service(counter);
+    let pace =
+        probe_interval(args.nodes, cores()).map(|interval| format!("--probe-interval={}ms", interval.as_millis()));
+    let builder = pace.into_iter().fold(builder, chinwag::Builder::child_argument);
     let builder = builder.on_child_exit(move |exit| {
         ended.send_modify(|ended| *ended += 1);
         if !expected.load(Ordering::Acquire) {
@@ -159,6 +165,18 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
         Ok(Ok(false)) => ExitCode::FAILURE.into(),
         Ok(Err(why)) => fail(&why).into(),
     }
+}
+
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Returns the interval of probes, if so many nodes of this build need a longer one than the default. They would answer too late while
+/// they meet, and the suspicions and their news would keep the machine overloaded.
+fn probe_interval(nodes: u16, cores: usize) -> Option<Duration> {
+    let crowding = f64::from(nodes) / cores as f64 / NODES_PER_CORE;
+    // each node meets every other one, so the work grows with the square
+    (profile::CAVEAT.is_some() && crowding > 1.0).then(|| Duration::from_secs(1).mul_f64(crowding.powi(2).min(60.0)))
 }
 
 /// The configurations of the nodes. Each has its number as a tag, so that `chinwag chaos` can name it.
@@ -232,6 +250,9 @@ async fn run_group(
     say(&format_args!(
         "gossip: fan-out {fanout} ({peers} of {nodes} nodes), a comparison with one peer at most every {TICK} ms"
     ));
+    if let Some(interval) = probe_interval(nodes, cores()) {
+        say(&format_args!("failures are detected slowly: so many unoptimized nodes probe only every {interval:.1?}"));
+    }
     if args.json {
         out.line(json!({
             "nodes": everyone, "heard": heard, "launch_ms": launch, "rumor_ms": rumor,
@@ -292,4 +313,17 @@ async fn stop_all(asking: &Node, mut ends: watch::Receiver<usize>) {
     }
     while *ends.borrow_and_update() < others.len() && matches!(timeout(STOP, ends.changed()).await, Ok(Ok(()))) {}
     asking.stop().await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_unoptimized_nodes_that_crowd_their_cores_probe_less_often() {
+        let seconds = |nodes, cores| probe_interval(nodes, cores).map(|interval| interval.as_secs());
+        assert_eq!([seconds(32, 1), seconds(100, 4)], [None, None]);
+        let expected = [2, 9, 60].map(|seconds| Some(seconds).filter(|_| cfg!(debug_assertions)));
+        assert_eq!([seconds(100, 2), seconds(100, 1), seconds(1_000, 1)], expected);
+    }
 }
