@@ -136,6 +136,9 @@ where
             let (opening, links, held) = (open(socket), links.clone(), held.clone());
             async move {
                 let stream = opening.await.map_err(DispatchError::Io)?;
+                // actix-http counts the time for the head from a clock that a timer sets. If this thread has been busy, that timer has to
+                // run first, or a request that has waited in its socket would be answered with 408.
+                tokio::task::yield_now().await;
                 let accepted = links.accept(stream, peer).ok_or_else(|| {
                     log::warn!(target: "chinwag::http", "refused a connection: {most} others have calls under way");
                     DispatchError::Io(io::Error::other("too many connections"))

@@ -10,7 +10,7 @@ use actix::{Actor, Context, Handler, Message};
 use chinwag::{Call, Gid, Offer, Service};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{logged::Logged, node, until};
+use crate::support::{logged::Logged, node, off_thread, raw, until};
 
 /// Blocks the actor's thread until the test sends something, or for this many milliseconds. Returns whether the test has.
 #[derive(Message, Serialize, Deserialize)]
@@ -76,4 +76,18 @@ async fn a_node_answers_while_an_actor_or_a_singleton_on_its_own_thread_blocks()
         let one = bake.any();
         assert_eq!(tokio::join!(one.send(Block(30_000)), answering).0, Ok(true), "{name}");
     }
+}
+
+#[actix::test]
+async fn a_request_that_waits_for_a_blocked_thread_is_not_taken_for_a_slow_one() {
+    let (blocked, (release, blocker)) = (node().await, blocker());
+    let held = blocker.0.clone();
+    blocked.offer(Offer::supervised("oven", move |_| blocker.clone()).handles::<Block>("bake")).await.unwrap();
+    // longer than the time for the head of a request
+    blocked.recipient(blocked.addr(), "oven", "bake").do_send(Block(5_600)).unwrap();
+    until("the handler blocks", async || held.try_lock().is_err()).await;
+    let address = blocked.server().address();
+    let answer = off_thread(move || raw(address, b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")).await;
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    drop(release);
 }
