@@ -249,6 +249,10 @@ fn packed(message: &Packed) {
     if let Some(Ok(post)) = message.as_blob().as_ref().map(Post::read) {
         assert_eq!(post.pack().as_blob().as_ref().map(Post::read), Some(Ok(post)));
     }
+    if let Some(Ok((post, Some(causes)))) = message.as_blob().as_ref().map(Post::read_with_causes) {
+        let again = post.pack_with(&causes).as_blob().as_ref().map(Post::read_with_causes);
+        assert_eq!(again, Some(Ok((post, Some(causes)))));
+    }
     if let Ok(json) = message.read::<serde_json::Value>() {
         let again = Packed::new(&json).and_then(|packed| packed.read::<serde_json::Value>());
         assert_eq!(again.ok(), Some(json));

@@ -12,6 +12,7 @@
 //! | *facts*: what each node says of itself, which every member holds | [`facts`] |
 //! | *requests* of these protocols from node to node | [`peer`] |
 //! | *links*: many calls at a time over one connection | [`link`] |
+//! | *windows*: how many batches of a stream are under way | [`window`] |
 //! | *topics* and who is present in them | [`topics`] |
 //! | *shared values*: maps and counters on which all members converge | [`values`] |
 //!
@@ -136,6 +137,7 @@ pub mod turns;
 pub mod value;
 pub mod values;
 pub mod watcher;
+pub mod window;
 pub mod wire;
 
 pub use chance::Chance;

@@ -18,6 +18,9 @@ const MORNING: u64 = 5_000;
 /// The bytes that a slow link carries each second.
 pub(super) const MEGABIT: u64 = 125_000;
 
+/// The latencies between regions, in milliseconds.
+const FAR: std::ops::RangeInclusive<u32> = 40..=300;
+
 const HOUR: i64 = 3_600_000;
 
 /// Adds events that begin at [`Day::now`], and returns how long they last.
@@ -59,6 +62,9 @@ pub(super) fn draw(seed: u64, episodes: &[Episode], mut rng: ChaCha8Rng) -> Scen
     }
     scenario.events.sort_by_key(|event| event.at);
     scenario.bandwidth = rng.random_ratio(1, 4).then_some(MEGABIT);
+    if rng.random_ratio(1, 5) {
+        scenario.latency = Latency::Constant(rng.random_range(FAR));
+    }
     scenario
 }
 

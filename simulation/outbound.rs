@@ -41,11 +41,14 @@ impl Outbound {
         }
     }
 
-    /// The same message, for which its sender waits this long.
-    pub(super) fn within(mut self, time: Duration) -> Outbound {
+    /// The same message after it has waited this long for a link.
+    pub(super) fn after(mut self, waited: Duration) -> Outbound {
         match &mut self {
-            Outbound::Call(call) => call.context.time_left = time,
-            Outbound::Request(_, time_left) => *time_left = time,
+            Outbound::Call(call) => call.context.time_left = call.context.time_left.saturating_sub(waited),
+            Outbound::Request(request, time_left) => {
+                *request = request.after(waited);
+                *time_left = time_left.saturating_sub(waited);
+            }
         }
         self
     }

@@ -44,6 +44,7 @@ impl RealisticTransport {
         how: (Instant, Manner),
     ) -> Option<Option<peer::Reply>> {
         let (mut noted, mut is_packed) = (None, false);
+        let began = Instant::now();
         let write = |version| {
             noted = Some(self.plain().note_on_link(to, || outbound.clone()));
             if outbound.keeps_connection() {
@@ -52,6 +53,7 @@ impl RealisticTransport {
             let parcel = match outbound {
                 Outbound::Call(call) => write_call(call),
                 Outbound::Request(request, _) => {
+                    let request = request.after(began.elapsed());
                     request.parcel(version).map_or_else(|| write_call(&request.call()), Ok)
                 }
             };
@@ -92,7 +94,7 @@ impl RealisticTransport {
             if let Some(reply) = transport.over_link(&to, &outbound, (began + time_left, manner)).await {
                 return reply;
             }
-            Some(transport.plain().request(&to, outbound.within(time_left.saturating_sub(began.elapsed()))).await)
+            Some(transport.plain().request(&to, outbound.after(began.elapsed())).await)
         })
     }
 }

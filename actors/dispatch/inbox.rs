@@ -3,6 +3,7 @@
 //! ```text
 //! accepted   -> waits behind the earlier ones of its sender to its actor
 //!            -> waits until the node has its method      a rumor only, for 30 s
+//!            -> waits until its origin has room          a one-way message only; a rumor is not accepted without
 //!            -> waits for its turn
 //!            -> is stored as seen                        a rumor only, on a node with a folder for its state
 //!            -> waits until its service has room         the same; see `persistence/backlog.rs`
@@ -27,7 +28,7 @@ use std::{
 use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Performed, Reply},
     identity::Gid,
-    link::posts::Letter,
+    link::posts::{Causes, Letter},
     packed::Packed,
     release_if_empty,
     value::{Text, Value, memory_bytes},
@@ -113,6 +114,8 @@ pub(crate) struct Accepted {
     call: Call,
     /// Each takes the place of the call's method and first argument.
     letters: Option<Vec<Letter>>,
+    /// How the contexts of the letters differ from that of the call.
+    causes: Causes,
     /// The client that it is charged to.
     origin: Client,
     /// What keeps it in order with the others of its sender.
@@ -132,7 +135,13 @@ impl Accepted {
     ) -> Accepted {
         let of_letters = letters.iter().flatten().map(|letter| size_of::<Letter>() + letter.message.bytes().len());
         let bytes = memory_bytes(&call.arguments) + of_letters.sum::<usize>();
-        Accepted { call, letters, origin, sender, rumor_of, bytes }
+        Accepted { call, letters, causes: Causes::default(), origin, sender, rumor_of, bytes }
+    }
+
+    /// Returns the one-way messages of a stream. Many posts of one letter can wait, so each is also charged its own size.
+    pub(crate) fn of_post(call: Call, letters: Vec<Letter>, causes: Causes, origin: Client, stream: u32) -> Accepted {
+        let accepted = Accepted::new(call, Some(letters), origin, (stream.into(), None));
+        Accepted { bytes: accepted.bytes + causes.memory_bytes() + size_of::<Accepted>(), causes, ..accepted }
     }
 
     /// The number of its messages.
@@ -245,7 +254,8 @@ impl Inbox {
         receipt: Option<Rc<Receipt>>,
         outcome: oneshot::Sender<Reply>,
     ) {
-        let permits = self.pipeline.state.budgets.add_to_inbox(message.origin, message.count(), message.bytes);
+        let counted = if message.rumor_of.is_some() { message.count() } else { 0 };
+        let permits = self.pipeline.state.budgets.add_to_inbox(message.origin, counted, message.bytes);
         let line = (message.sender, message.rumor_of.clone(), message.call.service.clone());
         let mut queued =
             Queued { message: Rc::new(message), permits, receipt, waits_until: None, outcome: Some(outcome) };
@@ -309,7 +319,12 @@ impl Inbox {
                 self.give_up(first, why);
                 continue;
             }
-            let client = client_of(first.message.origin, &first.message.call.service);
+            let origin = first.message.origin;
+            if first.message.rumor_of.is_none() {
+                state.budgets.messages.until(|messages| messages.has_room(origin)).await;
+                first.permits.push(state.budgets.messages.charge(origin, first.message.count()));
+            }
+            let client = client_of(origin, &first.message.call.service);
             first.permits.push(turns.turn(client).await);
             if first.receipt.is_none() {
                 self.hand_over(first, &mut at_once).await;
@@ -464,7 +479,8 @@ impl Inbox {
         match &message.letters {
             None => vec![Started::Call(pipeline.run(Source::Inbox, Request::one_way(call, self.pipeline.state.clock)))],
             Some(letters) => {
-                let started = pipeline.run_letters(call, &letters[indices]).into_iter();
+                let cause_of = |index| message.causes.of_letter(indices.start + index);
+                let started = pipeline.run_letters(call, &letters[indices.clone()], cause_of).into_iter();
                 started.map(|(response, meter)| Started::Letter(response, meter)).collect()
             }
         }

@@ -10,7 +10,7 @@ use std::{
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed},
     identity::Gid,
-    link::posts::Letter,
+    link::posts::{Cause, Letter},
     packed::Packed,
     peer,
     value::Text,
@@ -232,10 +232,11 @@ impl Pipeline {
 
     /// Begins typed messages of the inbox for one service, in order. Those with the same method are checked and routed together. The caller
     /// counts each that has a meter, and catches a panic of its answer.
-    pub(super) fn run_letters(
+    pub(super) fn run_letters<'a>(
         self: &Rc<Pipeline>,
         call: Call,
         letters: &[Letter],
+        cause_of: impl Fn(usize) -> Option<&'a Cause>,
     ) -> Vec<(Response<Packed>, Option<Rc<Meter>>)> {
         let (mut request, mut started) = (Request::one_way(call, self.state.clock), Vec::with_capacity(letters.len()));
         for letters in letters.chunk_by(|one, next| one.method == next.method) {
@@ -243,7 +244,8 @@ impl Pipeline {
             let routed =
                 check_rights_of_packed(&request.call, &letters[0].message).and_then(|()| self.route(&request.call));
             for Letter { message, .. } in letters {
-                let (own, message) = (request.clone(), message.clone());
+                let (mut own, message) = (request.clone(), message.clone());
+                cause_of(started.len()).into_iter().for_each(|cause| cause.apply(&mut own.call.context));
                 started.push(match &routed {
                     Ok(Routed::Here(route, _)) if !may_ship_code(&request.call, &message) => {
                         self.state.meters.count_served();

@@ -85,6 +85,7 @@ async fn send(scope: Scope, arguments: Vec<Value>) -> Reply {
         origin: scope.caller().origin(),
         urgency: Urgency::Normal,
         replay,
+        started: None,
     };
     scope.caller().doors().gossip.deliver(message).await?
 }

@@ -17,8 +17,9 @@ pub(crate) struct Budgets {
     /// The large answers of members, while a call on their group waits for other members.
     pub answers: Limiter,
     /// The messages in the inbox and their memory, by origin. They are apart from calls, so that neither keeps the other out.
-    messages: Limiter,
-    message_bytes: Limiter,
+    /// One-way messages count among the first only once it is their turn, so that a whole window of them can wait.
+    pub messages: Limiter,
+    pub message_bytes: Limiter,
     /// The messages of the inbox that are with their handlers, by origin and service.
     pub performing: Limiter,
     /// The memory of the rumors that wait for their service, by service.
@@ -54,13 +55,6 @@ impl Budgets {
         self.messages.has_room(origin) && self.message_bytes.has_room(origin)
     }
 
-    /// Waits until that is so.
-    pub(crate) async fn until_room_in_inbox(&self, origin: Client) {
-        while let Some(full) = [&self.messages, &self.message_bytes].into_iter().find(|of| !of.has_room(origin)) {
-            full.until(|limiter| limiter.has_room(origin)).await;
-        }
-    }
-
     /// Counts messages that the inbox has accepted.
     pub(crate) fn add_to_inbox(&self, origin: Client, count: usize, bytes: usize) -> Vec<Permit> {
         vec![self.messages.charge(origin, count), self.message_bytes.charge(origin, bytes)]
@@ -68,7 +62,8 @@ impl Budgets {
 
     /// Whether accepted messages wait for their handlers or for other nodes.
     pub(crate) fn has_messages(&self) -> bool {
-        [&self.messages, &self.performing, &self.posted, &self.held_back].into_iter().any(|limiter| limiter.held() > 0)
+        let limiters = [&self.messages, &self.message_bytes, &self.performing, &self.posted, &self.held_back];
+        limiters.into_iter().any(|limiter| limiter.held() > 0)
     }
 
     /// Returns how full the limiters are.

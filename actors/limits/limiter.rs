@@ -104,9 +104,14 @@ impl Limiter {
 
     /// Returns whether a client holds less than is still free.
     pub(crate) fn has_room(&self, client: Client) -> bool {
+        self.room(client) > 0
+    }
+
+    /// Returns how much more a client can take until that is no longer so.
+    pub(crate) fn room(&self, client: Client) -> usize {
         let mut turns = self.lock();
         let pool = turns.pool();
-        pool.held() + pool.held_by(client) < pool.most()
+        pool.most().saturating_sub(pool.held() + pool.held_by(client)).div_ceil(2)
     }
 
     /// Returns how much is in use.

@@ -14,7 +14,6 @@ use chinwag_protocol::{
     call::{Call, CallError},
     identity::NodeAddr,
     packed::Packed,
-    value::Value,
 };
 use tokio::task::yield_now;
 
@@ -71,7 +70,7 @@ impl Invoke for Comm {
         if request.call.method == "post" {
             let blob = blob();
             let receiving = self.posts.clone().receive(request, blob);
-            return Response::Later(Box::pin(async move { value(Value::from(receiving.await?)) }));
+            return Response::Later(Box::pin(async move { value(receiving.await?) }));
         }
         let sent = read_send(&request, self.sharing.state.settings.longest_deadline)
             .map(|(to, call)| self.lanes.send(&to, call));

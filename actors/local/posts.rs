@@ -1,20 +1,27 @@
 //! `comm.post`: takes the one-way messages of other nodes. [`posts`](chinwag_protocol::link::posts) describes the exchange.
 
-use std::{cell::RefCell, rc::Rc};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
 use bytes::Bytes;
 use chinwag_protocol::{
-    call::{Call, CallError, DEFAULT_DEADLINE, ErrorKind},
+    call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind},
     identity::Gid,
-    link::posts::{Post, Streams},
+    link::posts::{Causes, Post, Streams, WINDOWED, write_post_answer},
+    release_if_empty,
+    value::Value,
+    window::ReceiveWindow,
 };
 use rand::RngExt as _;
-use tokio::time::timeout_at;
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout_at},
+};
 
 use crate::{
     dispatch::inbox::{Accepted, Inbox},
     limits::limiter::client_of,
     request::Request,
+    runtime::task::spawn,
     wiring::state::NodeState,
 };
 
@@ -23,43 +30,128 @@ pub(super) struct Posts {
     state: Rc<NodeState>,
     inbox: Rc<Inbox>,
     streams: RefCell<Streams>,
+    /// The post of each stream that waits until further letters are with their actor. The next post takes its place.
+    held: RefCell<BTreeMap<u32, oneshot::Sender<()>>>,
+}
+
+/// A post of an open stream.
+struct Arrived {
+    stream: u32,
+    origin: Client,
+    /// When it is answered at the latest, so that the sender learns in time that this node lives.
+    due: Instant,
 }
 
 impl Posts {
     pub(super) fn new(state: Rc<NodeState>, inbox: Rc<Inbox>) -> Posts {
-        Posts { state, inbox, streams: RefCell::default() }
+        Posts { state, inbox, streams: RefCell::default(), held: RefCell::default() }
     }
 
-    /// Answers with the id of the post's stream once its letters are with their actor.
-    pub(super) async fn receive(self: Rc<Posts>, request: Request, blob: Option<Bytes>) -> Result<u32, CallError> {
-        let post = blob.and_then(|blob| Post::read(&blob).ok());
-        let mut post = post.ok_or_else(|| CallError::argument("comm.post", 1, "letters", "they are malformed"))?;
+    /// Takes the letters of a post, and answers with how far their stream has got.
+    pub(super) async fn receive(self: Rc<Posts>, request: Request, blob: Option<Bytes>) -> Result<Value, CallError> {
+        let read = blob.and_then(|blob| Post::read_with_causes(&blob).ok());
+        let (post, causes) =
+            read.ok_or_else(|| CallError::argument("comm.post", 1, "letters", "they are malformed"))?;
+        let context = request.call.context;
+        let origin = client_of(context.client(), &post.actor);
         let Some(stream) = post.stream else {
             // a process with the seed of its predecessor draws other ids
             let draw = || self.state.chance(|chance| chance.random::<u32>()) ^ self.state.incarnation as u32;
-            return Ok(self.streams.borrow_mut().open(draw));
+            let stream = self.streams.borrow_mut().open(draw);
+            return self.answer(stream, origin, post.first >= WINDOWED);
         };
+        let arrived = Arrived { stream, origin, due: self.state.clock.after(context.time_left / 2) };
+        let is_windowed = causes.is_some();
+        let end = post.first.saturating_add(post.letters.len() as u64);
+        match self.window(stream)?.taken() {
+            taken if post.first > taken => return Err(busy("earlier messages of this sender have not arrived")),
+            taken if end > taken => self.take(&arrived, post, causes.unwrap_or_default(), context).await?,
+            _ => {}
+        }
+        let window = self.window(stream)?;
+        let awaited = if is_windowed { window.taken().min(window.passed() + 1) } else { end };
+        if !self.until_passed(&arrived, awaited).await? && !is_windowed {
+            return Err(busy("earlier messages wait for the actor"));
+        }
+        self.answer(stream, origin, is_windowed)
+    }
+
+    fn window(&self, stream: u32) -> Result<ReceiveWindow, CallError> {
+        self.streams.borrow_mut().window(stream).copied().ok_or_else(unknown_stream)
+    }
+
+    fn answer(&self, stream: u32, origin: Client, is_windowed: bool) -> Result<Value, CallError> {
+        let update = self.window(stream)?.update(self.state.now(), self.state.budgets.message_bytes.room(origin));
+        Ok(write_post_answer(stream, is_windowed.then_some(update)))
+    }
+
+    /// Puts the new letters of a post into the inbox, once that has room.
+    async fn take(
+        self: &Rc<Posts>,
+        &Arrived { stream, origin, due }: &Arrived,
+        mut post: Post,
+        mut causes: Causes,
+        mut context: CallContext,
+    ) -> Result<(), CallError> {
         // The messages have the depth that a call would have. Only those for `comm` itself are deeper, so that a chain of them ends.
-        let context = &request.call.context;
-        let mut context = if post.actor == "comm" { context.nested(DEFAULT_DEADLINE)? } else { context.clone() };
+        if post.actor == "comm" {
+            context = context.nested(DEFAULT_DEADLINE)?;
+            causes = Causes::default();
+        }
         context.time_left = DEFAULT_DEADLINE;
-        let origin = client_of(context.client(), &post.actor);
-        // the sender learns in time that this node lives, and sends the post again
-        let (end, busy) = (self.state.clock.after(request.call.context.time_left / 2), || {
-            CallError::new(ErrorKind::Busy, "earlier messages wait for the actor")
-        });
-        if !self.state.budgets.has_room_in_inbox(origin) {
-            timeout_at(end, self.state.budgets.until_room_in_inbox(origin)).await.map_err(|_| busy())?;
+        let bytes = &self.state.budgets.message_bytes;
+        if !bytes.has_room(origin) {
+            let room = timeout_at(due, bytes.until(|bytes| bytes.has_room(origin))).await;
+            room.map_err(|_| busy("earlier messages wait for the actor"))?;
         }
         let method = post.letters.first().map(|letter| letter.method.clone()).unwrap_or_default();
         let call = Call::new(Gid::local(), post.actor.clone(), method, Vec::new()).within(context);
         self.inbox.check(&call, &post.letters)?;
+        let count = post.letters.len();
         if !self.streams.borrow_mut().take(&mut post) {
-            return Err(CallError::new(ErrorKind::Stale, "this node does not know the stream of these messages"));
+            return Err(unknown_stream());
         }
-        let (outcome, handed) = tokio::sync::oneshot::channel();
-        self.inbox.add(Accepted::new(call, Some(post.letters), origin, (stream.into(), None)), None, outcome);
-        // what becomes of each message is reported here
-        timeout_at(end, handed).await.map(|_| stream).map_err(|_| busy())
+        causes.skip(count - post.letters.len());
+        let accepted = Accepted::of_post(call, post.letters, causes, origin, stream);
+        let bytes = accepted.bytes;
+        let (outcome, handed) = oneshot::channel();
+        self.inbox.add(accepted, None, outcome);
+        let posts = self.clone();
+        spawn(async move {
+            // the inbox reports what becomes of each message
+            let _ = handed.await;
+            posts.note_passed(stream, post.first.saturating_add(count as u64), bytes);
+        });
+        Ok(())
     }
+
+    fn note_passed(&self, stream: u32, end: u64, bytes: usize) {
+        if let Some(window) = self.streams.borrow_mut().window(stream) {
+            window.pass(self.state.now(), end, bytes);
+        }
+        let mut held = self.held.borrow_mut();
+        // an error means that the post has been answered
+        held.remove(&stream).into_iter().for_each(|post| _ = post.send(()));
+        release_if_empty(&mut held);
+    }
+
+    /// Waits until the letters before `end` are with their actor. Returns false if the post is due before, or a later one has come.
+    async fn until_passed(&self, arrived: &Arrived, end: u64) -> Result<bool, CallError> {
+        while self.window(arrived.stream)?.passed() < end {
+            let (progress, progressed) = oneshot::channel();
+            self.held.borrow_mut().insert(arrived.stream, progress);
+            if !matches!(timeout_at(arrived.due, progressed).await, Ok(Ok(()))) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+fn busy(why: &str) -> CallError {
+    CallError::new(ErrorKind::Busy, why)
+}
+
+fn unknown_stream() -> CallError {
+    CallError::new(ErrorKind::Stale, "this node does not know the stream of these messages")
 }

@@ -34,7 +34,9 @@ impl Sharing {
                 let hub = topics::hub(&self.doors, &gid);
                 let answer = hub.with(|topics| {
                     let now = hub.now();
-                    (topics.receive(now, from, request), topics.undelivered(now, &from))
+                    let answer = topics.receive(now, from, request);
+                    let update = answer.update;
+                    (answer, topics.undelivered(now, &from), update)
                 });
                 hub.work.notify_one();
                 hub.note_progress();

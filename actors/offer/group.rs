@@ -30,13 +30,21 @@ use crate::{
     },
     handle::Group,
     outbound::{
-        bundling::{check_first_peers, spread},
+        bundling::{self, check_first_peers},
         choice::Offering,
     },
     request::options,
     runtime::watch,
     wiring::{caller::Caller, messages::Broadcast},
 };
+
+/// How a message to all members travels.
+enum RumorForm {
+    /// In a bundle.
+    Letter(Letter),
+    /// As a rumor of its own, which is all that the earliest releases take.
+    Value(Value),
+}
 
 /// An actor that members of a group offer, as one address for messages of the type `M`. Returned by [`Group::actor`].
 ///
@@ -209,7 +217,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     ///
     /// Returns once a first member has the message. It waits, without a deadline, while a member that makes progress is too far behind.
     /// (While a provider is of an earlier release, or not yet known, it waits for half of the deadline at the most.)
-    /// Messages that wait at the same time travel together, so send many at once for throughput.
+    /// A loop of these calls therefore sends one message for each round trip. For throughput, use [`spread`](Self::spread).
     ///
     /// # Errors
     /// The message is not sent after [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownMethod`] if nobody has the
@@ -225,31 +233,26 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
         let turn = unconstrained(self.0.turn.lock()).await;
+        let doors = self.0.caller.doors();
         let offering = self.0.offering().await?;
-        offering.check_method()?;
-        offering.check_for_all(self.0.caller.doors(), &message)?;
-        self.0.caller.refuse_new_work()?;
-        if offering.takes_bundles(self.0.caller.doors()) {
-            let letter = Letter { method: self.0.method.clone(), message: pack(&message)? };
-            let options = options::arguments(Value::Null, &self.0.with).into_iter().nth(1);
-            let spreading = spread(&self.0.caller, (self.0.gid()?, &self.0.name), letter, options).await?;
-            drop(turn);
-            return spreading.await;
-        }
-        // nodes of earlier releases take each message as a rumor of its own, and as a value
-        let message = Value::from_serialize(&message).map_err(unsendable)?;
+        let to = (self.0.gid()?, &self.0.name);
+        let message = match self.form_of(&offering, message)? {
+            RumorForm::Letter(letter) => {
+                let spreading = bundling::gossip(&self.0.caller, to, letter, self.options()).await?;
+                drop(turn);
+                return spreading.await;
+            }
+            RumorForm::Value(message) => self.rumor_of(message),
+        };
+        bundling::until_started(doors, to).await;
         let broadcast = Broadcast {
             gid: self.0.gid()?.clone(),
-            // each member finds its own name of the actor
-            message: peer::Message::new(
-                Value::from(options::arguments(message, &self.0.with)),
-                Remote::new(self.0.name.clone(), self.0.method.clone()),
-            ),
+            message,
             origin: self.0.caller.origin(),
             urgency: Urgency::Normal,
             replay: false,
+            started: None,
         };
-        let doors = self.0.caller.doors();
         let spreading = doors.gossip.deliver(broadcast);
         drop(turn);
         let replies = GroupReply::try_from(spreading.await??)?;
@@ -260,6 +263,68 @@ impl<M: RemoteMessage> GroupActor<M> {
         let own =
             self.0.caller.members(self.0.gid()?).await.ok().and_then(|group| group.sid_of(&doors.me.key()).cloned());
         check_first_peers(replies, own.as_ref())
+    }
+
+    /// Does what [`gossip`](Self::gossip) does, in the same order, but waits only for room. A loop of these calls goes as fast as the
+    /// network and the slowest member allow, at any distance.
+    ///
+    /// A node that drains delivers the messages that it has accepted. One that fails later is logged and counted.
+    ///
+    /// # Errors
+    /// The message is not sent after [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownMethod`] if nobody has the
+    /// method, [`ErrorKind::UnknownGroup`], and [`ErrorKind::Stopping`].
+    ///
+    /// ```
+    /// # use chinwag_actors::example::*;
+    /// # run(async |node, shop| {
+    /// let restock = shop.actor::<Restock>("inventory", "restock");
+    /// for count in 0..1_000 {
+    ///     restock.spread(Restock { count }).await?;
+    /// }
+    /// # Ok(()) });
+    /// ```
+    pub async fn spread(&self, message: M) -> Result<(), CallError> {
+        let turn = unconstrained(self.0.turn.lock()).await;
+        let caller = &self.0.caller;
+        let offering = self.0.offering().await?;
+        let to = (self.0.gid()?, &self.0.name);
+        let letter = match self.form_of(&offering, message)? {
+            RumorForm::Letter(letter) => letter,
+            RumorForm::Value(message) => {
+                bundling::until_started(caller.doors(), to).await;
+                return bundling::spread_alone(caller, to.0, || self.rumor_of(message.clone())).await;
+            }
+        };
+        let room = bundling::spread(caller, to, letter, self.options()).await?;
+        drop(turn);
+        if let Some(room) = room {
+            // nothing is sent, and the channel closes
+            let _ = room.await;
+        }
+        Ok(())
+    }
+
+    /// Checks that a message may go to all members, and returns it in the form that they take.
+    fn form_of(&self, offering: &Offering<RemoteRecipient<M>>, message: M) -> Result<RumorForm, CallError> {
+        let doors = self.0.caller.doors();
+        offering.check_method()?;
+        offering.check_for_all(doors, &message)?;
+        self.0.caller.refuse_new_work()?;
+        Ok(match offering.takes_bundles(doors) {
+            true => RumorForm::Letter(Letter { method: self.0.method.clone(), message: pack(&message)? }),
+            false => RumorForm::Value(Value::from_serialize(&message).map_err(unsendable)?),
+        })
+    }
+
+    /// Returns the options of a bundle, which say what tags a member must have.
+    fn options(&self) -> Option<Value> {
+        options::arguments(Value::Null, &self.0.with).into_iter().nth(1)
+    }
+
+    /// Returns a rumor for one message. Each member finds its own name of the actor.
+    fn rumor_of(&self, message: Value) -> peer::Message {
+        let remote = Remote::new(self.0.name.clone(), self.0.method.clone());
+        peer::Message::new(Value::from(options::arguments(message, &self.0.with)), remote)
     }
 
     /// The members that offer the actor.

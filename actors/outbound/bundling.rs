@@ -1,26 +1,38 @@
 //! Sends typed messages to a group, as [bundles](Bundle).
 //!
 //! ```text
-//! gossip -> the outbox of the actor in the group -> one rumor for all that wait -> a first peer has it -> the next rumor
+//! gossip, spread -> the outbox of the actor in the group -> one rumor for all that wait -> a first peer has it
 //! ```
+//!
+//! Each rumor wakes every member, so messages gather while one is under way. The next one starts when that has arrived, when a whole
+//! bundle waits, or after a short time. Rumors have numbers and repair of their own, so they need no [`SendWindow`], and the slowest member
+//! paces them by [`Window`](chinwag_protocol::rumor::Window).
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
+#[cfg(doc)]
+use chinwag_protocol::window::SendWindow;
 use chinwag_protocol::{
-    call::{CallContext, CallError, Client, ErrorKind, GroupReply, Performed},
+    call::{CallContext, CallError, Client, ErrorKind, GroupReply, Performed, Reply},
     identity::{Gid, Sid},
-    link::posts::Letter,
-    peer::Bundle,
+    link::posts::{Letter, MOST_LETTERS},
+    peer::{Bundle, Message},
     rumor::Urgency,
     value::{Text, Value},
+    window::MAX_CREDIT,
 };
-use tokio::{sync::oneshot, time::timeout};
+use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout, timeout_at},
+};
 
 use super::posting::{RETRY_PAUSE, wait_for_room};
 use crate::{
-    limits::limiter::client_of,
+    limits::limiter::{Permit, client_of},
     request::Origin,
     runtime::errors::stopping,
+    telemetry::reports::MessageKind,
     wiring::{
         caller::Caller,
         doors::Doors,
@@ -32,72 +44,243 @@ use crate::{
 /// How long the next rumor waits for the senders of the last one, if that had several: the shortest time that a timer takes.
 const LINGER: Duration = Duration::from_millis(1);
 
+/// How long a message waits for others to fill its bundle while earlier bundles are under way. A guess: longer than a round trip
+/// within a site, and short beside one between sites.
+const FILLING: Duration = Duration::from_millis(20);
+
+/// The most bundles for one actor that no first peer has yet. A guess: 200,000 small messages a second at a round trip of 80 ms.
+const MAX_BUNDLES: usize = 64;
+
+/// An actor of the members of a group.
+type Actor<'a> = (&'a Gid, &'a Text);
+
+/// The replies of the first peers of a rumor.
+type Replies = BoxFuture<'static, Reply>;
+
 /// Puts a message into the outbox of an actor in a group. The future that this returns ends once a first member has the message.
-pub(crate) async fn spread(
+pub(crate) async fn gossip(
     caller: &Caller,
-    (gid, actor): (&Gid, &Text),
+    to: Actor<'_>,
     letter: Letter,
     options: Option<Value>,
 ) -> Result<impl Future<Output = Result<(), CallError>> + use<>, CallError> {
-    let (doors, (outcome, told)) = (caller.doors(), oneshot::channel());
-    let permit = wait_for_room(doors, client_of(Client::origin(0), gid.as_str()), letter.message.bytes().len()).await?;
-    // a rumor has nothing of its sender's context but the rights
-    let mut context = CallContext::default();
-    context.rights = caller.rights();
-    let letter = Item::Letter(Outgoing { letter, context, options, outcome: Some(outcome), _permit: permit });
-    if doors.has_ended() {
-        return Err(stopping(&"this message"));
-    }
-    let outbox = doors.outboxes.of(&Key::of_group(gid, actor.clone()));
-    if outbox.with(OF_NODE, |queue| queue.push(letter)) {
-        doors.post(Box::pin(empty(doors.clone(), (gid.clone(), actor.clone()), Emptying(Some(outbox)))))?;
-    }
+    let (outcome, told) = oneshot::channel();
+    accept(caller, to, letter, options, Some(outcome)).await?;
     Ok(async { told.await.map_err(|_| stopping(&"this message"))? })
 }
 
-/// Drops what waits in an outbox if its task is dropped, because the node ends.
-struct Emptying(Option<Arc<Outbox>>);
-
-impl Drop for Emptying {
-    fn drop(&mut self) {
-        self.0.iter().for_each(|outbox| drop(outbox.with(OF_NODE, |queue| queue.rest())));
-    }
+/// Does the same for a message whose failure is only reported. If many wait, this returns what ends once there is room.
+pub(crate) async fn spread(
+    caller: &Caller,
+    to: Actor<'_>,
+    letter: Letter,
+    options: Option<Value>,
+) -> Result<Option<oneshot::Receiver<()>>, CallError> {
+    accept(caller, to, letter, options, None).await
 }
 
-async fn empty(doors: Arc<Doors>, (gid, actor): (Gid, Text), mut emptying: Emptying) {
-    while let Some(outbox) = &emptying.0 {
-        let next = |queue: &mut Queue| {
-            Some(queue.take_letters()).filter(|batch| !batch.is_empty() || !queue.rest().is_empty())
-        };
-        match outbox.with(OF_NODE, next) {
-            Some(batch) => send_batch(&doors, (&gid, &actor, outbox), batch).await,
-            None => emptying.0 = None,
+/// Does the same for a message that has to be a rumor of its own. Returns once that has started.
+pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() -> Message) -> Result<(), CallError> {
+    let doors = caller.doors();
+    let sample = message();
+    let permit = reserve(doors, gid, sample.memory_bytes()).await?;
+    let replies = loop {
+        if let Some(replies) = try_start(doors, gid, context_of(caller), message()).await {
+            break replies;
         }
-    }
-}
-
-async fn send_batch(doors: &Doors, (gid, actor, outbox): (&Gid, &Text, &Outbox), mut batch: Vec<Outgoing>) {
-    let outcome = loop {
-        let Some(first) = batch.first() else { return };
-        let letters = batch.iter().map(|outgoing| outgoing.letter.clone()).collect();
-        let message = Bundle { actor: actor.clone(), letters, options: first.options.clone() }.into_message();
-        let origin = Origin::within(first.context.clone(), doors.clock);
-        let broadcast = Broadcast { gid: gid.clone(), message, origin, urgency: Urgency::Normal, replay: false };
-        match doors.gossip.deliver(broadcast).await.and_then(|reply| reply) {
-            Err(why) if why.is_refused_as(&ErrorKind::Busy) => doors.clock.sleep(RETRY_PAUSE).await,
-            reply => break reply.and_then(GroupReply::try_from).and_then(|replies| check_first_peers(replies, None)),
-        }
-        batch.retain(|outgoing| !outgoing.outcome.as_ref().is_some_and(oneshot::Sender::is_closed));
     };
-    let returning = (batch.len() > 1).then(|| outbox.with(OF_NODE, |queue| queue.expect(batch.len())));
-    for sender in batch.into_iter().filter_map(|outgoing| outgoing.outcome) {
-        // an error means that the sender no longer waits
-        let _ = sender.send(outcome.clone());
+    let node = doors.clone();
+    doors.post(Box::pin(async move {
+        let (service, method, _) = sample.calls();
+        outcome_of(replies.await).err().into_iter().for_each(|why| report(&node, service, method, &why));
+        drop(permit);
+    }))
+}
+
+/// Waits until the bundles for an actor have started, so that a rumor of another kind follows them.
+pub(crate) async fn until_started(doors: &Doors, (gid, actor): Actor<'_>) {
+    if let Some(started) = doors.outboxes.of(&Key::of_group(gid, actor.clone())).with(OF_NODE, Queue::watch) {
+        // nothing is sent, and the channel closes
+        let _ = started.await;
     }
-    // Each rumor wakes every member. Senders that go on at once should therefore share the next one with those that wait.
-    if let Some(returning) = returning {
-        drop(timeout(LINGER, returning).await);
+}
+
+async fn reserve(doors: &Arc<Doors>, gid: &Gid, bytes: usize) -> Result<Permit, CallError> {
+    wait_for_room(doors, client_of(Client::origin(0), gid.as_str()), bytes).await
+}
+
+/// A rumor has nothing of its sender's context but the rights.
+fn context_of(caller: &Caller) -> CallContext {
+    let mut context = CallContext::default();
+    context.rights = caller.rights();
+    context
+}
+
+async fn accept(
+    caller: &Caller,
+    (gid, actor): Actor<'_>,
+    letter: Letter,
+    options: Option<Value>,
+    outcome: Option<oneshot::Sender<Result<(), CallError>>>,
+) -> Result<Option<oneshot::Receiver<()>>, CallError> {
+    let doors = caller.doors();
+    let permit = reserve(doors, gid, letter.message.bytes().len()).await?;
+    if doors.has_ended() {
+        return Err(stopping(&"this message"));
     }
+    let waits_for_room = outcome.is_none();
+    let letter = Item::Letter(Outgoing { letter, context: context_of(caller), options, outcome, _permit: permit });
+    let outbox = doors.outboxes.of(&Key::of_group(gid, actor.clone()));
+    let (room, needs_task) =
+        outbox.with(OF_NODE, |queue| (waits_for_room.then(|| queue.room()).flatten(), queue.push(letter)));
+    if needs_task {
+        let bundling =
+            Bundling { doors: doors.clone(), gid: gid.clone(), actor: actor.clone(), outbox, is_done: false };
+        doors.post(Box::pin(bundling.run()))?;
+    }
+    Ok(room)
+}
+
+/// Starts a rumor, and returns the future of the first peers' replies. Returns `None` after a pause if a member is too far behind.
+async fn try_start(doors: &Doors, gid: &Gid, context: CallContext, message: Message) -> Option<Replies> {
+    let (signal, started) = oneshot::channel();
+    let origin = Origin::within(context, doors.clock);
+    let broadcast =
+        Broadcast { gid: gid.clone(), message, origin, urgency: Urgency::Normal, replay: false, started: Some(signal) };
+    let mut replies = doors.gossip.deliver(broadcast).map(|reply| reply?).boxed();
+    let reply = tokio::select! {
+        biased;
+        Ok(()) = started => return Some(replies),
+        reply = &mut replies => reply,
+    };
+    if !reply.as_ref().is_err_and(|why| why.is_refused_as(&ErrorKind::Busy)) {
+        return Some(std::future::ready(reply).boxed());
+    }
+    doors.clock.sleep(RETRY_PAUSE).await;
+    None
+}
+
+fn outcome_of(reply: Reply) -> Result<(), CallError> {
+    check_first_peers(GroupReply::try_from(reply?)?, None)
+}
+
+/// Reports the failure of a message that nobody waits for. Members that refuse a rumor report that themselves.
+fn report(doors: &Doors, actor: &str, method: &str, why: &CallError) {
+    if why.kind != ErrorKind::Partial {
+        doors.reports.message_failed(MessageKind::Rumor, &format_args!("{actor}.{method}"), why);
+    }
+}
+
+/// The task that empties the outbox of an actor in a group.
+struct Bundling {
+    doors: Arc<Doors>,
+    gid: Gid,
+    actor: Text,
+    outbox: Arc<Outbox>,
+    is_done: bool,
+}
+
+impl Drop for Bundling {
+    /// Drops what waits if the task is dropped, because the node ends.
+    fn drop(&mut self) {
+        if !self.is_done {
+            drop(self.with(Queue::rest));
+        }
+    }
+}
+
+impl Bundling {
+    fn with<T>(&self, work: impl FnOnce(&mut Queue) -> T) -> T {
+        self.outbox.with(OF_NODE, work)
+    }
+
+    async fn run(mut self) {
+        let mut under_way = FuturesUnordered::new();
+        let mut bytes = 0;
+        loop {
+            let batch;
+            (batch, self.is_done) = self.with(|queue| {
+                queue.pass_watchers();
+                let batch = queue.take_letters(Outgoing::is_like);
+                let is_idle = batch.is_empty() && under_way.is_empty() && queue.items.is_empty();
+                (batch, is_idle && queue.rest().is_empty())
+            });
+            if self.is_done {
+                return;
+            }
+            let mut starting = pin!(self.start(batch));
+            let started = loop {
+                tokio::select! {
+                    biased;
+                    started = &mut starting => break started,
+                    Some((ended, reply)) = under_way.next() => bytes -= self.finish(ended, reply).0,
+                }
+            };
+            if let Some((batch, replies)) = started {
+                bytes += bytes_of(&batch);
+                under_way.push(replies.map(move |reply| (batch, reply)));
+            }
+            let mut filled_at = None;
+            while !under_way.is_empty() {
+                let has_room = under_way.len() < MAX_BUNDLES && bytes < MAX_CREDIT;
+                let (ended, reply) = tokio::select! {
+                    biased;
+                    Some(ended) = under_way.next() => ended,
+                    () = self.until_filled(&mut filled_at), if has_room => break,
+                };
+                let (freed, returning) = self.finish(ended, reply);
+                bytes -= freed;
+                // senders that go on at once should share the next rumor with those that wait
+                if let Some(returning) = returning {
+                    drop(timeout(LINGER, returning).await);
+                }
+            }
+        }
+    }
+
+    /// Starts a bundle, unless all its senders give up first. Returns its messages, and the future of the first peers' replies.
+    async fn start(&self, mut batch: Vec<Outgoing>) -> Option<(Vec<Outgoing>, Replies)> {
+        loop {
+            let first = batch.first()?;
+            let letters = batch.iter().map(|outgoing| outgoing.letter.clone()).collect();
+            let message = Bundle { actor: self.actor.clone(), letters, options: first.options.clone() }.into_message();
+            if let Some(replies) = try_start(&self.doors, &self.gid, first.context.clone(), message).await {
+                return Some((batch, replies));
+            }
+            batch.retain(|outgoing| !outgoing.outcome.as_ref().is_some_and(oneshot::Sender::is_closed));
+        }
+    }
+
+    /// Waits until a whole bundle waits, or a message has waited until `due`, which this sets.
+    async fn until_filled(&self, due: &mut Option<Instant>) {
+        if let Some(letter) = self.with(|queue| queue.items.is_empty().then(|| queue.expect(1))) {
+            // nothing is sent, and the channel closes
+            let _ = letter.await;
+        }
+        let due = *due.get_or_insert_with(|| self.doors.clock.after(FILLING));
+        drop(timeout_at(due, self.with(|queue| queue.expect(MOST_LETTERS))).await);
+    }
+
+    /// Tells the senders of a bundle its outcome. Returns its bytes and, if several have waited, what ends once as many are back.
+    fn finish(&self, batch: Vec<Outgoing>, reply: Reply) -> (usize, Option<oneshot::Receiver<()>>) {
+        let outcome = outcome_of(reply);
+        let bytes = bytes_of(&batch);
+        let senders = batch.iter().filter(|outgoing| outgoing.outcome.is_some()).count();
+        let returning = (senders > 1).then(|| self.with(|queue| queue.expect(senders)));
+        for Outgoing { letter, outcome: sender, .. } in batch {
+            match (sender, &outcome) {
+                // an error means that the sender no longer waits
+                (Some(sender), _) => drop(sender.send(outcome.clone())),
+                (None, Err(why)) => report(&self.doors, &self.actor, &letter.method, why),
+                (None, Ok(())) => {}
+            }
+        }
+        (bytes, returning)
+    }
+}
+
+fn bytes_of(batch: &[Outgoing]) -> usize {
+    batch.iter().map(|outgoing| outgoing.letter.message.bytes().len()).sum()
 }
 
 /// Checks that the first peers of a rumor have not all refused it. This node counts only if it has none.

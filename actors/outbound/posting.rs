@@ -9,12 +9,14 @@
 use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed},
+    call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed},
     identity::Gid,
-    link::posts::{Letter, Post},
+    link::posts::{Causes, Letter, Post, WINDOWED, read_post_answer},
     packed::{Packed, read_result},
+    window::{Fate, SendWindow, Ticket, WindowUpdate},
 };
-use tokio::time::Instant;
+use futures_util::{FutureExt as _, StreamExt as _, future::OptionFuture, stream::FuturesOrdered};
+use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
     lifecycle::Phase,
@@ -23,7 +25,7 @@ use crate::{
     telemetry::reports::MessageKind,
     wiring::{
         doors::Doors,
-        outboxes::{Item, Outbox, Outgoing, Stream, Target},
+        outboxes::{Item, Outbox, Outgoing, Queue, Stream, Target},
     },
 };
 
@@ -65,110 +67,252 @@ pub(crate) async fn wait_for_room(doors: &Arc<Doors>, destination: Client, bytes
     }
 }
 
-/// Sends the one-way messages of a queue. `exchange` makes a call in the actor's lane, past the queue.
-pub(super) struct Posting<'a, E> {
+/// Sends the one-way messages of a queue.
+pub(super) struct Posting<'a, E, K> {
     pub doors: &'a Doors,
     pub target: &'a Target,
     pub queue: (&'a Outbox, usize),
+    /// Makes a call in the actor's lane, past the queue.
     pub exchange: E,
+    /// Returns whether such calls arrive in order. Plain requests do not, so only one of them is under way.
+    pub keeps_order: K,
 }
 
-impl<E: Fn(Call, Packed) -> F, F: Future<Output = Result<Packed, CallError>>> Posting<'_, E> {
-    /// Sends a batch, and reports the messages that are lost.
-    pub(super) async fn send(&self, batch: &[Outgoing]) {
-        let (sent, why) = match self.send_post(batch).await {
-            Ok(()) => return,
-            Err(why) if why.lacks_method() => match self.send_calls(batch).await {
-                Ok(()) => return,
-                Err(failed) => failed,
-            },
-            Err(why) => (0, why),
-        };
-        self.set_stream(None);
-        batch[sent..].iter().for_each(|lost| self.report(&lost.letter, &why));
-        if why.kind == ErrorKind::Unreachable || why.kind == ErrorKind::DeadlineExceeded {
-            // each further batch would wait as long for a node that is gone
-            let (outbox, index) = self.queue;
-            for item in outbox.with(index, |queue| queue.extract(|item| matches!(item, Item::Letter(_)))) {
-                let Item::Letter(lost) = item else { continue };
-                self.report(&lost.letter, &why);
-            }
-        }
-    }
+/// The first request of several that has failed.
+struct Setback {
+    why: CallError,
+    /// Whether its letters follow some that the receiver has taken, and has yet to acknowledge.
+    follows_taken: bool,
+}
 
-    fn report(&self, letter: &Letter, why: &CallError) {
-        self.doors.reports.message_failed(
-            MessageKind::OneWay,
-            &format_args!("{}.{} of {}", self.target.key.actor, letter.method, self.target.node),
-            why,
-        );
-    }
+/// What a stream does next.
+#[expect(clippy::large_enum_variant, reason = "it is returned, and never stored")]
+enum Next {
+    Send(Ticket, Call, Packed),
+    /// It waits for an answer, or for this sign of a new letter.
+    Wait(Option<oneshot::Receiver<()>>),
+}
 
-    fn set_stream(&self, stream: Option<Stream>) {
-        self.queue.0.with(self.queue.1, |queue| queue.stream = stream);
-    }
-
-    /// Sends a batch until the actor has it, or its node refuses it or is gone.
-    async fn send_post(&self, batch: &[Outgoing]) -> Result<(), CallError> {
-        let mut context = batch.first().map(|first| first.context.clone()).unwrap_or_default();
-        context.time_left = DEFAULT_DEADLINE;
-        let (mut stream, clock) = (self.queue.0.with(self.queue.1, |queue| queue.stream), self.doors.clock);
-        let (mut heard, mut backoff) = (Instant::now(), SILENCE);
+impl<E, F, K> Posting<'_, E, K>
+where
+    E: Fn(Call, Packed) -> F,
+    F: Future<Output = Result<Packed, CallError>>,
+    K: Fn() -> bool,
+{
+    /// Sends the letters at the front of the queue until the actor has them, or its node refuses some or is gone.
+    pub(super) async fn send(&self) {
+        let clock = self.doors.clock;
+        let mut heard = Instant::now();
+        let mut backoff = SILENCE;
         loop {
-            // another thread goes on from here if this one ends
-            self.set_stream(stream.map(|stream| Stream { may_have_arrived: true, ..stream }));
-            let letters = batch.iter().filter(|_| stream.is_some()).map(|outgoing| outgoing.letter.clone()).collect();
-            let (id, first) = stream.map(|stream| (stream.id, stream.next)).unzip();
-            let post = Post { stream: id, first: first.unwrap_or(0), actor: self.target.key.actor.clone(), letters };
-            let call = Call::new(Gid::local(), "comm", "post", Vec::new()).within(context.clone());
-            let why = match ((self.exchange)(call, post.pack()).await, stream) {
-                (Ok(opened), None) => {
-                    stream = Some(Stream { id: read_result(Ok(opened))?, next: 0, may_have_arrived: false });
-                    continue;
-                }
-                (Ok(_), Some(Stream { id, next, .. })) => {
-                    self.set_stream(Some(Stream { id, next: next + batch.len() as u64, may_have_arrived: false }));
-                    return Ok(());
-                }
-                (Err(why), _) => why,
+            let Err(Setback { why, follows_taken }) = self.flow(|| (heard, backoff) = (Instant::now(), SILENCE)).await
+            else {
+                return;
             };
+            let is_refused = why.is_answer() || why.kind == ErrorKind::Unauthorized;
             match why.kind {
-                ErrorKind::Stale if stream.is_some_and(|stream| stream.may_have_arrived) => {
-                    let why = "the node was restarted while the message was under way";
-                    return Err(CallError::new(ErrorKind::Interrupted, why));
+                ErrorKind::Stale if self.has_stream(|_| true) => return self.end_stream(&why, false),
+                // the node may have been restarted with an earlier release, which cannot read these posts
+                ErrorKind::BadArgument if !follows_taken && self.has_stream(|stream| !stream.window.is_new()) => {
+                    return self.end_stream(&why, false);
                 }
-                ErrorKind::Stale if stream.take().is_some() => continue,
                 ErrorKind::Busy => (heard, backoff) = (Instant::now(), SILENCE),
-                ErrorKind::Unauthorized => return Err(why),
-                _ if why.is_answer() || why.is_refusal() || clock.since(heard) >= PATIENCE => return Err(why),
+                _ if why.lacks_method() => return self.send_calls(&why).await,
+                // the letters of the next stream could overtake those that wait at the receiver
+                _ if is_refused && follows_taken => {}
+                _ if is_refused || why.is_refusal() || clock.since(heard) >= PATIENCE => return self.give_up(&why),
                 _ => {}
-            }
-            if let Some(stream) = &mut stream {
-                // a node that is busy may have taken the letters, and wait for their actor
-                stream.may_have_arrived |= why.kind == ErrorKind::Busy || why.performed() != Performed::No;
             }
             clock.sleep(backoff.pause()).await;
         }
     }
 
-    /// Sends messages as calls. Returns how many were sent before the node failed to answer, and why.
-    async fn send_calls(&self, batch: &[Outgoing]) -> Result<(), (usize, CallError)> {
-        for (index, Outgoing { letter, context, .. }) in batch.iter().enumerate() {
-            let mut call = Call::new(Gid::local(), self.target.key.actor.clone(), letter.method.clone(), Vec::new())
-                .within(context.clone());
-            call.context.time_left = PATIENCE;
-            let reply = loop {
-                match (self.exchange)(call.clone(), letter.message.clone()).await {
-                    Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.doors.clock.sleep(RETRY_PAUSE).await,
-                    reply => break reply,
+    fn with<T>(&self, work: impl FnOnce(&mut Queue) -> T) -> T {
+        self.queue.0.with(self.queue.1, work)
+    }
+
+    fn has_stream(&self, holds: impl FnOnce(&Stream) -> bool) -> bool {
+        self.with(|queue| queue.stream.as_ref().is_some_and(holds))
+    }
+
+    fn now(&self) -> Duration {
+        self.doors.clock.since(self.doors.started)
+    }
+
+    /// Keeps the window full until all is acknowledged, or a request has failed and the others have ended.
+    async fn flow(&self, mut on_answer: impl FnMut()) -> Result<(), Setback> {
+        self.open().await.map_err(|why| Setback { why, follows_taken: false })?;
+        let mut under_way = FuturesOrdered::new();
+        let mut setback = None;
+        loop {
+            let next = if setback.is_none() { self.with(|queue| self.next(queue)) } else { Next::Wait(None) };
+            let letter = match next {
+                Next::Send(ticket, call, post) => {
+                    under_way.push_back(self.post(call, post).map(move |answer| (ticket, answer)));
+                    continue;
                 }
+                Next::Wait(_) if under_way.is_empty() => return setback.map_or(Ok(()), Err),
+                Next::Wait(letter) => OptionFuture::from(letter),
             };
-            match reply {
-                Err(why) if why.is_refusal() => return Err((index, why)),
-                Err(why) => self.report(letter, &why),
-                Ok(_) => {}
+            tokio::select! {
+                biased;
+                Some((ticket, answer)) = under_way.next() => match answer {
+                    Ok((_, update)) => {
+                        on_answer();
+                        self.note_answer(ticket, update);
+                    }
+                    Err(why) => setback = setback.or(Some(self.note_failure(ticket, why))),
+                },
+                Some(_) = letter => {}
             }
         }
+    }
+
+    fn post(&self, call: Call, post: Packed) -> impl Future<Output = Result<(u32, Option<WindowUpdate>), CallError>> {
+        (self.exchange)(call, post).map(|answer| read_post_answer(read_result(Ok(answer?))?))
+    }
+
+    /// Opens a stream, unless there is one.
+    async fn open(&self) -> Result<(), CallError> {
+        let first =
+            |queue: &mut Queue| Some(call_for(&queue.first_letter().filter(|_| queue.stream.is_none())?.context));
+        let Some(call) = self.with(first) else { return Ok(()) };
+        let post = Post { stream: None, first: WINDOWED, actor: self.target.key.actor.clone(), letters: Vec::new() };
+        let (id, update) = self.post(call, post.pack()).await?;
+        let window = SendWindow::with_credit(self.now(), self.usable(update).map_or(0, |update| update.credit));
+        self.with(|queue| queue.stream = Some(Stream { id, is_windowed: update.is_some(), window }));
         Ok(())
     }
+
+    fn usable(&self, update: Option<WindowUpdate>) -> Option<WindowUpdate> {
+        update.map(|update| if (self.keeps_order)() { update } else { update.without_credit() })
+    }
+
+    fn next(&self, queue: &mut Queue) -> Next {
+        let Some(mut stream) = queue.stream.take() else { return Next::Wait(None) };
+        let Stream { id, is_windowed, ref mut window } = stream;
+        // only within this node does a context also say who the client is
+        let has_causes = is_windowed && !self.target.node.is_same_node(&self.doors.me);
+        let shares = |first: &Outgoing, next: &Outgoing| match has_causes {
+            true => first.context.rights == next.context.rights,
+            false => first.is_like(next),
+        };
+        let fill = || {
+            let batch = Some(queue.take_letters(shares)).filter(|batch| !batch.is_empty())?;
+            let bytes = batch.iter().map(|outgoing| size_of::<Letter>() + outgoing.letter.message.bytes().len()).sum();
+            let count = batch.len() as u64;
+            Some((batch, count, bytes))
+        };
+        let write = |ticket: Ticket, batch: &[Outgoing], context: &CallContext| {
+            let letters = batch.iter().map(|outgoing| outgoing.letter.clone()).collect();
+            let post = Post { stream: Some(id), first: ticket.first(), actor: self.target.key.actor.clone(), letters };
+            let mut call = call_for(context);
+            if !is_windowed {
+                return Next::Send(ticket, call, post.pack());
+            }
+            // what the post has, a letter without a cause would inherit
+            (call.context.request, call.context.trace, call.context.trace_state) = (None, None, None);
+            Next::Send(ticket, call, post.pack_with(&Causes::of(batch.iter().map(|outgoing| &outgoing.context))))
+        };
+        let now = self.now();
+        let next = if let Some((ticket, batch)) = window.send(now, fill) {
+            write(ticket, batch, &batch[0].context)
+        } else if let Some((ticket, waiting)) = window.ask().zip(window.batches().next()) {
+            write(ticket, &[], &waiting[0].context)
+        } else {
+            Next::Wait((queue.items.is_empty() && !window.is_empty() && window.has_room(now)).then(|| queue.expect(1)))
+        };
+        queue.stream = Some(stream);
+        next
+    }
+
+    fn note_answer(&self, ticket: Ticket, update: Option<WindowUpdate>) {
+        let (now, update) = (self.now(), self.usable(update));
+        // their permits are given back outside of the lock
+        drop(self.with(|queue| queue.stream.as_mut().map(|stream| stream.window.answered(now, ticket, update))));
+    }
+
+    fn note_failure(&self, ticket: Ticket, why: CallError) -> Setback {
+        let follows_taken = self.with(|queue| {
+            let Some(Stream { is_windowed, window, .. }) = &mut queue.stream else { return false };
+            // a node of an earlier release that is busy may have taken the letters, and wait for their actor
+            window.failed(ticket, why.performed() != Performed::No || !*is_windowed && why.kind == ErrorKind::Busy);
+            window.has_taken() && !ticket.is_empty()
+        });
+        Setback { why, follows_taken }
+    }
+
+    /// Reports the letters that may have arrived, and leaves the others to the next stream. `is_final` also reports the first batch.
+    fn end_stream(&self, why: &CallError, is_final: bool) {
+        let unknown = match why.kind {
+            _ if why.performed() == Performed::Unknown => why.clone(),
+            ErrorKind::Stale => {
+                CallError::new(ErrorKind::Interrupted, "the node was restarted while the message was under way")
+            }
+            _ => {
+                CallError::new(ErrorKind::Interrupted, format!("the message was under way, and then: {}", why.message))
+            }
+        };
+        let mut undelivered = Vec::new();
+        let batches =
+            self.with(|queue| queue.stream.take()).into_iter().flat_map(|stream| stream.window.into_batches());
+        for (index, (batch, fate)) in batches.enumerate() {
+            match fate {
+                // a node that stops performs or reports what it has accepted
+                Fate::Taken if why.is_refused_as(&ErrorKind::Stopping) => {}
+                Fate::Taken | Fate::Unknown => self.report(&batch, &unknown),
+                Fate::Undelivered if is_final && index == 0 => self.report(&batch, why),
+                Fate::Undelivered => undelivered.extend(batch),
+            }
+        }
+        self.with(|queue| queue.put_back(undelivered));
+    }
+
+    /// Reports the first letters as lost, or all if their node does not answer.
+    fn give_up(&self, why: &CallError) {
+        let has_stream = self.has_stream(|_| true);
+        self.end_stream(why, true);
+        if why.kind == ErrorKind::Unreachable || why.kind == ErrorKind::DeadlineExceeded {
+            // each further batch would wait as long for a node that is gone
+            for item in self.with(|queue| queue.extract(|item| matches!(item, Item::Letter(_)))) {
+                let Item::Letter(lost) = item else { continue };
+                self.report(&[lost], why);
+            }
+        } else if !has_stream {
+            self.report(&self.with(|queue| queue.take_letters(Outgoing::is_like)), why);
+        }
+    }
+
+    fn report(&self, lost: &[Outgoing], why: &CallError) {
+        for Outgoing { letter, .. } in lost {
+            let name = format!("{}.{} of {}", self.target.key.actor, letter.method, self.target.node);
+            self.doors.reports.message_failed(MessageKind::OneWay, &name, why);
+        }
+    }
+
+    /// Sends the letters as calls, because their node has refused a post for this reason.
+    async fn send_calls(&self, refusal: &CallError) {
+        self.end_stream(refusal, false);
+        // a letter stays in the queue until its call has ended, because this thread can end first
+        let first = |queue: &mut Queue| queue.first_letter().map(|first| (first.letter.clone(), first.context.clone()));
+        while let Some((Letter { method, message }, context)) = self.with(first) {
+            let mut call = Call::new(Gid::local(), self.target.key.actor.clone(), method, Vec::new()).within(context);
+            call.context.time_left = PATIENCE;
+            match (self.exchange)(call, message).await {
+                Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.doors.clock.sleep(RETRY_PAUSE).await,
+                Err(why) if why.is_refusal() => return self.give_up(&why),
+                reply => {
+                    let sent = self.with(|queue| queue.take_letters(|_, _| false));
+                    reply.err().into_iter().for_each(|why| self.report(&sent, &why));
+                }
+            }
+        }
+    }
+}
+
+/// Returns the call that carries a post whose first letter has this context.
+fn call_for(context: &CallContext) -> Call {
+    let mut call = Call::new(Gid::local(), "comm", "post", Vec::new()).within(context.clone());
+    call.context.time_left = DEFAULT_DEADLINE;
+    call
 }

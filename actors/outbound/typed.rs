@@ -32,16 +32,13 @@ use crate::{
     wiring::{
         doors::Doors,
         messages::DispatchPacked,
-        outboxes::{Item, OF_NODE, Outbox, Outgoing, Queued, Target},
+        outboxes::{Item, OF_NODE, Outbox, Outgoing, Queue, Queued, Target},
     },
 };
 
 /// How often the calls that wait in a queue are checked for their deadlines, and how often whether there are any.
 const CHECK: Duration = Duration::from_millis(10);
 const RARE_CHECK: Duration = Duration::from_millis(50);
-
-/// How many bytes may wait in a queue until `tell` waits, too. A guess: several batches.
-const WINDOW: usize = 1 << 20;
 
 /// The transport of the thread that sends a message.
 enum Here {
@@ -168,9 +165,7 @@ pub(crate) fn post(
     }
     let (outbox, here) = (target.outbox(&doors.outboxes)?, Here::of(doors, target));
     let (new, room) = outbox.with_next(here.carrier(), false, |queue, index| {
-        let is_full = waits && queue.bytes > WINDOW;
-        let (watcher, room) = is_full.then(oneshot::channel).unzip();
-        watcher.into_iter().for_each(|watcher| queue.items.push_front(Item::Watcher(watcher)));
+        let room = waits.then(|| queue.room()).flatten();
         (queue.push(Item::Letter(outgoing)).then_some(index), room)
     });
     new.into_iter().for_each(|index| Pump::start((doors, target, outbox), index, here.carrying(index)));
@@ -185,8 +180,6 @@ struct Pump {
     index: usize,
     /// The transport of the queue's own thread, or `None` on the node's thread.
     own: Option<ThreadBound<dyn Transport>>,
-    /// The letters under way.
-    batch: Vec<Outgoing>,
     is_done: bool,
 }
 
@@ -197,7 +190,7 @@ impl Drop for Pump {
             (true, _) => {}
             (false, None) => drop(self.outbox.with(self.index, |queue| queue.rest())),
             (false, Some(_)) => {
-                self.outbox.with(self.index, |queue| queue.abandon(std::mem::take(&mut self.batch)));
+                self.outbox.with(self.index, Queue::abandon);
                 Pump::start((&self.doors, &self.target, &self.outbox), self.index, None);
             }
         }
@@ -209,7 +202,7 @@ impl Pump {
         let own = here.filter(|_| index != OF_NODE).cloned().map(ThreadBound::new);
         let arbiter = own.as_ref().and_then(|_| Arbiter::try_current());
         let (node, target, outbox) = (doors.clone(), target.clone(), outbox.clone());
-        let pump = Pump { doors: node, target, outbox, index, own, batch: Vec::new(), is_done: false }.run();
+        let pump = Pump { doors: node, target, outbox, index, own, is_done: false }.run();
         // a thread that has ended drops the task
         match arbiter {
             Some(arbiter) => drop(arbiter.spawn(pump)),
@@ -220,14 +213,18 @@ impl Pump {
     async fn run(mut self) {
         loop {
             let next_call;
-            (self.batch, next_call, self.is_done) = self.outbox.with(self.index, |queue| {
-                let batch = queue.take_letters();
-                let next_call = match queue.items.front().filter(|_| batch.is_empty()) {
-                    Some(Item::Call(queued)) => Some((queued.typed.call.context.client(), queue.under_way.clone())),
-                    _ => None,
-                };
-                let is_done = batch.is_empty() && next_call.is_none() && queue.rest().is_empty();
-                (batch, next_call, is_done)
+            (next_call, self.is_done) = self.outbox.with(self.index, |queue| {
+                if queue.stream.as_ref().is_some_and(|stream| !stream.window.is_empty()) {
+                    return (None, false);
+                }
+                queue.pass_watchers();
+                match queue.items.front() {
+                    Some(Item::Call(queued)) => {
+                        (Some((queued.typed.call.context.client(), queue.under_way.clone())), false)
+                    }
+                    Some(_) => (None, false),
+                    None => (None, queue.rest().is_empty()),
+                }
             });
             match next_call {
                 _ if self.is_done => return,
@@ -253,7 +250,7 @@ impl Pump {
         }
     }
 
-    async fn send_letters(&mut self) {
+    async fn send_letters(&self) {
         let exchange = |call, message| {
             let (replier, answer) = Replier::new();
             self.send_now(Typed { call, message, lane: self.target.lane }, replier);
@@ -263,9 +260,17 @@ impl Pump {
                 reply.map(Packed::from)
             }
         };
-        let posting = Posting { doors: &self.doors, target: &self.target, queue: (&self.outbox, self.index), exchange };
-        self.expiring(posting.send(&self.batch)).await;
-        self.batch.clear();
+        let keeps_order = || {
+            let node = &self.target.node;
+            node.is_same_node(&self.doors.me) || self.transport().is_some_and(|transport| transport.is_linked(node))
+        };
+        let queue = (&*self.outbox, self.index);
+        self.expiring(Posting { doors: &self.doors, target: &self.target, queue, exchange, keeps_order }.send()).await;
+    }
+
+    /// Returns the transport of this thread, unless the node has ended.
+    fn transport(&self) -> Option<Rc<dyn Transport>> {
+        self.own.as_ref().unwrap_or(&self.doors.transport).get()
     }
 
     fn send_now(&self, typed: Typed, replier: Replier) {
@@ -277,7 +282,7 @@ impl Pump {
             return drop(spawn(reply.map(|reply| replier.reply(reply.and_then(|reply| reply).map(Into::into)))));
         }
         // without a transport the node has ended, which the end of the replier says
-        if let Some(transport) = self.own.as_ref().unwrap_or(&self.doors.transport).get() {
+        if let Some(transport) = self.transport() {
             transport.send(&self.target.node, typed, replier);
         }
     }

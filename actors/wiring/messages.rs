@@ -216,6 +216,8 @@ pub(crate) struct Broadcast {
     pub urgency: Urgency,
     /// Whether nodes that enter the group later perform it too.
     pub replay: bool,
+    /// Told once the rumor has its place among those of this node.
+    pub started: Option<oneshot::Sender<()>>,
 }
 
 /// Makes this node enter a group, unless it has. Answered once it has entered, within

@@ -1,7 +1,7 @@
 //! [`Outbox`]: the typed messages that wait to leave for one actor, whether or not their senders want an answer.
 //!
-//! A task takes a [`Queue`] from its front, so its messages stay in order: a call goes onto the link, and one-way messages leave together
-//! and are acknowledged before anything follows them. What has gathered meanwhile makes the next batch, and a lone message waits for nothing.
+//! A task takes a [`Queue`] from its front, so its messages stay in order: a call goes onto the link, and one-way messages leave in
+//! batches, which are acknowledged before a call follows them. What has gathered makes the next batch, and a lone message waits for nothing.
 //!
 //! The node's thread empties the first queue, so its messages leave even if their sender blocks or ends. A thread of actix calls over links of
 //! its own, which saves waking two threads for each call. It then has a queue of its own, and a sender changes queues only while its last one
@@ -22,6 +22,7 @@ use chinwag_protocol::{
         posts::{Letter, MOST_BYTES, MOST_LETTERS},
     },
     value::{Text, Value},
+    window::SendWindow,
 };
 use tokio::{sync::oneshot, time::Instant};
 
@@ -33,6 +34,9 @@ use crate::{
 
 /// How many outboxes a node keeps although nothing uses them. A guess; a new one costs one-way messages a round trip.
 const UNUSED: usize = 1_024;
+
+/// How many bytes may wait in a queue until `tell` and `spread` wait, too. A guess: several batches.
+const MAX_QUEUED_BYTES: usize = 1 << 20;
 
 /// The index of the queue that the node's thread empties.
 pub(crate) const OF_NODE: usize = 0;
@@ -108,7 +112,6 @@ impl From<&Settings> for CallBounds {
 /// A one-way message or a typed rumor.
 pub(crate) struct Outgoing {
     pub letter: Letter,
-    /// Messages leave together if these two are equal.
     pub context: CallContext,
     pub options: Option<Value>,
     /// Gets the outcome, if the sender waits for it. A sender that gives up takes the message back.
@@ -117,6 +120,11 @@ pub(crate) struct Outgoing {
 }
 
 impl Outgoing {
+    /// Whether two messages have the same context and options, so that one of each can stand for both.
+    pub(crate) fn is_like(&self, other: &Outgoing) -> bool {
+        self.context == other.context && self.options == other.options
+    }
+
     fn bytes(&self) -> usize {
         self.letter.message.bytes().len() + size_of::<Item>()
     }
@@ -138,13 +146,12 @@ pub(crate) enum Item {
     Watcher(#[allow(dead_code, reason = "its end is the signal")] oneshot::Sender<()>),
 }
 
-/// The numbers of the one-way messages of a queue.
-#[derive(Clone, Copy, Debug)]
+/// The one-way messages of a queue that have left it.
 pub(crate) struct Stream {
     pub id: u32,
-    pub next: u64,
-    /// Whether the messages from `next` on have been sent without an acknowledgement.
-    pub may_have_arrived: bool,
+    /// Whether the receiver sends updates and reads causes, which one of an earlier release does not.
+    pub is_windowed: bool,
+    pub window: SendWindow<Vec<Outgoing>>,
 }
 
 /// The messages of an outbox that one thread sends. Their permits bound them.
@@ -153,13 +160,15 @@ pub(crate) struct Queue {
     carrier: Option<usize>,
     pub items: VecDeque<Item>,
     /// The memory of its letters.
-    pub bytes: usize,
+    bytes: usize,
     /// Whether a task empties it.
     pub is_pumped: bool,
     /// The places of its calls under way, and of those that wait.
     pub under_way: Limiter,
     pub waiting: Limiter,
     pub stream: Option<Stream>,
+    /// The senders that wait for room. Each has a letter here, and is dropped once any letters leave.
+    senders: Vec<oneshot::Sender<()>>,
     /// Dropped once so many items wait.
     awaited: Option<(usize, oneshot::Sender<()>)>,
 }
@@ -167,8 +176,8 @@ pub(crate) struct Queue {
 impl Queue {
     fn new(bounds: CallBounds) -> Queue {
         let (under_way, waiting) = (Limiter::new(bounds.under_way), Limiter::new(bounds.waiting));
-        let (carrier, items, bytes, is_pumped, stream, awaited) = Default::default();
-        Queue { carrier, items, bytes, is_pumped, under_way, waiting, stream, awaited }
+        let (carrier, items, bytes, is_pumped, stream, senders, awaited) = Default::default();
+        Queue { carrier, items, bytes, is_pumped, under_way, waiting, stream, senders, awaited }
     }
 
     fn is_idle(&self) -> bool {
@@ -181,45 +190,67 @@ impl Queue {
             self.bytes += outgoing.bytes();
         }
         self.items.push_back(item);
-        self.awaited.take_if(|(count, _)| *count <= self.items.len());
+        self.awaited.take_if(|(count, _)| *count <= self.items.len() || self.bytes >= MOST_BYTES);
         !std::mem::replace(&mut self.is_pumped, true)
     }
 
-    /// Takes the letters at the front that leave together. The last batch has arrived, so the watchers before them end.
-    pub(crate) fn take_letters(&mut self) -> Vec<Outgoing> {
+    /// Returns what ends once there is room again, if many letters wait.
+    pub(crate) fn room(&mut self) -> Option<oneshot::Receiver<()>> {
+        let (sender, room) = (self.bytes > MAX_QUEUED_BYTES).then(oneshot::channel)?;
+        self.senders.push(sender);
+        Some(room)
+    }
+
+    /// Returns what ends once all that is in the queue has been sent, unless that is so now.
+    pub(crate) fn watch(&mut self) -> Option<oneshot::Receiver<()>> {
+        let (watcher, arrival) = self.is_pumped.then(oneshot::channel)?;
+        self.push(Item::Watcher(watcher));
+        Some(arrival)
+    }
+
+    /// Ends the watchers at the front.
+    pub(crate) fn pass_watchers(&mut self) {
+        while matches!(self.items.front(), Some(Item::Watcher(_))) {
+            self.items.pop_front();
+        }
+    }
+
+    /// Returns the first item if it is a letter.
+    pub(crate) fn first_letter(&self) -> Option<&Outgoing> {
+        if let Item::Letter(first) = self.items.front()? { Some(first) } else { None }
+    }
+
+    /// Takes the letters at the front that leave together. `shares` says whether a letter may go with the first one.
+    pub(crate) fn take_letters(&mut self, shares: impl Fn(&Outgoing, &Outgoing) -> bool) -> Vec<Outgoing> {
         let (mut batch, mut bytes) = (Vec::<Outgoing>::new(), 0);
-        while let Some(item) = self.items.pop_front() {
-            let fits = |next: &Outgoing| {
-                let has_room = batch.len() < MOST_LETTERS && bytes + next.letter.message.bytes().len() <= MOST_BYTES;
-                batch
-                    .first()
-                    .is_none_or(|first| has_room && first.context == next.context && first.options == next.options)
-            };
-            match item {
-                Item::Watcher(_) if batch.is_empty() => {}
-                Item::Letter(next) if fits(&next) => {
-                    (bytes, self.bytes) = (bytes + next.letter.message.bytes().len(), self.bytes - next.bytes());
-                    batch.reserve(if batch.is_empty() { MOST_LETTERS.min(self.items.len() + 1) } else { 0 });
-                    batch.extend(
-                        Some(next).filter(|next| !next.outcome.as_ref().is_some_and(oneshot::Sender::is_closed)),
-                    );
-                }
-                other => {
-                    self.items.push_front(other);
-                    break;
-                }
+        while let Some(next) = self.first_letter() {
+            let length = next.letter.message.bytes().len();
+            let has_room = batch.len() < MOST_LETTERS && bytes + length <= MOST_BYTES;
+            if batch.first().is_some_and(|first| !has_room || !shares(first, next)) {
+                break;
             }
+            batch.reserve(if batch.is_empty() { MOST_LETTERS.min(self.items.len()) } else { 0 });
+            let Some(Item::Letter(next)) = self.items.pop_front() else { break };
+            bytes += length;
+            self.bytes -= next.bytes();
+            self.senders.clear();
+            batch.extend(Some(next).filter(|next| !next.outcome.as_ref().is_some_and(oneshot::Sender::is_closed)));
         }
         batch
     }
 
-    /// Puts a batch back, and leaves the queue to the node's thread, because its own thread has ended.
-    pub(crate) fn abandon(&mut self, batch: Vec<Outgoing>) {
-        self.carrier = None;
-        for outgoing in batch.into_iter().rev() {
+    /// Puts letters back at the front.
+    pub(crate) fn put_back(&mut self, letters: Vec<Outgoing>) {
+        for outgoing in letters.into_iter().rev() {
             self.bytes += outgoing.bytes();
             self.items.push_front(Item::Letter(outgoing));
         }
+    }
+
+    /// Leaves the queue to the node's thread, because its own thread has ended with its requests.
+    pub(crate) fn abandon(&mut self) {
+        self.carrier = None;
+        self.stream.iter_mut().for_each(|stream| stream.window.go_back());
     }
 
     /// Takes out the items for which something holds.
@@ -227,12 +258,15 @@ impl Queue {
         let (taken, left): (Vec<Item>, Vec<Item>) = self.items.drain(..).partition(holds);
         self.bytes = left.iter().map(|item| if let Item::Letter(left) = item { left.bytes() } else { 0 }).sum();
         self.items = left.into();
+        self.senders.retain(|_| self.bytes > MAX_QUEUED_BYTES);
         taken
     }
 
     /// Notes that its task ends. Whatever is left is dropped.
     pub(crate) fn rest(&mut self) -> VecDeque<Item> {
         (self.is_pumped, self.bytes, self.awaited) = (false, 0, None);
+        self.senders = Vec::new();
+        self.stream.take_if(|stream| !stream.window.is_empty());
         std::mem::take(&mut self.items)
     }
 
@@ -330,11 +364,7 @@ impl Outboxes {
         for (_, outbox) in
             boxes.0.range(&first..).take_while(|(key, _)| key.port == first.port && key.place == first.place)
         {
-            for queue in outbox.lock().iter_mut().filter(|queue| queue.is_pumped) {
-                let (watcher, arrival) = oneshot::channel();
-                queue.items.push_back(Item::Watcher(watcher));
-                arrivals.push(arrival);
-            }
+            arrivals.extend(outbox.lock().iter_mut().filter_map(Queue::watch));
         }
         arrivals
     }

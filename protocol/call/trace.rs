@@ -30,6 +30,16 @@ pub struct TraceParent {
 }
 
 impl TraceParent {
+    /// Returns the id of the trace, that of the parent, and the flags.
+    pub(crate) const fn to_parts(self) -> ([u8; 16], [u8; 8], u8) {
+        (self.trace, self.parent, self.flags)
+    }
+
+    /// Returns `None` for an id of zeros, which is invalid.
+    pub(crate) fn from_parts((trace, parent, flags): ([u8; 16], [u8; 8], u8)) -> Option<TraceParent> {
+        (trace != [0; 16] && parent != [0; 8]).then_some(TraceParent { trace, parent, flags })
+    }
+
     /// Returns the id of the trace, as 32 hexadecimal digits.
     pub fn trace_id(&self) -> String {
         hex::encode(self.trace)
@@ -69,10 +79,8 @@ impl FromStr for TraceParent {
         else {
             return Err(TraceParentError);
         };
-        let parsed =
-            TraceParent { trace: bytes(trace)?, parent: bytes(parent)?, flags: u8::from_be_bytes(bytes(flags)?) };
-        // ids of zeros are invalid
-        if parsed.trace == [0; 16] || parsed.parent == [0; 8] { Err(TraceParentError) } else { Ok(parsed) }
+        let parts = (bytes(trace)?, bytes(parent)?, u8::from_be_bytes(bytes(flags)?));
+        TraceParent::from_parts(parts).ok_or(TraceParentError)
     }
 }
 

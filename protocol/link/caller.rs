@@ -62,6 +62,7 @@ struct Pending<T> {
     ended: Ended<T>,
     lane: Lane,
     is_ordered: bool,
+    began: Duration,
     deadline: Duration,
     /// For a transfer: its time, which counts from the link's last progress, and when it ends in any case.
     transfer: Option<(Duration, Duration)>,
@@ -96,6 +97,8 @@ pub struct CallerEnd<T> {
     proof_time: Duration,
     /// How much of a silence does not count, because this machine or the peer is slow.
     grace: Duration,
+    /// The shortest time that an answer, or else the opening of the link, has taken.
+    round_trip: Duration,
     /// Whether the link is stale and has taken calls without a ping.
     is_trusted: bool,
     /// No deadline is earlier than this.
@@ -120,6 +123,7 @@ impl<T> CallerEnd<T> {
             is_unproven: false,
             proof_time: PROOF,
             grace: Duration::ZERO,
+            round_trip: Duration::ZERO,
             is_trusted: false,
             next_sweep: None,
             is_hot: false,
@@ -134,8 +138,9 @@ impl<T> CallerEnd<T> {
 
     /// Notes that the connection has opened, which shows how long the peer takes to answer. A peer of version 1 is told no succession.
     pub fn opened(&mut self, now: Duration, succession: Option<Succession>) {
-        self.proof_time = now.saturating_sub(self.last_heard).saturating_mul(2).clamp(PROOF, DOUBT);
-        self.note_pace(now.saturating_sub(self.last_heard));
+        self.round_trip = now.saturating_sub(self.last_heard);
+        self.proof_time = self.round_trip.saturating_mul(2).clamp(PROOF, DOUBT);
+        self.note_pace(self.round_trip);
         (self.last_heard, self.last_progress) = (now, now);
         if let Some(succession) = succession {
             self.frames.push(Lane::own(NOTICE), NOTICE, &Head::Follows(succession), Bytes::new());
@@ -231,7 +236,7 @@ impl<T> CallerEnd<T> {
             self.last_progress = now;
         }
         let transfer = is_transfer.then_some((time_left, now + MAX_DEADLINE));
-        self.pending.push_back(Pending { id, ended, lane, is_ordered, deadline, transfer });
+        self.pending.push_back(Pending { id, ended, lane, is_ordered, began: now, deadline, transfer });
         (self.is_hot, self.last_call) = (now.saturating_sub(self.last_call) < HOT, now);
         self.silent_since.get_or_insert(now);
         self.next_sweep = Some(self.next_sweep.unwrap_or(now + SWEEP).min(deadline));
@@ -267,6 +272,7 @@ impl<T> CallerEnd<T> {
                 self.pending.iter_mut().for_each(|pending| pending.is_ordered = false);
             }
             if let Some(pending) = self.take(id) {
+                self.round_trip = self.round_trip.min(now.saturating_sub(pending.began));
                 answer(pending.ended.caller, reply);
             }
         }
@@ -354,9 +360,9 @@ impl<T> CallerEnd<T> {
         self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since + self.grace))
     }
 
-    /// Returns for how long the calls under way have made no progress, beyond what the peer's slowness explains.
+    /// Returns for how long the calls under way have made no progress, beyond what the peer's distance and slowness explain.
     pub fn stalled_for(&self, now: Duration) -> Duration {
-        now.saturating_sub(self.last_progress + self.grace)
+        now.saturating_sub(self.last_progress + self.grace.max(self.round_trip))
     }
 
     /// Returns whether no call is under way or has been a moment ago, so that buffers can be freed.

@@ -1,29 +1,43 @@
-//! One-way messages: numbered, in order, and in batches.
+//! One-way messages: numbered, in order, and in batches that a [window](crate::window) paces.
 //!
 //! ```text
 //! sender                                          receiver
-//! Post { stream: None }                    ->     opens a stream, and answers with its id
-//! Post { stream, first: 0, letters }       ->     answers once the letters are in the actor's mailbox
-//! Post { stream, first: 3, letters }       ->     the answer is lost, or the link breaks
-//! the same again                           ->     knows these numbers, and only answers
+//! Post { stream: None, first: WINDOWED }   ->     opens a stream, and answers with its id and an update
+//! Post { stream, first: 0, letters }       ->     takes the letters, and answers when the next post arrives
+//! Post { stream, first: 3, letters }       ->     takes them, and answers once further letters are in the actor's mailbox
+//! Post { stream, first: 5 }                ->     the same without letters, until all are there
 //! ```
 //!
-//! A sender has one post under way to each actor, and what it is given meanwhile makes the next one. That keeps the order, and is the
-//! credit: a slow actor delays its answer, and so its own senders alone. A receiver that was restarted does not know the stream, so it
-//! never performs a post that its former process may have performed.
+//! Only the latest post of a stream waits for its answer, so a slow actor holds one place among the calls of its node. A receiver that was
+//! restarted does not know the stream, so it never performs a post that its former process may have performed.
+//!
+//! Each letter has a [`Cause`] of its own, and the letters of a post share its rights. A node of an earlier release answers with the id
+//! alone. It sends and gets one post at a time, without causes, and the answer says that the letters are in the mailbox.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Malformed;
-use crate::{packed::Packed, value::Text};
+use crate::{
+    call::{CallContext, CallError, TraceParent, TraceState},
+    envelope,
+    packed::Packed,
+    value::{Text, Value},
+    window::{ReceiveWindow, WindowUpdate},
+};
 
 /// The most letters in a batch, and the bytes from which on it takes no further one. Both are guesses.
 pub const MOST_LETTERS: usize = 256;
 /// See [`MOST_LETTERS`].
 pub const MOST_BYTES: usize = 256 << 10;
+
+/// What [`Post::first`] is in a post that opens a stream, if its sender reads updates. Earlier releases write 0, and ignore it.
+pub const WINDOWED: u64 = 1;
+
+/// The first byte of a post with causes. That of any other is the tag of an `Option`.
+const WITH_CAUSES: u8 = 2;
 
 /// The most streams that a node remembers. A guess: several for each member of a large cluster. Each takes about 100 bytes.
 const MOST_STREAMS: usize = 16_384;
@@ -79,8 +93,37 @@ struct Head<'a>(Option<u32>, u64, &'a str);
 impl Post {
     /// Returns the post as the message of a call.
     pub fn pack(&self) -> Packed {
+        Packed::blob(|bytes| self.write(bytes))
+    }
+
+    /// Does the same for a receiver that has answered with an update.
+    pub fn pack_with(&self, causes: &Causes) -> Packed {
+        let forms = Vec::from_iter(causes.0.iter().map(|(index, cause)| (*index, cause.to_form())));
+        Packed::blob(|bytes| self.write(postcard::to_extend(&(WITH_CAUSES, forms), bytes).unwrap_or_default()))
+    }
+
+    fn write(&self, bytes: Vec<u8>) -> Vec<u8> {
         let head = Head(self.stream, self.first, &self.actor);
-        Packed::blob(|bytes| write_letters(&self.letters, postcard::to_extend(&head, bytes).unwrap_or_default()))
+        write_letters(&self.letters, postcard::to_extend(&head, bytes).unwrap_or_default())
+    }
+
+    /// Reads a post of either form. One that has causes expects an update in its answer.
+    ///
+    /// # Errors
+    /// [`Malformed`] if the bytes are no post.
+    pub fn read_with_causes(blob: &Bytes) -> Result<(Post, Option<Causes>), Malformed> {
+        let Some(rest) = blob.strip_prefix(&[WITH_CAUSES]) else { return Ok((Post::read(blob)?, None)) };
+        let (count, mut rest): (usize, _) = postcard::take_from_bytes(rest).map_err(|_| Malformed)?;
+        let mut causes = Causes::default();
+        for _ in 0..count {
+            let ((index, form), after) = postcard::take_from_bytes(rest).map_err(|_| Malformed)?;
+            if index >= MOST_LETTERS || causes.0.last().is_some_and(|(last, _)| index <= *last) {
+                return Err(Malformed);
+            }
+            causes.0.push((index, Cause::from_form(form)?));
+            rest = after;
+        }
+        Ok((Post::read(&blob.slice_ref(rest))?, Some(causes)))
     }
 
     /// Reads the bytes of a [blob](Packed::blob).
@@ -94,11 +137,107 @@ impl Post {
     }
 }
 
+/// What a letter inherits from the call that has sent it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cause {
+    depth: u16,
+    request: Option<Text>,
+    trace: Option<TraceParent>,
+    trace_state: Option<TraceState>,
+}
+
+type CauseForm<'a> = (u16, Option<&'a str>, Option<([u8; 16], [u8; 8], u8)>, Option<&'a str>);
+
+impl Cause {
+    const NONE: Cause = Cause { depth: 0, request: None, trace: None, trace_state: None };
+
+    fn of(context: &CallContext) -> Cause {
+        let CallContext { depth, request, trace, trace_state, .. } = context;
+        Cause { depth: *depth, request: request.clone(), trace: *trace, trace_state: trace_state.clone() }
+    }
+
+    fn is_of(&self, context: &CallContext) -> bool {
+        (self.depth, &self.request, &self.trace, &self.trace_state)
+            == (context.depth, &context.request, &context.trace, &context.trace_state)
+    }
+
+    fn to_form(&self) -> CauseForm<'_> {
+        let state = self.trace_state.as_ref().map(TraceState::as_str);
+        (self.depth, self.request.as_deref(), self.trace.map(TraceParent::to_parts), state)
+    }
+
+    fn from_form((depth, request, trace, state): CauseForm<'_>) -> Result<Cause, Malformed> {
+        let stated = CallContext::stated(Duration::ZERO, depth.into(), request, None).map_err(|_| Malformed)?;
+        let trace = trace.and_then(TraceParent::from_parts);
+        let trace_state = state.filter(|_| trace.is_some()).and_then(|state| TraceState::of_headers([state]));
+        Ok(Cause { depth, request: stated.request, trace, trace_state })
+    }
+
+    /// Makes the context of a post that of one of its letters. A letter without a request id has that of its post.
+    pub fn apply(&self, context: &mut CallContext) {
+        context.depth = self.depth;
+        context.trace = self.trace;
+        context.trace_state.clone_from(&self.trace_state);
+        if self.request.is_some() {
+            context.request.clone_from(&self.request);
+        }
+    }
+}
+
+/// The causes of the letters of a post. Each holds from the letter with its index on, so equal ones take no room.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Causes(Vec<(usize, Cause)>);
+
+impl Causes {
+    /// Returns the causes of letters with these contexts.
+    pub fn of<'a>(contexts: impl IntoIterator<Item = &'a CallContext>) -> Causes {
+        let mut causes = Causes::default();
+        for (index, context) in contexts.into_iter().enumerate() {
+            if !causes.0.last().map_or(&Cause::NONE, |(_, last)| last).is_of(context) {
+                causes.0.push((index, Cause::of(context)));
+            }
+        }
+        causes
+    }
+
+    /// Returns the cause of a letter, or `None` if it has the context of its post.
+    pub fn of_letter(&self, index: usize) -> Option<&Cause> {
+        self.0[..self.0.partition_point(|(first, _)| *first <= index)].last().map(|(_, cause)| cause)
+    }
+
+    /// Notes that the first letters of the post were removed.
+    pub fn skip(&mut self, letters: usize) {
+        self.0.iter_mut().for_each(|(index, _)| *index = index.saturating_sub(letters));
+    }
+
+    /// Returns about how many bytes of memory they take.
+    pub fn memory_bytes(&self) -> usize {
+        let texts = self.0.iter().map(|(_, cause)| cause.to_form()).flat_map(|(_, request, _, state)| [request, state]);
+        size_of_val(&self.0[..]) + texts.flatten().map(str::len).sum::<usize>()
+    }
+}
+
+/// Returns the answer to a post of a stream, with an update if its sender reads one.
+pub fn write_post_answer(stream: u32, update: Option<WindowUpdate>) -> Value {
+    update.map_or_else(|| stream.into(), |update| envelope::write_answer(&(stream, update)).into())
+}
+
+/// Reads that answer.
+///
+/// # Errors
+/// If it is malformed.
+pub fn read_post_answer(answer: Value) -> Result<(u32, Option<WindowUpdate>), CallError> {
+    match answer.as_str() {
+        Some(text) => envelope::read_answer(text).map(|(stream, update)| (stream, Some(update))),
+        None => Ok((answer.deserialize()?, None)),
+    }
+}
+
 /// The streams that a node receives.
 #[derive(Debug, Default)]
 pub struct Streams {
-    /// The number of the next letter of each stream, and when it was used last.
-    open: BTreeMap<u32, (u64, u64)>,
+    /// Each stream, and when it was used last.
+    open: BTreeMap<u32, (ReceiveWindow, u64)>,
     uses: u64,
 }
 
@@ -112,17 +251,24 @@ impl Streams {
         }
         let id = std::iter::repeat_with(&mut draw).find(|id| !self.open.contains_key(id)).unwrap_or_default();
         self.uses += 1;
-        self.open.insert(id, (0, self.uses));
+        self.open.insert(id, (ReceiveWindow::default(), self.uses));
         id
+    }
+
+    /// Returns the window of a stream, unless the stream is unknown.
+    pub fn window(&mut self, id: u32) -> Option<&mut ReceiveWindow> {
+        let (window, used) = self.open.get_mut(&id)?;
+        self.uses += 1;
+        *used = self.uses;
+        Some(window)
     }
 
     /// Takes the numbers of a post, and removes its letters that have been taken before. Returns false if the stream is unknown.
     pub fn take(&mut self, post: &mut Post) -> bool {
-        let Some((next, used)) = post.stream.and_then(|id| self.open.get_mut(&id)) else { return false };
-        self.uses += 1;
-        let known = usize::try_from(next.saturating_sub(post.first)).unwrap_or(usize::MAX).min(post.letters.len());
-        (*next, *used) = (post.first.saturating_add(post.letters.len() as u64).max(*next), self.uses);
-        post.letters.drain(..known);
+        let Some(window) = post.stream.and_then(|id| self.window(id)) else { return false };
+        let known = usize::try_from(window.taken().saturating_sub(post.first)).unwrap_or(usize::MAX);
+        window.take(post.first.saturating_add(post.letters.len() as u64));
+        post.letters.drain(..known.min(post.letters.len()));
         true
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::{
-    posts::{Letter, Post, Streams},
+    posts::{Causes, Letter, Post, Streams},
     *,
 };
 use crate::{
@@ -161,4 +161,27 @@ fn a_post_that_arrives_again_is_taken_once_and_only_by_the_process_that_opened_i
     assert!(streams.take(&mut first) && streams.take(&mut again));
     assert_eq!((first, again.letters), (post.clone(), Vec::new()));
     assert!(!Streams::default().take(&mut arrived()));
+}
+
+#[test]
+fn each_letter_of_a_post_keeps_its_cause_and_an_earlier_release_cannot_mistake_such_a_post() {
+    use crate::call::{CallContext, MAX_DEPTH};
+
+    let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+    let context = |depth, request, trace| CallContext::stated(Duration::ZERO, depth, request, trace).unwrap();
+    let plain = context(0, None, None);
+    let traced = context(3, Some("a"), Some(trace));
+    let mut contexts = [plain.clone(), traced.clone(), traced, context(1, Some("b"), None), plain.clone()];
+    let letters = vec![Letter { method: "take".into(), message: Packed::NOTHING }; contexts.len()];
+    let post = Post { stream: Some(7), first: 0, actor: "a".into(), letters };
+    let blob = post.pack_with(&Causes::of(&contexts)).as_blob().unwrap();
+    let (read, Some(causes)) = Post::read_with_causes(&blob).unwrap() else { panic!("no causes") };
+    assert!(read == post && Post::read(&blob).is_err());
+    for (index, sent) in contexts.iter().enumerate() {
+        let mut arrived = plain.clone();
+        causes.of_letter(index).into_iter().for_each(|cause| cause.apply(&mut arrived));
+        assert_eq!(&arrived, sent);
+    }
+    contexts[0].depth = MAX_DEPTH + 1;
+    assert!(Post::read_with_causes(&post.pack_with(&Causes::of(&contexts)).as_blob().unwrap()).is_err());
 }

@@ -87,6 +87,10 @@ impl Content for Shared {
         let Place { life, previous, .. } = self.place.filter(|place| place.previous > 0 && self.pause > 0)?;
         Some(((life, previous), Duration::from_millis(self.pause.into())))
     }
+
+    fn is_ordered(&self) -> bool {
+        self.place.is_some()
+    }
 }
 
 impl Message {

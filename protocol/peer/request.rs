@@ -3,6 +3,7 @@
 use std::{
     fmt,
     sync::{Arc, OnceLock},
+    time::Duration,
 };
 
 use super::{
@@ -229,6 +230,28 @@ impl Outgoing {
     /// Returns the request.
     pub fn request(&self) -> &Request {
         &self.0.request
+    }
+
+    /// Returns whether the request pushes a rumor, whose age is part of it.
+    pub fn is_push(&self) -> bool {
+        self.0.request.method() == Method::Recv
+    }
+
+    /// Returns the request as it is written after it has waited so long for a connection. Without that time, its rumor would look new to a
+    /// process that has started meanwhile. The sender's clock goes on, too, or the receiver would add the time again.
+    #[must_use]
+    pub fn after(&self, waited: Duration) -> Outgoing {
+        // receivers allow for a millisecond
+        if !self.is_push() || waited < Duration::from_millis(1) {
+            return self.clone();
+        }
+        let mut request = self.0.request.clone();
+        if let Body::Gossip(Gossip { request: rumor::Request::Push(rumor), .. }) = &mut request.body {
+            rumor.age = rumor.age.saturating_add(waited);
+        }
+        let milliseconds = u64::try_from(waited.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
+        request.stated.statement.clock = request.stated.statement.clock.map(|clock| clock.saturating_add(milliseconds));
+        Outgoing::new(request, self.0.arc.clone())
     }
 
     /// Returns the call that carries the request.

@@ -75,6 +75,11 @@ impl Handover {
         bits.wrapping_sub(self.first) <= self.last.wrapping_sub(self.first)
     }
 
+    /// Returns whether the receiver of the arc brings its rumor to this member.
+    pub(super) fn serves(&self, member: impl PeerId) -> bool {
+        self.contains(member.bits()) && !self.skipped.contains(&member.bits())
+    }
+
     /// Returns whether this arc is a part of the one from `first` to `last`.
     pub(super) const fn is_within(&self, (first, last): (u64, u64)) -> bool {
         let (start, end) = (self.first.wrapping_sub(first), self.last.wrapping_sub(first));

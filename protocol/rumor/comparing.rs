@@ -128,7 +128,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         match answer {
             Answer::Differs(page) => {
                 self.tick_within(turn, 0.9..1.0);
-                self.compare(turn, from, page);
+                if let Some(next) = self.compare(turn, from, page) {
+                    self.number += 1;
+                    self.comparison = self.number;
+                    self.request_page(from, Some(next), turn.out);
+                }
             }
             Answer::Same => {
                 let took = micros(turn.now).saturating_sub(self.schedule.compared).max(0);
@@ -140,8 +144,24 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Handles a page of what a peer holds: pulls what this node lacks, and offers what the peer lacks.
-    fn compare(&mut self, turn: &mut Turn<'_, P, M>, from: P, page: Page<P>) {
+    /// Handles the answer to a comparison that a later one has replaced, as all are if a round trip takes longer than a tick. The next
+    /// comparison goes on after its page.
+    pub(super) fn compared_late(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
+        match answer {
+            Answer::Differs(page) => {
+                self.tick_within(turn, 0.9..1.0);
+                self.compare(turn, from, page);
+            }
+            Answer::Same => {
+                self.resume = None;
+                self.schedule.same();
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles a page of what a peer holds: pulls what this node lacks, and offers what the peer lacks. Returns where the next page begins.
+    fn compare(&mut self, turn: &mut Turn<'_, P, M>, from: P, page: Page<P>) -> Option<Id<P>> {
         self.compare_messages(turn, &page);
         self.report_used_number(turn, &page);
         let Page { after, held, next, .. } = page;
@@ -190,11 +210,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // A page that does not advance would make the comparison endless.
         let next = next.filter(|next| after.is_none_or(|after| *next > after));
         self.resume = next.clone().map(Box::new);
-        if next.is_some() {
-            self.number += 1;
-            self.comparison = self.number;
-            self.request_page(from, next, turn.out);
-        }
+        next
     }
 
     /// Pushes the youngest rumors to a reference node, which ignores those that it remembers. Returns whether there are

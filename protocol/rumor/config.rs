@@ -115,7 +115,7 @@ pub struct GossipConfig {
     ///
     /// While that many are under way, rumors wait, and those to be offered are combined into one offer. A rumor is sent
     /// to all its peers as soon as fewer are under way, so the limit can be exceeded by the peers of one rumor.
-    /// Guessed: the requests of seventeen rumors at n = 100,000.
+    /// Twice as many again can be under way to peers that owe a late receipt. Guessed: the requests of seventeen rumors at n = 100,000.
     pub requests: usize,
     /// The number of pulls among those requests. From 1; default 16. Further rumors wait, and those that one peer
     /// offered are combined into one pull. Times `transfer_bytes`, this bounds the bytes under way to a node. Guessed.

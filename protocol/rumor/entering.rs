@@ -62,6 +62,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Returns whether this process has just started, and is about to learn the history from its seed. A push of an earlier release may have
+    /// waited at its sender until the port opened. Its age leaves that time out, so only the history shows whether it is from before the start.
+    pub(super) fn awaits_history(&self, turn: &Turn<'_, P, M>) -> bool {
+        !self.has_entered() && turn.now < self.config.transit && turn.view.is_joining()
+    }
+
     /// Returns whether a rumor was started before this node entered the group.
     pub(super) fn is_from_before_entry(&self, rumor: &Rumor<P, M>, born: Birth) -> bool {
         let Some(entry) = &self.entry else { return false };

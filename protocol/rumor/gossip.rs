@@ -39,7 +39,7 @@ pub struct Gossip<P, M> {
     pub(super) sequence: u64,
     /// The number of the last request that was sent.
     pub(super) number: u64,
-    /// The number of the comparison under way. The answer to an older one is ignored.
+    /// The number of the comparison under way. An older one does not go on to its next page.
     pub(super) comparison: u64,
     /// The id after which the next comparison begins, if the last one was interrupted. Otherwise, with many pages and
     /// some loss, no comparison would reach the end.
@@ -355,6 +355,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         request: Request<P, M>,
         arc: Option<Handover>,
     ) -> (Answer<P, M>, bool) {
+        let awaits_history = self.awaits_history(turn);
         if matches!(self.stage, Stage::Outside)
             && let Some(from) = from
             && from != self.me
@@ -369,9 +370,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         });
         let is_covered = handed.as_ref().is_some_and(|(_, arc)| self.covers(turn, arc));
         let answer = match request {
+            // a comparison brings it after the entry, if it is due
+            Request::Push(rumor) if awaits_history && rumor.message.is_ordered() && !self.has_seen(&rumor.id) => {
+                self.wake(turn);
+                Answer::Busy
+            }
             Request::Push(rumor) => self.accept(turn, from, rumor, is_covered),
             Request::Offer(ids) => self.offered(turn, from, &ids),
-            Request::Pull(ids) => self.supply(turn, &ids),
+            Request::Pull(ids) => self.supply(turn, from, &ids),
             Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
             Request::Compare { after, .. } => {
                 Answer::Differs(self.store.page(after, self.config.page, self.arriving_since(turn.now)))
@@ -412,8 +418,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     self.answered(turn, token, sent, answer);
                 } else if token.number == self.comparison {
                     self.compared(turn, from, answer);
-                } else {
-                    self.entry_answer(turn, token, Some(&mut answer));
+                } else if !self.entry_answer(turn, token, Some(&mut answer)) {
+                    self.compared_late(turn, from, answer);
                 }
             }
             Input::Failure { token } => {

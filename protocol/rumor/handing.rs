@@ -8,6 +8,9 @@
 //!
 //! A sender that misses a receipt takes the place of its peer: it splits the part itself. So each silent relay on a path costs one wait,
 //! and brings the rumor one level down. If only the silent member is left, one other node tries to reach it, because the link may be cut.
+//!
+//! A receipt is not late while its link makes progress, because the line of the sender may be the slow one. It is once another peer has
+//! taken as much in a third of the time. A peer with a late receipt is *behind*: it is no relay, and its requests hold up no others.
 
 use std::time::Duration;
 
@@ -20,7 +23,7 @@ use super::{
     micros,
     seen::Birth,
     store::{Held, Served},
-    traffic::{Queue, QueuedRumor, Sending, Sent},
+    traffic::{Queue, QueuedRumor, STUCK_SHARE, Sending, Sent, Traffic},
     turn::Turn,
 };
 use crate::{peer_id::PeerId, ring::Ring};
@@ -32,7 +35,17 @@ const PATIENCE: Duration = Duration::from_millis(200);
 /// The least time for a receipt without links. A guess.
 const LEAST_PATIENCE: Duration = Duration::from_millis(20);
 
-/// How much longer a receipt may take for each byte of a push. A guess: a megabyte each second.
+/// The size from which on a push takes several frames, so that a small request can overtake it.
+const LONG_PUSH: usize = crate::link::BATCH / 2;
+
+/// How long the link of such a push may make no progress. A guess: TCP stands still for several round trips after a loss on a full line.
+const LONG_STALL: Duration = Duration::from_secs(1);
+
+/// The longest time for which comparisons leave a long rumor to its arcs. A guess: the largest rumor takes that on a few Mbit/s.
+const MAX_SLOW_TIME: Duration = Duration::from_secs(30);
+
+/// How much longer a receipt may take for each byte of a push that no link carries, so that nothing shows its progress. A guess: a megabyte
+/// each second.
 const PER_BYTE: Duration = Duration::from_micros(1);
 
 /// How often a member is tried on a network that loses requests. At 30% loss, one in 200 million misses that many.
@@ -131,17 +144,28 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if !is_leaf && !self.has_room(size) {
             return false;
         }
-        self.note_served(turn.now, id, is_own.then_some(Served { arc: (arc.first, arc.last), is_first }));
+        self.note_served(turn.now, id, is_own.then_some(&arc), is_first);
         if !is_leaf {
             self.enqueue_arc(id, size, arc, None);
         }
         true
     }
 
-    fn note_served(&mut self, now: Duration, id: &Id<P>, served: Option<Served>) {
+    /// Notes that this node has taken an arc. `own` is that arc if it includes this node.
+    fn note_served(&mut self, now: Duration, id: &Id<P>, own: Option<&Handover>, is_first: bool) {
         self.schedule.note_arc(now);
-        if let Some(held) = self.store.get_mut(id) {
-            held.served = served.or(held.served);
+        let Some((held, arc)) = self.store.get_mut(id).zip(own) else { return };
+        held.served = Some(Served { arc: (arc.first, arc.last), is_first, slow_until: Birth::MIN });
+        let age = held.age(micros(now));
+        self.note_hop(now, id, age);
+    }
+
+    /// Notes how long a rumor has taken for one hop or several. Comparisons leave a long one to its arcs for some more of these, because a
+    /// member cannot tell that it is arriving, and would pull a second copy.
+    fn note_hop(&mut self, now: Duration, id: &Id<P>, took: Duration) {
+        let long = self.store.get_mut(id).filter(|held| held.size.wire >= LONG_PUSH);
+        if let Some(served) = long.and_then(|held| held.served.as_mut()) {
+            served.slow_until = served.slow_until.max(micros(now + took.saturating_mul(3).min(MAX_SLOW_TIME)));
         }
     }
 
@@ -155,11 +179,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn start_arcs(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>) -> usize {
         let mut whole = Handover::whole(ring.members, turn.chance);
         whole.skip(self.me);
-        self.note_served(turn.now, id, Some(Served { arc: (whole.first, whole.last), is_first: true }));
-        let silent = Vec::from_iter(ring.silent.iter().copied());
+        self.note_served(turn.now, id, Some(&whole), true);
+        let unfit = self.unfit(ring);
         // a node outside the group keeps no links to it, and would always draw those of its first rumor
         let drawn_from = RingView { linked: ring.linked.filter(|_| ring.members.contains(self.me)), ..*ring };
-        let mut parts = whole.split(&drawn_from, (turn.fanout, false), &silent, turn.chance);
+        let mut parts = whole.split(&drawn_from, (turn.fanout, false), &unfit, turn.chance);
         if parts.is_empty() {
             parts = whole.split(&drawn_from, (turn.fanout, false), &[], turn.chance);
         } else {
@@ -167,11 +191,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let count = parts.len();
         for (peer, part) in parts {
-            let extra = self.extra_time(ring, id, peer);
+            let extra = self.extra_time(turn, ring, id, peer);
             self.push(turn, peer, id, true).into_iter().for_each(|sent| sent.arc = Some(part.clone()));
             self.watch_last(turn, ring, extra);
         }
         count
+    }
+
+    /// Returns the members that are drawn as no relay.
+    fn unfit(&self, ring: &RingView<'_, P>) -> Vec<P> {
+        let mut unfit = self.traffic.as_deref().map(Traffic::behind).unwrap_or_default();
+        unfit.extend(ring.silent);
+        unfit
     }
 
     /// Goes on with the arc of a request that has brought no receipt.
@@ -187,26 +218,30 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Brings a rumor to the members in an arc. The request to `failed` has just ended in a way that another one would, too.
     pub(super) fn serve(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, mut arc: Handover, failed: Option<P>) {
         let Some((ring, size)) = self.ring(turn).zip(self.store.get(id).map(|held| held.size)) else { return };
-        let late = self
-            .traffic
-            .iter()
-            .flat_map(|traffic| &traffic.sent)
-            .filter(|(_, sent)| sent.is_late && sent.awaits_receipt());
-        let unfit = Vec::from_iter(late.map(|(_, sent)| sent.to).chain(ring.silent.iter().copied()).chain(failed));
+        let mut unfit = self.unfit(&ring);
+        unfit.extend(failed);
         let is_large = size.wire > self.config.eager_bytes;
         let parts = arc.split(&ring, (turn.fanout, true), &unfit, turn.chance);
         if !parts.is_empty() {
             if arc.repeats == 0 {
                 self.probe_silent(turn, &ring, id, &arc);
             }
-            return parts.into_iter().for_each(|part| self.give(turn, &ring, id, part, is_large && arc.repeats > 0));
+            return parts
+                .into_iter()
+                .for_each(|part| _ = self.give(turn, &ring, id, part, is_large && arc.repeats > 0));
         }
         let members = Vec::from_iter(arc.members(ring.members));
         if members.is_empty() {
             return;
         }
         let is_other = |peer: P| peer != self.me && !unfit.contains(&peer) && ring.members.contains(peer);
-        let helper = (arc.repeats < DETOUR).then(|| {
+        // a link that has broken or is silent shows no progress
+        let is_only_slow = |peer: &P| {
+            let mut sent = self.traffic.iter().flat_map(|traffic| &traffic.sent);
+            sent.any(|(_, sent)| sent.to == *peer && sent.is_late)
+                && turn.view.stalled_for(*peer).is_some_and(|stalled| stalled < PATIENCE / 2)
+        };
+        let helper = (arc.repeats < DETOUR && !members.iter().all(is_only_slow)).then(|| {
             let linked = ring.linked.and_then(|linked| linked.draw(0..linked.len(), turn.chance, is_other));
             linked.or_else(|| choose(turn.view, self.me, 4, None, turn.chance).into_iter().find(|peer| is_other(*peer)))
         });
@@ -218,8 +253,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let to_it = || self.traffic.iter().flat_map(|traffic| &traffic.sent).filter(|(_, sent)| sent.to == member);
             let is_under_way =
                 to_it().any(|(_, sent)| sent.awaits_receipt() && !sent.is_late && sent.what.id() == Some(id));
-            if !is_under_way && (!ring.silent.contains(&member) || to_it().count() < MOST_TO_SILENT) {
-                self.give(turn, &ring, id, (member, arc.part(member.bits(), member.bits())), is_large);
+            let has_room = match ring.silent.contains(&member) {
+                true => to_it().count() < MOST_TO_SILENT,
+                false => self.traffic.as_deref().map_or(0, Traffic::stuck) < STUCK_SHARE * self.config.requests.max(1),
+            };
+            if !is_under_way && has_room {
+                let sent = self.give(turn, &ring, id, (member, arc.part(member.bits(), member.bits())), is_large);
+                sent.into_iter().for_each(|sent| sent.is_behind = true);
             }
         }
     }
@@ -233,7 +273,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Hands a part to a member, and begins to wait for the receipt.
+    /// Hands a part to a member, and begins to wait for the receipt. Returns the request.
     fn give(
         &mut self,
         turn: &mut Turn<'_, P, M>,
@@ -241,27 +281,36 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         id: &Id<P>,
         (to, arc): Part<P>,
         offers: bool,
-    ) {
-        if self.store.get(id).is_none() {
-            return;
-        }
+    ) -> Option<&mut Sent<P>> {
+        self.store.get(id)?;
         let backoff = self.patience(ring, true) * ((1 << (arc.repeats.min(TRIES) / 6)) - 1);
-        let extra = self.extra_time(ring, id, to) + backoff;
+        let extra = self.extra_time(turn, ring, id, to) + backoff;
         let sent = match offers {
             true => self.send(turn, to, Sending::Offer { ids: [id.clone()].into(), replacements: 0 }),
             false => self.push(turn, to, id, false),
         };
-        if let Some(sent) = sent {
-            sent.arc = Some(arc);
-            self.watch_last(turn, ring, extra);
-        }
+        sent?.arc = Some(arc);
+        self.watch_last(turn, ring, extra);
+        self.traffic_mut().sent.last_mut().map(|(_, sent)| sent)
     }
 
     /// Returns the time that a rumor may take to reach a peer beyond a round trip.
-    fn extra_time(&self, ring: &RingView<'_, P>, id: &Id<P>, to: P) -> Duration {
+    fn extra_time(&self, turn: &Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>, to: P) -> Duration {
         let bytes = self.store.get(id).map_or(0, |held| u32::try_from(held.size.wire).unwrap_or(u32::MAX));
         let lacks_link = ring.linked.is_some_and(|linked| !linked.contains(to));
-        PER_BYTE * bytes + self.patience(ring, true) * lacks_link.into()
+        let is_unobserved = lacks_link || turn.view.stalled_for(to).is_none();
+        PER_BYTE * bytes * is_unobserved.into() + self.patience(ring, true) * lacks_link.into()
+    }
+
+    /// Returns whether a long push is under way that brings a rumor to this peer, or to the relay of its arc.
+    pub(super) fn is_on_its_way(&self, turn: &Turn<'_, P, M>, id: &Id<P>, size: Size, peer: P) -> bool {
+        let brings = |sent: &Sent<P>| {
+            let is_relayed = !sent.is_late && sent.arc.as_ref().is_some_and(|arc| arc.serves(peer));
+            (sent.to == peer || is_relayed)
+                && turn.view.stalled_for(sent.to).is_some_and(|stalled| stalled < LONG_STALL)
+        };
+        let mut sent = self.traffic.iter().flat_map(|traffic| &traffic.sent);
+        size.wire >= LONG_PUSH && sent.any(|(_, sent)| sent.bytes > 0 && sent.what.id() == Some(id) && brings(sent))
     }
 
     /// Makes the last request count as late after the usual time, and this much more.
@@ -280,16 +329,28 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.round_trips.longest().map_or(PATIENCE, |longest| longest.max(least))
     }
 
-    /// Learns from an answer how long peers take. On a link, it also shows that the later requests to the same peer make progress.
+    /// Learns from an answer how long peers take. On a link, it also shows that the later requests to the same peer make progress, and that
+    /// the earlier ones to other peers are slow.
     pub(super) fn note_answer(&mut self, turn: &Turn<'_, P, M>, answered: &Sent<P>) {
         // a result that is not late says little more of its handler than of the way
         if answered.is_notice || matches!(answered.what, Sending::Push { first: true, .. }) && !answered.is_watched() {
             return;
         }
-        self.round_trips.note(turn.now.saturating_sub(answered.at));
+        let took = turn.now.saturating_sub(answered.at);
+        // a long push takes its time for its bytes
+        match answered.what.id().filter(|_| answered.bytes >= LONG_PUSH) {
+            _ if answered.is_behind => {}
+            Some(id) => self.note_hop(turn.now, id, took),
+            None => self.round_trips.note(took),
+        }
         if self.ring(turn).is_some_and(|ring| ring.linked.is_some()) {
-            for (_, sent) in self.traffic_mut().sent.iter_mut().filter(|(_, sent)| sent.to == answered.to) {
-                sent.waits_from = sent.waits_from.map(|from| from.max(micros(turn.now)));
+            let comparable = answered.bytes.max(self.config.eager_bytes).saturating_mul(2);
+            for (_, sent) in &mut self.traffic_mut().sent {
+                if sent.to == answered.to {
+                    sent.moved = micros(turn.now);
+                } else if sent.at <= answered.at && sent.bytes <= comparable {
+                    sent.outpaced = sent.outpaced.min(micros(turn.now + 2 * took));
+                }
             }
         }
     }
@@ -299,26 +360,40 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some(ring) = self.ring(turn) else { return };
         let (now, patience) = (micros(turn.now), [false, true].map(|of_arc| micros(self.patience(&ring, of_arc))));
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
-        let (mut late, mut next) = (Vec::new(), Birth::MAX);
+        let (mut late, mut slow, mut next) = (Vec::new(), Vec::new(), Birth::MAX);
         for (number, sent) in traffic.sent.iter_mut().filter(|(_, sent)| !sent.is_late) {
-            let Some(due) = sent.waits_from.map(|from| from + patience[usize::from(sent.awaits_receipt())]) else {
-                continue;
-            };
-            sent.is_late = due <= now;
-            if sent.is_late {
-                late.push((Token { number: *number }, sent.clone()));
-            } else {
-                next = next.min(due);
+            let Some(from) = sent.waits_from else { continue };
+            match wait_for(sent, from, now, patience, || turn.view.stalled_for(sent.to)) {
+                Wait::Until(due) => {
+                    next = next.min(due);
+                    slow.extend((sent.bytes >= LONG_PUSH && sent.at + PATIENCE <= turn.now).then(|| sent.clone()));
+                }
+                over => {
+                    sent.is_late = true;
+                    late.push((Token { number: *number }, sent.clone(), over));
+                }
             }
         }
         if next < Birth::MAX {
             traffic.wake_at(now, next, turn.out);
         }
-        for (token, sent) in late {
+        slow.iter().for_each(|push| self.note_slow(turn, push));
+        for (token, sent, over) in late {
             match sent.what {
                 Sending::Pull(_) => self.failed(turn, token, sent),
+                // an offer would overtake the push, and leave the arc to a peer that does not have the rumor yet
+                _ if over == Wait::Outpaced && sent.bytes >= LONG_PUSH => self.serve_again(turn, sent, Missing::Lost),
                 _ => self.follow_up(turn, sent, Missing::Lost),
             }
+        }
+    }
+
+    /// Notes that a long push is still under way. Its peer can tell how long it has taken only from a request that has
+    /// [overtaken](super::Transits) it, so an empty offer does that unless another request has.
+    fn note_slow(&mut self, turn: &mut Turn<'_, P, M>, push: &Sent<P>) {
+        push.what.id().into_iter().for_each(|id| self.note_hop(turn.now, id, turn.now.saturating_sub(push.at)));
+        if push.moved == Birth::MIN && !self.traffic_mut().is_offering_to(push.to) {
+            self.send(turn, push.to, Sending::Offer { ids: [].into(), replacements: 0 });
         }
     }
 
@@ -335,6 +410,45 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let tries_again = why == Missing::Lost && ring.linked.is_none();
             self.enqueue_arc(id, size, arc, Some(to).filter(|_| !tries_again));
         }
+    }
+}
+
+/// Whether a node still waits for an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wait {
+    /// It does, and looks again at this time.
+    Until(Birth),
+    /// The time is over, and nothing moves.
+    Stalled,
+    /// The request moves, but far more slowly than that to another peer.
+    Outpaced,
+}
+
+/// Decides on a request whose time counts `from` then. `patience` is the usual time for a result and for a receipt.
+fn wait_for<P>(
+    sent: &Sent<P>,
+    from: Birth,
+    now: Birth,
+    [for_result, for_receipt]: [Birth; 2],
+    stalled_for: impl FnOnce() -> Option<Duration>,
+) -> Wait {
+    let usual = if sent.awaits_receipt() { for_receipt } else { for_result };
+    if now < from + usual {
+        return Wait::Until(from + usual);
+    }
+    let is_long = sent.bytes >= LONG_PUSH;
+    // the result of a short push is asked for by an offer, which costs little
+    let stalls = match (is_long || sent.awaits_receipt()).then(stalled_for).flatten() {
+        Some(stalled) if is_long => now - micros(stalled) + for_receipt.max(micros(LONG_STALL)),
+        Some(stalled) => sent.moved.max(now - micros(stalled)) + usual,
+        None => sent.moved + usual,
+    };
+    let outpaced = sent.outpaced.max(from + 2 * for_receipt);
+    match stalls.min(outpaced) {
+        // another peer may answer meanwhile
+        due if now < due => Wait::Until(due.min(now + for_receipt)),
+        _ if now < stalls => Wait::Outpaced,
+        _ => Wait::Stalled,
     }
 }
 

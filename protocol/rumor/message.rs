@@ -73,6 +73,11 @@ pub trait Content: Clone {
     fn predecessor(&self) -> Option<((u64, u64), Duration)> {
         None
     }
+
+    /// Returns whether the message has a [place](super::Place) among those of its origin.
+    fn is_ordered(&self) -> bool {
+        false
+    }
 }
 
 impl Content for u32 {

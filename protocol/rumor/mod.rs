@@ -167,6 +167,17 @@ pub trait View<P> {
         false
     }
 
+    /// Returns for how long the requests on the link to this peer have made no progress, or `None` if there is no link. A transfer that
+    /// moves is not sent again.
+    fn stalled_for(&self, _peer: P) -> Option<Duration> {
+        None
+    }
+
+    /// Returns whether this process has just started, and has yet to reach its seeds.
+    fn is_joining(&self) -> bool {
+        false
+    }
+
     /// Returns whether the driver knows the address of an origin, which need not be a member of the group. The rumors of other
     /// origins are never doubted, so that made-up origins leave room for real ones.
     fn can_ask(&self, _origin: P) -> bool {
@@ -186,6 +197,11 @@ pub trait View<P> {
     /// Returns whether the origin of this rumor has used up its share of what the node performs. The node then neither accepts nor
     /// pulls the rumor, and finds it later by a comparison.
     fn is_over_share(&self, _id: &Id<P>) -> bool {
+        false
+    }
+
+    /// Returns whether the node accepts an [ordered](Content::is_ordered) rumor all the same, because it can wait in the [`Order`].
+    fn can_hold_back(&self) -> bool {
         false
     }
 }
@@ -223,6 +239,15 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn is_silent(&self, peer: P) -> bool {
         (**self).is_silent(peer)
+    }
+    fn stalled_for(&self, peer: P) -> Option<Duration> {
+        (**self).stalled_for(peer)
+    }
+    fn is_joining(&self) -> bool {
+        (**self).is_joining()
+    }
+    fn can_hold_back(&self) -> bool {
+        (**self).can_hold_back()
     }
     fn can_ask(&self, origin: P) -> bool {
         (**self).can_ask(origin)

@@ -329,6 +329,13 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 || (is_beyond(2) && id.origin().is_some_and(|origin| !self.held.contains_key(&origin))))
     }
 
+    /// Returns whether further rumors may wait for a busy actor. There is room for all that the [window](super::Window) of an origin lets
+    /// it send.
+    pub fn can_hold_back(&self, config: &GossipConfig) -> bool {
+        self.count < config.retained_count.min(config.queue_count)
+            && self.bytes < config.retained_bytes.min(config.queue_bytes)
+    }
+
     /// Returns whether a rumor waits for earlier ones that are probably just under way, so that its origin need not wait with it.
     pub fn is_slightly_ahead(&self, id: &Id<P>) -> bool {
         let Id::Numbered { origin, incarnation, sequence } = *id else { return false };

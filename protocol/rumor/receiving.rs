@@ -76,7 +76,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return Answer::Had;
         }
         let too_long = matches!(&id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
-        if too_long || !self.has_room(size) || turn.view.is_over_share(&id) {
+        let can_wait = rumor.message.is_ordered() && turn.view.can_hold_back();
+        if too_long || !self.has_room(size) || !can_wait && turn.view.is_over_share(&id) {
             // a comparison has to bring it later
             self.wake(turn);
             return Answer::Busy;
@@ -267,7 +268,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    pub(super) fn supply(&mut self, turn: &Turn<'_, P, M>, ids: &[Id<P>]) -> Answer<P, M> {
+    pub(super) fn supply(&mut self, turn: &Turn<'_, P, M>, to: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
         ids.iter().for_each(|id| self.note_if_own(turn, id));
         let mut reissued = None;
         let mut rumors = Vec::new();
@@ -275,6 +276,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let mut more = false;
         for id in ids {
             let supplied = match self.store.get(id) {
+                Some(held) if to.is_some_and(|to| self.is_on_its_way(turn, id, held.size, to)) => {
+                    more = true;
+                    continue;
+                }
                 Some(held) => rumor(id, held, micros(turn.now)),
                 None if id.origin() != Some(self.me) => continue,
                 // a node that doubts the former id of a rumor has to learn its message
@@ -322,6 +327,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return self.failed(turn, token, sent);
         };
         let progress = !rumors.is_empty();
+        if more && progress {
+            self.traffic_mut().wants.note_fitting(rumors.len());
+        }
         for rumor in rumors {
             // Accept only what was asked for, so that an answer cannot bypass a full queue.
             if ids.contains(&rumor.id) {

@@ -40,7 +40,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let Some(traffic) = self.traffic.as_deref_mut() else {
                 return;
             };
-            if traffic.sent.len() >= limit {
+            if traffic.is_at_limit(limit) {
                 return;
             }
             if room
@@ -81,7 +81,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = micros(turn.now);
         while let Some(traffic) = self.traffic.as_deref_mut()
             && !traffic.calm.is_empty()
-            && traffic.sent.len() < self.config.requests.max(1)
+            && !traffic.is_at_limit(self.config.requests.max(1))
         {
             if now < self.calm_due {
                 traffic.wake_at(now, self.calm_due, turn.out);
@@ -309,9 +309,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     ) -> Option<&mut Sent<P>> {
         self.number += 1;
         let (number, at) = (self.number, turn.now);
+        let bytes = if let Request::Push(rumor) = &request { rumor.size.wire } else { 0 };
         turn.out.push(Output::Send { token: Token { number }, to, request });
         let sent = &mut self.traffic_mut().sent;
-        sent.push((number, Sent { to, what, at, is_notice: false, arc: None, waits_from: None, is_late: false }));
+        sent.push((number, Sent::new(to, what, at, bytes)));
         sent.last_mut().map(|(_, sent)| sent)
     }
 }

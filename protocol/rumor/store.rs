@@ -35,6 +35,8 @@ pub(super) struct Served {
     pub(super) arc: (u64, u64),
     /// Whether no node on the way from the origin has handed it over twice.
     pub(super) is_first: bool,
+    /// Until when the pushes of a long rumor may be under way on slow lines.
+    pub(super) slow_until: Birth,
 }
 
 /// Where a held rumor comes from.
@@ -162,9 +164,9 @@ impl<P: PeerId, M> Store<P, M> {
         self.by_birth.iter().rev().map(|(_, id)| id)
     }
 
-    /// Returns whether a rumor spreads by arcs and was born after `since`. Its arcs may still bring it to the peers that lack it.
+    /// Returns whether a rumor spreads by arcs and was born or pushed after `since`. Its arcs may still bring it to the peers that lack it.
     pub(super) fn is_arriving(&self, id: &Id<P>, since: Birth) -> bool {
-        self.get(id).is_some_and(|held| held.served.is_some() && held.born > since)
+        self.get(id).is_some_and(|held| held.served.is_some_and(|served| held.born.max(served.slow_until) > since))
     }
 
     /// Returns what is held after an id, in at most `limit` stretches, except what [is arriving](Self::is_arriving).

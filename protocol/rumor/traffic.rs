@@ -1,7 +1,7 @@
 //! The rumors that wait at a node, and the requests under way from it.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::RangeInclusive,
     sync::Arc,
     time::Duration,
@@ -15,6 +15,9 @@ use super::{
     seen::Birth,
     wants::Wants,
 };
+
+/// How many times the limit on requests can be under way beside it, to peers that are behind. A guess: two seconds of a quick stream.
+pub(super) const STUCK_SHARE: usize = 2;
 
 /// The rumors that wait and the requests under way.
 #[derive(Clone, Debug)]
@@ -35,7 +38,7 @@ pub(super) struct Traffic<P> {
     /// The requests that last sent calm rumors, while none of them has been answered, and the time at which they were
     /// sent.
     pub(super) calm_turn: Option<(RangeInclusive<u64>, Duration)>,
-    /// The requests under way. There are at most about [`GossipConfig::requests`](super::GossipConfig::requests), so
+    /// The requests under way. There are at most a few times [`GossipConfig::requests`](super::GossipConfig::requests), so
     /// that a search through them is short.
     pub(super) sent: Vec<(u64, Sent<P>)>,
     /// The number of pushes without an answer for each own rumor that has not settled, by life and sequence. It is 0
@@ -74,9 +77,33 @@ pub(super) struct Sent<P> {
     pub(super) waits_from: Option<Birth>,
     /// Whether that time is over, and the node has gone another way.
     pub(super) is_late: bool,
+    /// The bytes of a push on the wire.
+    pub(super) bytes: usize,
+    /// When the peer has last answered another request, on a link.
+    pub(super) moved: Birth,
+    /// When the request is late although its link moves, because another peer has taken as much in far less time.
+    pub(super) outpaced: Birth,
+    /// Whether its peer was [behind](Traffic::behind) already, so that the time of the answer says nothing about other peers.
+    pub(super) is_behind: bool,
 }
 
 impl<P> Sent<P> {
+    pub(super) const fn new(to: P, what: Sending<P>, at: Duration, bytes: usize) -> Sent<P> {
+        Sent {
+            to,
+            what,
+            at,
+            is_notice: false,
+            arc: None,
+            waits_from: None,
+            is_late: false,
+            bytes,
+            moved: Birth::MIN,
+            outpaced: Birth::MAX,
+            is_behind: false,
+        }
+    }
+
     /// Returns whether the request has an arc that nothing else serves.
     pub(super) const fn is_watched(&self) -> bool {
         self.arc.is_some() && !self.is_late
@@ -157,6 +184,24 @@ impl<P: Copy + Ord> Traffic<P> {
 
     pub(super) fn pulls(&self) -> usize {
         self.sent.iter().filter(|(_, sent)| matches!(sent.what, Sending::Pull(_))).count()
+    }
+
+    /// Returns the peers that owe a late receipt. They get their rumors as leaves.
+    pub(super) fn behind(&self) -> Vec<P> {
+        let late = self.sent.iter().filter(|(_, sent)| sent.is_late && sent.awaits_receipt());
+        Vec::from_iter(BTreeSet::from_iter(late.map(|(_, sent)| sent.to)))
+    }
+
+    /// Returns how many requests are under way to peers that are behind.
+    pub(super) fn stuck(&self) -> usize {
+        let behind = self.behind();
+        self.sent.iter().filter(|(_, sent)| behind.binary_search(&sent.to).is_ok()).count()
+    }
+
+    /// Returns whether so many requests are under way that rumors wait. Those to peers that are behind have a limit of their own, so that
+    /// these delay nobody else.
+    pub(super) fn is_at_limit(&self, limit: usize) -> bool {
+        self.sent.len() >= limit && self.sent.len() - self.stuck().min(STUCK_SHARE * limit) >= limit
     }
 
     /// Returns a request under way.

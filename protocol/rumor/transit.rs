@@ -27,8 +27,8 @@ pub struct Transits<P>(BTreeMap<(P, u64), Reading>);
 struct Reading {
     clock: Duration,
     arrived: Duration,
-    /// Since when all requests have been delayed.
-    delayed: Option<Duration>,
+    /// Since when all requests have been delayed, and the least of their delays.
+    delayed: Option<(Duration, Duration)>,
 }
 
 impl<P> Default for Transits<P> {
@@ -54,12 +54,21 @@ impl<P: Copy + Ord> Transits<P> {
         let passed = now.saturating_sub(last.arrived);
         // clocks are rounded, and their rates differ by less than a thousandth
         let delay = (last.clock + passed).saturating_sub(clock + passed / 1_000 + Duration::from_millis(1));
-        let is_over = |last: &mut Reading| now.saturating_sub(*last.delayed.get_or_insert(now)) > BURST;
-        if delay > LONGEST || clock > last.clock && (delay <= TIMELY || !has_ended && is_over(last)) {
+        if delay > LONGEST || clock > last.clock && delay <= TIMELY {
             *last = new;
             return Duration::ZERO;
         }
-        delay
+        if has_ended || clock <= last.clock {
+            return delay;
+        }
+        let (since, least) = last.delayed.map_or((now, delay), |(since, least)| (since, least.min(delay)));
+        last.delayed = Some((since, least));
+        if now.saturating_sub(since) <= BURST {
+            return delay;
+        }
+        // The clock has stood still for at most the least delay. A long push may have taken the rest.
+        *last = Reading { clock: clock + (delay - least), ..new };
+        delay - least
     }
 }
 
@@ -103,5 +112,10 @@ mod tests {
     fn a_clock_that_drifts_or_has_stood_still_causes_no_lasting_delay() {
         assert_eq!(delays([(0, 0), (3_600_000, 3_599_000)]), [0, 0]);
         assert_eq!(delays([(0, 0), (30_050, 100), (31_100, 1_150), (31_200, 1_250)]), [0, 299, 0, 0]);
+    }
+
+    #[test]
+    fn a_request_that_others_have_overtaken_on_a_full_line_is_later_than_they_are() {
+        assert_eq!(delays([(0, 0), (15_850, 14_900), (18_000, 14_700), (18_100, 18_100)]), [0, 9, 23, 0]);
     }
 }

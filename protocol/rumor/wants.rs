@@ -22,6 +22,8 @@ pub(super) struct Wants<P> {
     /// The ids that are wanted and have no pull under way, in the order of their first offers. Other ids in this queue
     /// are skipped.
     ready: VecDeque<Id<P>>,
+    /// How many rumors the last full answer had, until none is wanted any more. Pulls ask for no more, so that several are under way.
+    fitting: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -61,7 +63,7 @@ pub(super) enum Unanswered {
 
 impl<P> Default for Wants<P> {
     fn default() -> Self {
-        Wants { wanted: BTreeMap::new(), ready: VecDeque::new() }
+        Wants { wanted: BTreeMap::new(), ready: VecDeque::new(), fitting: None }
     }
 }
 
@@ -76,6 +78,7 @@ impl<P: Copy + Ord> Wants<P> {
 
     /// Notes that `from` holds a rumor that this node lacks, for at most `limit` rumors.
     pub(super) fn note(&mut self, id: &Id<P>, from: P, compared: bool, limit: usize) {
+        self.fitting = self.fitting.filter(|_| !self.wanted.is_empty());
         if let Some(want) = self.wanted.get_mut(id) {
             if want.offerers.len() < OFFERERS && !want.offerers.contains(&from) {
                 want.offerers.push(from);
@@ -98,6 +101,11 @@ impl<P: Copy + Ord> Wants<P> {
         self.wanted.get(id).is_some_and(|want| !want.arcs.is_empty())
     }
 
+    /// Notes that an answer was full with so many rumors.
+    pub(super) fn note_fitting(&mut self, count: usize) {
+        self.fitting = Some(count);
+    }
+
     /// Returns the next peer to ask, and the rumors to ask for: the one that has waited longest, and others that the
     /// same peer offered. From now on pull `number` is under way for them.
     pub(super) fn next(&mut self, number: u64, limit: usize) -> Option<(P, Vec<Id<P>>)> {
@@ -117,7 +125,7 @@ impl<P: Copy + Ord> Wants<P> {
                 passed_over.push(id);
             }
             // The second condition bounds the search to a few batches.
-            if ids.len() >= limit.max(1) || passed_over.len() >= 4 * limit.max(1) {
+            if ids.len() >= limit.min(self.fitting.unwrap_or(limit)).max(1) || passed_over.len() >= 4 * limit.max(1) {
                 break;
             }
         }

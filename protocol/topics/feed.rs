@@ -10,7 +10,10 @@ use super::{
     directory::{Directory, Key},
     wire::{Batch, Item},
 };
-use crate::value::Text;
+use crate::{
+    value::Text,
+    window::{SendWindow, Ticket, WindowUpdate},
+};
 
 /// How long `subscribe`, `track` and a first `publish` wait for a silent member. A guess: members hear of a newcomer much sooner.
 pub const PATIENCE: Duration = Duration::from_secs(2);
@@ -18,8 +21,8 @@ pub const PATIENCE: Duration = Duration::from_secs(2);
 /// The bytes of messages, and again of statements, from which on a batch takes no more. A guess.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// How many bytes can wait for a member until publishers wait: enough for the next batch while one is under way.
-const WINDOW: usize = 2 * BATCH_BYTES;
+/// How many bytes can wait for a member until publishers wait: enough for the next batch while others are under way.
+const MAX_QUEUED: usize = 2 * BATCH_BYTES;
 
 /// The pauses after failures, and between the questions to a member with a full topic. Each doubles from the first to the second.
 const RETRY: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(2)];
@@ -47,15 +50,21 @@ enum Snapshot {
 #[derive(Debug)]
 struct Open {
     id: u64,
-    /// The number of the next batch.
-    number: u64,
     snapshot: Snapshot,
     /// The version up to which the changes have been put into batches.
     sent: u64,
     /// The version up to which the member has all statements.
     confirmed: Option<u64>,
-    /// The batch that is sent until it is answered.
-    unanswered: Option<Batch>,
+    /// Each batch has one number.
+    window: SendWindow<Unanswered>,
+}
+
+/// A batch that is sent until it is answered.
+#[derive(Debug)]
+pub(super) struct Unanswered {
+    pub items: Arc<Vec<Item>>,
+    /// The version up to which the member has all statements once it has this batch.
+    confirms: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -67,8 +76,8 @@ pub(super) struct Feed {
     lost: BTreeMap<Text, Option<u64>>,
     /// The topics with a subscriber that is too far behind.
     full: BTreeSet<Text>,
-    /// The token of the request that is under way.
-    pub asking: Option<u64>,
+    /// The tokens of the requests under way. One that opens the feed has no ticket.
+    asking: VecDeque<(u64, Option<Ticket>)>,
     /// Whether to send a batch even if it is empty, to find out whether both ends still agree.
     wants_contact: bool,
     /// When the next request may be made after a failure, or is made because a topic is full.
@@ -101,12 +110,28 @@ impl Feed {
 
     /// Returns the topics on which the member has yet to take messages or gaps.
     pub(super) fn topics(&self) -> BTreeSet<&Text> {
-        let unanswered = self.open.iter().flat_map(|open| &open.unanswered).flat_map(|batch| batch.items.iter());
-        let topics = unanswered.chain(&self.queue).filter_map(|item| match item {
+        let topics = self.unanswered_items().chain(&self.queue).filter_map(|item| match item {
             Item::Message(topic, _) | Item::Gap(topic, _) => Some(topic),
             _ => None,
         });
         topics.chain(self.lost.keys()).collect()
+    }
+
+    fn unanswered_items(&self) -> impl Iterator<Item = &Item> {
+        self.open.iter().flat_map(|open| open.window.batches()).flat_map(|batch| batch.items.iter())
+    }
+
+    /// Returns the bytes that are under way beside the first batch.
+    pub(super) fn bytes_on_credit(&self) -> usize {
+        self.open.as_ref().map_or(0, |open| open.window.bytes_on_credit())
+    }
+
+    pub(super) fn has_requests(&self) -> bool {
+        !self.asking.is_empty()
+    }
+
+    pub(super) fn awaits(&self, token: u64) -> bool {
+        self.asking.iter().any(|(asked, _)| *asked == token)
     }
 
     pub(super) fn has_confirmed(&self, version: u64) -> bool {
@@ -114,25 +139,24 @@ impl Feed {
     }
 
     pub(super) fn has_unanswered(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| open.unanswered.is_some())
+        self.open.as_ref().is_some_and(|open| !open.window.is_empty())
     }
 
     /// Returns whether the member has yet to take messages or gaps.
     pub(super) fn has_messages(&self) -> bool {
-        let unanswered = self.open.as_ref().and_then(|open| open.unanswered.as_ref());
-        !self.queue.is_empty() || unanswered.is_some_and(|batch| !batch.items.is_empty())
+        !self.queue.is_empty() || self.unanswered_items().next().is_some()
     }
 
     /// Returns whether a message on this topic has to wait.
     pub(super) fn holds_up(&self, now: Duration, topic: &Text, stall_time: Duration) -> bool {
-        (self.bytes >= WINDOW || self.full.contains(topic)) && !self.is_left_behind(now, stall_time)
+        (self.bytes >= MAX_QUEUED || self.full.contains(topic)) && !self.is_left_behind(now, stall_time)
     }
 
     /// Queues an item. A message or a gap for which there is no room is counted, and becomes a gap once the member answers.
     pub(super) fn push(&mut self, item: Item) {
         match item {
-            Item::Message(topic, _) if self.bytes >= WINDOW => self.lose(topic, Some(1)),
-            Item::Gap(topic, missed) if self.bytes >= WINDOW => self.lose(topic, missed),
+            Item::Message(topic, _) if self.bytes >= MAX_QUEUED => self.lose(topic, Some(1)),
+            Item::Gap(topic, missed) if self.bytes >= MAX_QUEUED => self.lose(topic, missed),
             item => self.enqueue(item),
         }
     }
@@ -175,10 +199,9 @@ impl Feed {
 
     /// Gives the feed up, because the member does not have it. Its messages become gaps in the next one.
     pub(super) fn reopen(&mut self) {
-        let unanswered =
-            self.open.take().and_then(|open| open.unanswered).map(|batch| Arc::unwrap_or_clone(batch.items));
-        // nobody knows whether the member has taken the batch
-        let items = unanswered.into_iter().flatten().map(|item| (item, None));
+        let unanswered = self.open.take().into_iter().flat_map(|open| open.window.into_batches());
+        // nobody knows whether the member has taken these batches
+        let items = unanswered.flat_map(|(batch, _)| Arc::unwrap_or_clone(batch.items)).map(|item| (item, None));
         for (item, count) in items.chain(std::mem::take(&mut self.queue).into_iter().map(|item| (item, Some(1)))) {
             match item {
                 Item::Message(topic, _) => self.lose(topic, count),
@@ -186,17 +209,21 @@ impl Feed {
                 _ => {}
             }
         }
-        (self.bytes, self.asking) = (0, None);
+        self.bytes = 0;
+        self.asking.clear();
         self.full.clear();
         self.report_losses();
         self.contact();
     }
 
-    /// Returns when the next request is due. `stated` is the version of the statements, if the node uses topics itself.
-    pub(super) fn due(&self, stated: Option<u64>) -> Option<Duration> {
-        let has_news = self.has_messages() || stated.is_some_and(|version| !self.has_confirmed(version));
+    /// Returns when the next request is due. `stated` is the version of the statements, if the node uses topics itself. `may_widen` says
+    /// that the node has the memory for a request beside those under way.
+    pub(super) fn due(&self, now: Duration, stated: Option<u64>, may_widen: bool) -> Option<Duration> {
+        let has_news =
+            !self.queue.is_empty() || self.open.as_ref().map_or(stated.is_some(), |open| open.has_news(stated));
+        let has_room = || may_widen && self.open.as_ref().is_some_and(|open| open.window.has_room(now));
         match self.failure {
-            _ if self.asking.is_some() => None,
+            _ if self.has_requests() => (has_news && has_room()).then_some(Duration::ZERO),
             Some(Failure::Unable) => self.wants_contact.then_some(self.due),
             Some(_) => Some(self.due),
             None if has_news || self.wants_contact => Some(Duration::ZERO),
@@ -204,51 +231,82 @@ impl Feed {
         }
     }
 
-    /// Begins a request. Returns its batch, or `None` if it opens the feed.
+    /// Begins a request that is due. Returns its batch, or `None` if it opens the feed.
     pub(super) fn ask(&mut self, now: Duration, token: u64, directory: &Directory) -> Option<Batch> {
-        self.asking = Some(token);
         self.silent_since.get_or_insert(now);
-        if self.open.as_ref()?.unanswered.is_none() {
-            self.wants_contact = false;
-            self.report_losses();
-            let (mut items, mut bytes) = (Vec::new(), 0);
-            while bytes < BATCH_BYTES
-                && let Some(item) = self.queue.pop_front()
-            {
-                bytes += item.bytes();
-                items.push(item);
-            }
-            self.bytes -= bytes;
-            if items.is_empty() {
-                self.queue.shrink_to(64);
-            }
-            let open = self.open.as_mut()?;
-            open.add_statements(&mut items, directory);
-            open.unanswered = Some(Batch { feed: open.id, number: open.number, items: Arc::new(items) });
+        let mut open = self.open.take();
+        let sent = open.as_mut().and_then(|open| {
+            let new = (!open.window.has_unsent()).then(|| open.next_batch(self.take_items(), directory));
+            let (ticket, batch) = open.window.send(now, || new)?;
+            Some((ticket, Batch { feed: open.id, number: ticket.first(), items: batch.items.clone() }))
+        });
+        let (ticket, batch) = sent.unzip();
+        self.open = open;
+        self.asking.push_back((token, ticket));
+        batch
+    }
+
+    /// Takes the messages and gaps of the next batch.
+    fn take_items(&mut self) -> Vec<Item> {
+        self.wants_contact = false;
+        self.report_losses();
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while bytes < BATCH_BYTES
+            && let Some(item) = self.queue.pop_front()
+        {
+            bytes += item.bytes();
+            items.push(item);
         }
-        self.open.as_ref()?.unanswered.clone()
+        self.bytes -= bytes;
+        if items.is_empty() {
+            self.queue.shrink_to(64);
+        }
+        items
+    }
+
+    /// Ends a request, and returns its ticket.
+    fn end_request(&mut self, token: u64) -> Option<Ticket> {
+        let place = self.asking.iter().position(|(asked, _)| *asked == token)?;
+        self.asking.remove(place)?.1
     }
 
     /// Takes the id that the member has given the feed.
     pub(super) fn opened(&mut self, id: u64, version: u64) {
         let snapshot = Snapshot::After(None);
-        self.open = Some(Open { id, number: 0, snapshot, sent: version, confirmed: None, unanswered: None });
+        self.open = Some(Open { id, snapshot, sent: version, confirmed: None, window: SendWindow::default() });
+        self.asking.clear();
         self.contact();
     }
 
-    /// Notes that the member has taken the batch, and returns that.
-    pub(super) fn taken(&mut self, now: Duration, full: Vec<Text>) -> Option<Batch> {
-        let open = self.open.as_mut()?;
-        let batch = open.unanswered.take()?;
-        open.number += 1;
-        open.confirmed = matches!(open.snapshot, Snapshot::Complete).then_some(open.sent);
-        self.pause = if batch.items.is_empty() { (2 * self.pause).clamp(ASK[0], ASK[1]) } else { ASK[0] };
-        (self.full, self.due, self.silent_since) = (full.into_iter().collect(), now + self.pause, None);
-        Some(batch)
+    /// Notes that the member has taken the batch of a request, and returns the batches that it has acknowledged by that.
+    pub(super) fn taken(
+        &mut self,
+        now: Duration,
+        token: u64,
+        full: Vec<Text>,
+        update: Option<WindowUpdate>,
+    ) -> Vec<Unanswered> {
+        let Some((ticket, open)) = self.end_request(token).zip(self.open.as_mut()) else { return Vec::new() };
+        // a member passes a batch on as it takes it, whatever it says
+        let update = update.map(|update| WindowUpdate { next: update.next.max(ticket.first() + 1), ..update });
+        let batches = open.window.answered(now, ticket, update);
+        open.confirmed = batches.last().map_or(open.confirmed, |last| last.confirms);
+        let is_question = batches.iter().all(|batch| batch.items.is_empty());
+        self.pause = if is_question { (2 * self.pause).clamp(ASK[0], ASK[1]) } else { ASK[0] };
+        self.due = now + self.pause;
+        self.full = full.into_iter().collect();
+        self.silent_since = (!open.window.is_empty()).then_some(now);
+        batches
     }
 
-    pub(super) fn failed(&mut self, now: Duration, failure: Failure) {
-        self.pause = (2 * self.pause).clamp(RETRY[0], RETRY[1]);
+    pub(super) fn failed(&mut self, now: Duration, token: u64, failure: Failure) {
+        if let Some((ticket, open)) = self.end_request(token).zip(self.open.as_mut()) {
+            open.window.failed(ticket, true);
+        }
+        // requests that fail together count as one failure
+        if !self.has_requests() {
+            self.pause = (2 * self.pause).clamp(RETRY[0], RETRY[1]);
+        }
         (self.failure, self.due) = (Some(failure), now + self.pause);
         // every other failure is tried again
         self.wants_contact = failure != Failure::Unable;
@@ -256,6 +314,23 @@ impl Feed {
 }
 
 impl Open {
+    /// Returns whether a batch has to be sent again, or statements up to a version have yet to be put into one.
+    fn has_news(&self, stated: Option<u64>) -> bool {
+        self.window.has_unsent() || stated.is_some_and(|version| self.complete_up_to() < Some(version))
+    }
+
+    /// Returns the version up to which the batches so far have all statements.
+    fn complete_up_to(&self) -> Option<u64> {
+        matches!(self.snapshot, Snapshot::Complete).then_some(self.sent)
+    }
+
+    /// Makes a batch of some items and the next statements, as the window takes it.
+    fn next_batch(&mut self, mut items: Vec<Item>, directory: &Directory) -> (Unanswered, u64, usize) {
+        self.add_statements(&mut items, directory);
+        let bytes = items.iter().map(Item::bytes).sum();
+        (Unanswered { items: Arc::new(items), confirms: self.complete_up_to() }, 1, bytes)
+    }
+
     fn add_statements(&mut self, items: &mut Vec<Item>, directory: &Directory) {
         let mut bytes = 0;
         let mut add = |key: &Key| {

@@ -24,6 +24,7 @@ use crate::{
     routing::hash_bytes,
     value::Text,
     watcher::{Difference, Watcher},
+    window::ReceiveWindow,
 };
 
 /// The longest name of a topic, and the longest key of an entry, in bytes.
@@ -141,8 +142,8 @@ pub struct Sending {
 struct Peer {
     process: Option<u64>,
     feed: Feed,
-    /// The id of the member's feed to this node, and the number of its next batch.
-    incoming: Option<(u64, u64)>,
+    /// The id of the member's feed to this node, and how far it has got.
+    incoming: Option<(u64, ReceiveWindow)>,
     /// The id with which the member's last `Open` was answered.
     offered: Option<u64>,
     /// Since when this node may lack statements of the member.
@@ -181,17 +182,21 @@ pub struct Topics {
     /// The statements of this node, and those of the members, beside those in its other groups.
     own_of_node: Allowance,
     members_of_node: Allowance,
+    /// The batches that are under way on credit. They count among the messages that subscribers have yet to take.
+    sent_of_node: Allowance,
 }
 
 impl Topics {
     /// Returns the topics of a node that is no member yet. `process` has to differ from that of its earlier machines.
     pub fn new(me: Nid, process: u64, config: TopicsConfig) -> Topics {
+        let queues = Queues::new(config.most_bytes, config.stall_time);
         Topics {
             me,
             process,
             config,
             directory: Directory::new(me),
-            queues: Queues::new(config.most_bytes, config.stall_time),
+            sent_of_node: queues.of_node.share(),
+            queues,
             peers: BTreeMap::new(),
             unknown: BTreeSet::new(),
             busy: Default::default(),
@@ -212,6 +217,7 @@ impl Topics {
     pub fn within(mut self, of_node: &TopicAllowances) -> Topics {
         (self.own_of_node, self.members_of_node) = (of_node.own.share(), of_node.members.share());
         self.queues.of_node = of_node.queued.share();
+        self.sent_of_node = of_node.queued.share();
         self
     }
 
@@ -574,26 +580,35 @@ impl Topics {
         if std::mem::replace(&mut self.busy.1, stated) != stated {
             self.busy.0.extend(self.peers.keys());
         }
+        // the rest is for the subscribers of this node
+        let may_widen = self.sent_of_node.held() < self.sent_of_node.most() / 4;
+        let mut on_credit = 0;
         self.busy.0.retain(|member| {
             let Some(peer) = self.peers.get_mut(member) else { return false };
             if peer.feed.sent().is_some_and(|sent| version - sent > MOST_CHANGES) {
                 peer.feed.reopen();
             }
-            let due = peer.feed.due(stated);
-            match due {
-                Some(due) if due <= now => {
-                    self.last_id += 1;
-                    let batch = peer.feed.ask(now, self.last_id, &self.directory);
-                    let sender =
-                        Sender { process: self.process, holds: peer.incoming.map(|(feed, _)| feed), has_statements };
-                    requests.push(Sending { to: *member, token: self.last_id, request: Request { sender, batch } });
-                }
-                due => wake = wake.into_iter().chain(due).min(),
+            let mut due = peer.feed.due(now, stated, may_widen);
+            while due.is_some_and(|due| due <= now) {
+                self.last_id += 1;
+                let follows = peer.feed.has_requests();
+                let batch = peer.feed.ask(now, self.last_id, &self.directory);
+                let sender =
+                    Sender { process: self.process, holds: peer.incoming.map(|(feed, _)| feed), has_statements };
+                requests.push(Sending {
+                    to: *member,
+                    token: self.last_id,
+                    request: Request { sender, batch, follows },
+                });
+                due = peer.feed.due(now, stated, may_widen);
             }
+            wake = wake.into_iter().chain(due).min();
+            on_credit += peer.feed.bytes_on_credit();
             let sent = peer.feed.sent().unwrap_or(version);
             oldest = oldest.min(sent);
-            due.is_some() || peer.feed.asking.is_some() || sent < version
+            due.is_some() || peer.feed.has_requests() || sent < version
         });
+        self.sent_of_node.set(on_credit);
         self.directory.forget_changes_before(oldest);
         (requests, wake)
     }
@@ -605,26 +620,25 @@ impl Topics {
 
     /// Takes the outcome of a request.
     pub fn answered(&mut self, now: Duration, member: Nid, token: u64, answer: Result<Answer, Failure>) {
-        let is_current =
-            |topics: &Topics| topics.peers.get(&member).is_some_and(|peer| peer.feed.asking == Some(token));
+        let is_current = |topics: &Topics| topics.peers.get(&member).is_some_and(|peer| peer.feed.awaits(token));
         match answer.as_ref().ok().filter(|_| is_current(self)) {
             // a member that has restarted with another view may refuse this node permanently
-            Some(Answer { sender, outcome: Outcome::Refused }) => self.note_process(now, member, sender.process),
+            Some(Answer { sender, outcome: Outcome::Refused, .. }) => self.note_process(now, member, sender.process),
             Some(answer) => self.meet(now, member, answer.sender, false),
             None => {}
         }
-        let Some(Peer { feed, .. }) = self.peers.get_mut(&member).filter(|peer| peer.feed.asking == Some(token)) else {
+        let Some(Peer { feed, .. }) = self.peers.get_mut(&member).filter(|peer| peer.feed.awaits(token)) else {
             return;
         };
-        feed.asking = None;
+        let update = answer.as_ref().ok().and_then(|answer| answer.update);
         match answer.map(|answer| answer.outcome) {
             Ok(Outcome::Opened(id)) => feed.opened(id, self.directory.version),
             Ok(Outcome::Unknown) => feed.reopen(),
-            Ok(Outcome::Refused) => feed.failed(now, Failure::Silent),
-            Err(failure) => feed.failed(now, failure),
+            Ok(Outcome::Refused) => feed.failed(now, token, Failure::Silent),
+            Err(failure) => feed.failed(now, token, failure),
             Ok(Outcome::Taken(full)) => {
-                let (batch, mut last) = (feed.taken(now, full), None);
-                for item in batch.iter().flat_map(|batch| batch.items.iter()) {
+                let (batches, mut last) = (feed.taken(now, token, full, update), None);
+                for item in batches.iter().flat_map(|batch| batch.items.iter()) {
                     match item {
                         Item::Message(name, _) | Item::Gap(name, _) if last.replace(name) != Some(name) => {
                             if let Some(topic) = self.directory.topics.get_mut(name)

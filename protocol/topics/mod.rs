@@ -1,6 +1,6 @@
 //! Topics and presence in one group.
 //!
-//! A node that uses topics has a *feed* to each member: numbered batches, of which one is under way at a time. A feed carries the node's
+//! A node that uses topics has a *feed* to each member: numbered batches, which a [window](crate::window) paces. A feed carries the node's
 //! *statements* (the topics that it subscribes to, and who is present on it), and its messages for the topics that the member has stated.
 //!
 //! ```text

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{envelope::bytes_of, packed::Packed, value::Text};
+use crate::{envelope::bytes_of, packed::Packed, value::Text, window::WindowUpdate};
 
 /// What an item is charged beside its texts: about its size in memory.
 pub(super) const ITEM_BYTES: usize = 64;
@@ -25,6 +25,15 @@ pub struct Request {
     pub(super) sender: Sender,
     /// `None` opens a feed.
     pub(super) batch: Option<Batch>,
+    #[serde(skip)]
+    pub(super) follows: bool,
+}
+
+impl Request {
+    /// Returns whether earlier requests of the feed are under way. The member refuses this one if it overtakes them.
+    pub const fn follows_others(&self) -> bool {
+        self.follows
+    }
 }
 
 /// The next items of a feed. A batch that is repeated is only answered.
@@ -82,6 +91,10 @@ impl Item {
 pub struct Answer {
     pub(super) sender: Sender,
     pub(super) outcome: Outcome,
+    /// How far the feed has got. It is not serialized with the rest, but follows it on the wire, where earlier releases ignore it. Without
+    /// it, the feed has one batch under way.
+    #[serde(skip)]
+    pub update: Option<WindowUpdate>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -92,6 +105,6 @@ pub(super) enum Outcome {
     Taken(Vec<Text>),
     /// The receiver does not have this feed.
     Unknown,
-    /// The receiver does not count the sender as a member, or has no room for its statements.
+    /// The receiver does not count the sender as a member, has no room for its statements, or lacks an earlier batch.
     Refused,
 }

@@ -16,6 +16,9 @@ use crate::call::{CallError, ErrorKind};
 /// The bytes of entries from which on an answer takes no more. A guess: a node reads them in a few milliseconds.
 const PAGE_BYTES: usize = 1 << 20;
 
+/// The most pages of one comparison that are under way, which together fill a connection as a [window](crate::window) does.
+const MAX_PAGES: usize = crate::window::MAX_CREDIT / PAGE_BYTES;
+
 /// The number of dots from which on a question takes no further bucket, and the most ranges in an answer. Each takes about 12 bytes.
 const MOST_DOTS: usize = 1 << 16;
 
@@ -155,14 +158,15 @@ pub struct Comparison {
     buckets: VecDeque<u16>,
     /// The dots that came for the first bucket, which may take several pages. Some of them can be dead here.
     brought: Vec<Dot>,
+    has_had_full_page: bool,
 }
 
 impl Comparison {
     /// Begins a comparison.
     pub fn begin(replica: &Replica) -> (Comparison, Question) {
-        let (seen, parts, buckets, brought) = Default::default();
+        let (seen, parts, buckets, brought, has_had_full_page) = Default::default();
         let question = Question(Asked::Summary(replica.hash(), replica.seen.hashes()));
-        (Comparison { writers: (replica.writer, None), seen, parts, buckets, brought }, question)
+        (Comparison { writers: (replica.writer, None), seen, parts, buckets, brought, has_had_full_page }, question)
     }
 
     /// Takes the answer to the last question.
@@ -176,9 +180,7 @@ impl Comparison {
         replica: &mut Replica,
         Answer { writer, told }: Answer,
     ) -> Result<Step, CallError> {
-        if self.writers.0 != replica.writer || *self.writers.1.get_or_insert(writer) != writer {
-            return Err(CallError::new(ErrorKind::Interrupted, "a member was restarted while values were compared"));
-        }
+        self.check_writers(replica, writer)?;
         match told {
             Told::Same => {}
             Told::Summary(seen, theirs) => {
@@ -200,6 +202,50 @@ impl Comparison {
             replica.see(&self.seen);
             return Ok(Step::Done);
         }
+        Ok(Step::Ask(self.next_page(replica)))
+    }
+
+    fn check_writers(&mut self, replica: &Replica, of_peer: u64) -> Result<(), CallError> {
+        if self.writers.0 != replica.writer || *self.writers.1.get_or_insert(of_peer) != of_peer {
+            return Err(CallError::new(ErrorKind::Interrupted, "a member was restarted while values were compared"));
+        }
+        Ok(())
+    }
+
+    /// Divides what is left among comparisons that run side by side, if the last page was full. Returns each with its first question, which
+    /// replace the last question of this one. Once all of them are done, [`finish`](Self::finish) this one.
+    pub fn split(&mut self, replica: &Replica) -> Vec<(Comparison, Question)> {
+        if !self.has_had_full_page || self.buckets.len() < 2 {
+            return Vec::new();
+        }
+        let mut buckets = std::mem::take(&mut self.buckets);
+        let part = |buckets: &[u16]| {
+            let part = Comparison {
+                writers: self.writers,
+                seen: Seen::default(),
+                parts: Vec::new(),
+                buckets: buckets.iter().copied().collect(),
+                brought: std::mem::take(&mut self.brought),
+                has_had_full_page: false,
+            };
+            let question = part.next_page(replica);
+            (part, question)
+        };
+        let each = buckets.len().div_ceil(MAX_PAGES);
+        buckets.make_contiguous().chunks(each).map(part).collect()
+    }
+
+    /// Ends a comparison whose [parts](Self::split) are done.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Interrupted`] if the replica has begun anew.
+    pub fn finish(mut self, replica: &mut Replica) -> Result<(), CallError> {
+        self.check_writers(replica, self.writers.1.unwrap_or_default())?;
+        replica.see(&self.seen);
+        Ok(())
+    }
+
+    fn next_page(&self, replica: &Replica) -> Question {
         let (mut asked, mut dots) = (Vec::new(), 0);
         for bucket in &self.buckets {
             let brought = self.brought.iter().copied().filter(|_| asked.is_empty());
@@ -210,7 +256,7 @@ impl Comparison {
                 break;
             }
         }
-        Ok(Step::Ask(Question(Asked::Buckets(asked))))
+        Question(Asked::Buckets(asked))
     }
 
     fn take_page(
@@ -223,6 +269,7 @@ impl Comparison {
         if entries.is_empty() && dead.is_empty() {
             return Err(CallError::new(ErrorKind::BadAnswer, "a page of values is empty"));
         }
+        self.has_had_full_page = entries.iter().map(|(key, entry)| entry.bytes(key)).sum::<usize>() >= PAGE_BYTES;
         match dead.is_empty() {
             true => self.brought.extend(entries.iter().map(|(_, entry)| entry.dot)),
             false => self.brought.clear(),

@@ -33,7 +33,10 @@ use futures_util::FutureExt as _;
 use lru::LruCache;
 use tokio::time::Instant;
 
-use super::{identity::check_answer, requests::Requests, resolve::Resolver, signer::Signer, slow::SlowClients};
+use super::{
+    connection::if_connected_within, identity::check_answer, requests::Requests, resolve::Resolver, signer::Signer,
+    slow::SlowClients,
+};
 use crate::{keys::Keys, tls::Tls};
 
 #[cfg(feature = "tls")]
@@ -42,6 +45,9 @@ use crate::tls::{TlsError, TlsFiles};
 /// Within what time the second call of a tool opens a link, and how many peers are remembered for that. Both are guesses.
 const SOON_AGAIN: Duration = Duration::from_secs(20);
 const MOST_MET: usize = MOST_LINKS;
+
+/// How long a push waits for one connection: a little less than TCP takes to try again, by when the peer may be another process.
+const CONNECTING: Duration = Duration::from_millis(900);
 
 /// Carries calls over links between nodes, or as HTTP requests. It is made on the thread that uses it.
 ///
@@ -277,10 +283,13 @@ impl HttpTransport {
     }
 
     /// Makes a request of gossip or membership. Returns `None` if it has left as a notice.
-    async fn tell(self, to: NodeAddr, request: Outgoing, (deadline, manner): (Instant, Manner)) -> Option<peer::Reply> {
+    async fn tell(self, to: NodeAddr, request: Outgoing, time_left: Duration, manner: Manner) -> Option<peer::Reply> {
+        let began = Instant::now();
+        let deadline = began + time_left;
         let (method, links, mut held) = (request.request().method(), self.links(), None);
         if self.is_eager || links.is_usable(&to) {
             let write = |version| {
+                let request = request.after(began.elapsed());
                 request.parcel(version).map_or_else(
                     || {
                         let call = request.call();
@@ -310,10 +319,22 @@ impl HttpTransport {
                 Err(why) => return Some(Err(why)),
             }
         }
-        let plain = async {
-            let call = request.call().within(CallContext::new(deadline.saturating_duration_since(Instant::now())));
+        let attempt = async || {
+            let context = CallContext::new(deadline.saturating_duration_since(Instant::now()));
+            let call = request.after(began.elapsed()).call().within(context);
             let (body, _held) = self.requests.body(&to, &call)?;
             self.request(&to, (&call, &body), deadline, request.request().keeps_connection()).await
+        };
+        // the body is written before there is a connection, so a push that has to wait for one is written anew
+        let plain = async {
+            if !request.is_push() {
+                return attempt().await;
+            }
+            loop {
+                if let Some(reply) = if_connected_within(CONNECTING, attempt()).await {
+                    return reply;
+                }
+            }
         };
         Some(method.read_reply(Box::pin(plain).await))
     }
@@ -364,13 +385,13 @@ impl Transport for HttpTransport {
     }
 
     fn ask(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<peer::Reply> {
-        let how = (Instant::now() + time_left, Manner::of(&request));
-        let asking = self.clone().tell(to.clone(), request, how);
+        let manner = Manner::of(&request);
+        let asking = self.clone().tell(to.clone(), request, time_left, manner);
         Box::pin(asking.map(|reply| reply.unwrap_or_else(|| Err(CallError::other("a request has left as a notice")))))
     }
 
     fn notify(&self, to: &NodeAddr, request: Outgoing, time_left: Duration) -> TransportFuture<Option<peer::Reply>> {
-        Box::pin(self.clone().tell(to.clone(), request, (Instant::now() + time_left, Manner::Notice)))
+        Box::pin(self.clone().tell(to.clone(), request, time_left, Manner::Notice))
     }
 
     fn send(&self, to: &NodeAddr, typed: Typed, replier: Replier) {

@@ -15,7 +15,7 @@
 use std::{
     cell::{Cell, RefCell},
     fmt, io,
-    pin::Pin,
+    pin::{Pin, pin},
     rc::Rc,
     task::{Context, Poll},
     time::Duration,
@@ -30,7 +30,7 @@ use actix_web::{
 use futures_util::future::LocalBoxFuture;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    time::Instant,
+    time::{Instant, timeout},
 };
 
 use super::identity::Identity;
@@ -41,6 +41,21 @@ const MARGIN: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
     static EXCHANGE: Exchange;
+    /// Whether a request of the task has been written to a connection.
+    static IS_WRITTEN: Cell<bool>;
+}
+
+/// Makes a request, unless it has no connection within this time.
+pub(super) async fn if_connected_within<T>(time: Duration, request: impl Future<Output = T>) -> Option<T> {
+    let watched = async {
+        let mut request = pin!(request);
+        match timeout(time, &mut request).await {
+            Ok(reply) => Some(reply),
+            Err(_) if IS_WRITTEN.with(Cell::get) => Some(request.await),
+            Err(_) => None,
+        }
+    };
+    IS_WRITTEN.scope(Cell::new(false), watched).await
 }
 
 /// One request and its answer.
@@ -192,6 +207,7 @@ impl AsyncWrite for Socket {
         let _ = EXCHANGE.try_with(|exchange| {
             exchange.0.over.borrow_mut().get_or_insert_with(|| self.state.clone());
         });
+        let _ = IS_WRITTEN.try_with(|is_written| is_written.set(true));
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
 

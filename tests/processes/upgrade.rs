@@ -178,3 +178,37 @@ fn wait_until_ready(node: &NodeAddr) {
         if lifecycle.contains(r#""ready""#) { Ok(()) } else { Err(lifecycle) }
     });
 }
+
+#[actix::test]
+async fn a_node_of_the_last_release_gets_one_way_messages_in_order_and_its_topics_are_read() {
+    #[derive(actix::Message, serde::Serialize, serde::Deserialize)]
+    #[rtype(result = "()")]
+    struct Note(usize);
+    const COUNT: usize = 600;
+
+    let Some(released) = released() else { return };
+    let old = free();
+    let _process =
+        Process::up(Command::new(released).args(["--json", "--port", &old.port().to_string(), "--group", "town"]));
+    let diary = ["note=(note) => { (globalThis.diary ??= []).push(note) }", "read=() => globalThis.diary ?? []"];
+    ask(&old, &[&["routes", "put", "diary"], &diary[..]].concat()).unwrap();
+    let node = chinwag::Node::builder().port(0).group("town").join(old.to_string()).start().await.unwrap();
+    for number in 0..COUNT {
+        let trace = format!("00-{:032x}-00f067aa0ba902b7-01", 1 + number / 300).parse().unwrap();
+        node.handle().with_trace(trace).recipient(&old, "diary", "note").tell(Note(number)).await.unwrap();
+    }
+    let read = async || {
+        let call = chinwag::Call::new(chinwag::Gid::local(), "diary", "read", Vec::new());
+        node.call_on(&old, call).await.unwrap().read::<Vec<usize>>().unwrap()
+    };
+    until("all messages have run", async || read().await.len() >= COUNT).await;
+    assert!(read().await.into_iter().eq(0..COUNT));
+
+    let topic = node.group("town").topic::<(usize, String)>("news");
+    let mut heard = topic.messages().await.unwrap();
+    let publish = ["call", "town", "topics", "publish", "news", r#"[7, "old"]"#];
+    let from = old.clone();
+    tokio::task::spawn_blocking(move || ask(&from, &publish).unwrap()).await.unwrap();
+    assert_eq!(heard.next().await.unwrap().map_err(drop), Ok((7, "old".to_owned())));
+    node.stop().await;
+}

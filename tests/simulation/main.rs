@@ -14,6 +14,7 @@ mod clusters;
 mod corpora;
 mod deleted_groups;
 mod disks;
+mod distance;
 mod durable;
 mod entering;
 mod facts;

@@ -46,7 +46,7 @@ impl Gossip {
         &self,
         message: Broadcast,
     ) -> Result<impl Future<Output = Result<GroupReply, CallError>> + use<>, CallError> {
-        let Broadcast { gid, message, origin, urgency, replay } = message;
+        let Broadcast { gid, message, origin, urgency, replay, started } = message;
         if !message.is_news() && self.caller.doors().stage.borrow().is_outside() {
             let why = format!(
                 "{} has left its cluster, and sends no rumors in {gid}; `chinwag join` brings it back",
@@ -71,6 +71,8 @@ impl Gossip {
             self.shared.heard.borrow_mut().note(hearing, Way::Started);
         }
         let own_outcome = own_sid.map(|sid| (sid, self.perform_own((&gid, id), &message, call, letters)));
+        // an error means that the sender no longer waits
+        started.into_iter().for_each(|started| _ = started.send(()));
         // The reply is sent an eighth early, so that the caller gets it before its own deadline.
         let left = origin.time_left();
         Ok(collect_replies(gid, replies, own_outcome, message.is_bundle(), self.state.clock.after(left - left / 8)))

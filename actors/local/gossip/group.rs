@@ -138,6 +138,18 @@ impl View<Nid> for GroupView<'_> {
         self.silent.contains(&peer)
     }
 
+    fn stalled_for(&self, peer: Nid) -> Option<Duration> {
+        self.state.transport.stalled_for(&self.group.by_nid(&peer)?.node)
+    }
+
+    fn is_joining(&self) -> bool {
+        self.lives.is_joining()
+    }
+
+    fn can_hold_back(&self) -> bool {
+        self.flow.order.can_hold_back(self.config)
+    }
+
     fn can_ask(&self, origin: Nid) -> bool {
         self.group.contains(&origin)
             || self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&origin))
@@ -613,7 +625,8 @@ impl GroupGossip {
         // The machine sends a rumor to all of its peers at once, which can exceed the bound on requests.
         // An origin makes two requests to each.
         let peers = self.fanout(members).max(config.offers.max(config.pushes).saturating_add(2)).saturating_mul(2) + 1;
-        let requests = config.requests.max(1).saturating_add(peers).saturating_sub(1);
+        // Peers that are behind have twice the bound for themselves.
+        let requests = config.requests.max(1).saturating_mul(3).saturating_add(peers).saturating_sub(1);
         let largest = config.queue_bytes.max(rumor::GossipConfig::default().queue_bytes);
         [
             // A rumor that still has to be sent is not dropped, and one rumor is held whatever its size.

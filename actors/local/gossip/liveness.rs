@@ -5,12 +5,17 @@
 //! its actor gets a message only if something changes. The membership reads of gossip only its hashes, which need none of this, so the
 //! state is never being changed while gossip reads it.
 
-use std::{cell::Ref, sync::Arc, time::Duration};
+use std::{
+    cell::Ref,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
-    identity::{Gid, Nid},
+    identity::{Gid, Nid, NodeAddr},
     life::LifeLimits,
+    lifecycle::Phase,
     peer,
     swim::{Input, Statement, Status},
 };
@@ -28,9 +33,14 @@ use crate::{
 };
 
 /// What membership knows of the lives of nodes, for gossip, whose messages are numbered by life.
-pub(crate) struct KnownLives(Option<PublishedMembership>);
+pub(crate) struct KnownLives(Option<PublishedMembership>, Weak<Doors>);
 
 impl KnownLives {
+    /// Returns whether this node starts, and has yet to reach its seeds.
+    pub(crate) fn is_joining(&self) -> bool {
+        self.1.upgrade().is_some_and(|doors| !doors.standing.has_joined() && doors.phase() == Phase::Starting)
+    }
+
     /// Returns which lives of other nodes this node accepts. Without membership, nothing shows whether its clock is right, so
     /// it accepts all.
     pub(crate) fn limits(&self, now: Duration) -> LifeLimits {
@@ -84,7 +94,7 @@ impl LivenessObserver {
 
     /// Returns what membership knows of the lives of nodes.
     pub(super) fn lives(&self) -> KnownLives {
-        KnownLives(self.membership.clone())
+        KnownLives(self.membership.clone(), Arc::downgrade(&self.doors))
     }
 
     /// Makes membership state the later life that gossip has taken.
@@ -129,6 +139,13 @@ impl LivenessObserver {
             matches!(membership.swim().status(peer), Some(Status::Failed | Status::Left))
                 || membership.swim().incarnation_of(peer).is_some_and(|known| known.life > life)
         })
+    }
+
+    /// Returns the address of a peer that has failed or left.
+    pub(super) fn last_address(&self, peer: &Nid) -> Option<NodeAddr> {
+        let membership = self.read()?;
+        let is_gone = matches!(membership.swim().status(peer), Some(Status::Failed | Status::Left));
+        membership.address(peer).filter(|_| is_gone).cloned()
     }
 
     /// Returns whether another node than this peer is suspected, or has failed since that time. It may be behind a partition.

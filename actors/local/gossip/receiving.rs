@@ -4,7 +4,6 @@ use actix::{Context, Handler};
 use chinwag_protocol::{
     call::{CallError, Reply},
     group::Member,
-    lifecycle::Phase,
     peer::{self, Stated},
     rumor,
 };
@@ -12,7 +11,6 @@ use tokio::time::timeout_at;
 
 use super::{
     actor::Gossip,
-    group::GroupGossip,
     heard::{Hearing, Way},
     outcomes::{PendingOutcome, not_finished},
 };
@@ -26,15 +24,6 @@ use crate::{
 pub(crate) const METHODS: [&str; 6] = ["compare", "enter", "offer", "progress", "pull", "recv"];
 
 impl Gossip {
-    /// Returns whether this process has just started, and is about to learn the history of a group from its seed. A push may have waited at
-    /// its sender until the port opened. Its age leaves that time out, so only the history shows whether it is from before the start.
-    fn awaits_history(&self, group: &GroupGossip) -> bool {
-        !group.has_entered()
-            && self.state.now() < group.config().transit
-            && !self.state.standing.has_joined()
-            && self.caller.doors().phase() == Phase::Starting
-    }
-
     fn receive(&self, FromPeer { request, arc, origin }: FromPeer) -> Result<Response<peer::Answer>, CallError> {
         let (method, deadline) = (request.method(), origin.deadline());
         let peer::Request { from, stated: Stated { mut statement, name, .. }, body } = request;
@@ -72,12 +61,6 @@ impl Gossip {
         let ((answer, has_taken_arc), mut performed) = self.drive(&gid, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
-            }
-            if matches!(&request, rumor::Request::Push(rumor) if rumor.message.place().is_some())
-                && self.awaits_history(group)
-            {
-                // for this request only; a comparison brings the rumor after the entry
-                group.set_full(true);
             }
             Ok(group.respond(entry, state, nid, (request, arc), out))
         })?;

@@ -64,6 +64,8 @@ impl Gossip {
                     let address = address.or_else(|| group.external_address(&to));
                     let address = address.or_else(|| self.origin_address(to, &request));
                     let missing = asks_for_missing(&mut group.flow, to, &request);
+                    // only a refused connection tells an origin that has ended from one that is cut off
+                    let address = address.or_else(|| missing.as_ref().and_then(|_| self.liveness.last_address(&to)));
                     let writer = writer.get_or_insert_with(|| self.writer());
                     let message = writer.message(gid, (request, group.handover(token)), own_push.is_none());
                     let method = message.request().method();

@@ -168,6 +168,7 @@ impl Membership {
                     origin: Origin::starting(timeout, clock),
                     urgency: Urgency::Calm,
                     replay: true,
+                    started: None,
                 };
                 match doors.gossip.deliver(message).await {
                     Ok(Err(busy)) if busy.kind == ErrorKind::Busy => clock.sleep(BUSY_PAUSE).await,

@@ -25,6 +25,9 @@ const PAUSE: Duration = Duration::from_millis(400);
 /// The bytes for which a way through a third node gets a second more, because nothing shows its progress. A guess.
 const BYTES_IN_A_SECOND: f64 = 64_000.0;
 
+/// How long another node may take to show that this one is not cut off. A guess: more than a round trip to the other side of the earth.
+const WITNESS_TIME: Duration = Duration::from_secs(1);
+
 /// How many third nodes are tried for one request. A guess.
 const RELAYS: usize = 4;
 
@@ -40,6 +43,13 @@ pub(super) struct Request {
     /// How many bytes the answer may have, if that matters.
     pub answer_bytes: usize,
     pub time_left: Duration,
+    /// Whether it must not overtake earlier requests. It then takes no detour, and fails when its link stalls.
+    pub follows: bool,
+}
+
+/// Returns whether the requests to a member take its link.
+pub(super) fn is_direct(doors: &Doors, to: &NodeAddr) -> bool {
+    doors.hubs.detour(to).is_none() && doors.transport.get().is_some_and(|transport| transport.is_linked(to))
 }
 
 /// Sends a request now, and returns the future of its answer. `on_progress` is called from time to time while a slow link carries it.
@@ -48,7 +58,7 @@ pub(super) fn send<P: Fn() + Send + Sync>(
     request: Request,
     on_progress: P,
 ) -> impl Future<Output = Result<String, CallError>> + Send + use<P> {
-    let known = doors.hubs.detour(&request.target.node);
+    let known = doors.hubs.detour(&request.target.node).filter(|_| !request.follows);
     let sent = known.is_none().then(|| request.send_directly(doors));
     let (doors, began) = (doors.clone(), Instant::now());
     async move {
@@ -70,6 +80,13 @@ pub(super) fn send<P: Fn() + Send + Sync>(
                 on_progress();
             }
         };
+        if request.follows {
+            return tokio::select! {
+                biased;
+                reply = sent => reply,
+                _ = stalled => Err(CallError::new(ErrorKind::DeadlineExceeded, "the link makes no progress")),
+            };
+        }
         // this is boxed and begun late, because most requests need none of it
         let around = |began| Box::pin(request.go_around(&doors, None, began));
         let mut sent = pin!(sent);
@@ -90,7 +107,7 @@ pub(super) fn send<P: Fn() + Send + Sync>(
 /// Returns whether any other node of the cluster answers, which shows that this node is not the one that is cut off.
 pub(super) async fn has_witness(doors: &Arc<Doors>, but: &NodeAddr) -> bool {
     let caller = &Caller::new(doors.clone());
-    let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(CallContext::new(PAUSE));
+    let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(CallContext::new(WITNESS_TIME));
     let ask = |node: NodeAddr| async move { caller.send(&node, call.clone()).await }.boxed();
     let asking: Vec<_> = third_nodes(doors, but).await.into_iter().map(ask).collect();
     first_success(doors.clock, (Duration::ZERO, RELAYS), asking).await.is_ok()

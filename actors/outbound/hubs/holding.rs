@@ -44,7 +44,7 @@ pub(super) async fn ask(
 ) -> Result<(Answer, bool, bool), CallError> {
     let (sealed, target) = (envelope::seal(gid, &doors.me.key(), &question), target.clone());
     let (answer_bytes, time_left) = if is_first { (0, FIRST_ANSWER) } else { (MOST_VALUE_BYTES, DEFAULT_DEADLINE) };
-    let request = Request { target, method: "compare", sealed, answer_bytes, time_left };
+    let request = Request { target, method: "compare", sealed, answer_bytes, time_left, follows: false };
     let text = if has_substitute { request.send_directly(doors).await? } else { send(doors, request, || {}).await? };
     // a node of an earlier release does not state the last, and refuses the question once it stops
     let ((answer, has_caught_up), stays) = envelope::read_extended_answer(&text)?;

@@ -9,12 +9,13 @@ use chinwag_protocol::{
     routing::mix,
     topics::{Answer, Failure, Sending, Topics},
     value::Text,
+    window::WindowUpdate,
 };
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::task::coop::consume_budget;
 
 use super::{
-    detours::{Request, send},
+    detours::{Request, is_direct, send},
     view::{Notice, View},
 };
 use crate::{cluster::hub::Hub, wiring::doors::Doors};
@@ -41,15 +42,19 @@ async fn run(mut view: View<Topics>) {
         let (requests, wake) = view.hub.with(|topics| topics.requests(view.hub.now()));
         for Sending { to, token, request } in requests {
             let sealed = envelope::seal(&view.hub.gid, &view.me, &request);
-            let request =
-                |target| Request { target, method: "feed", sealed, answer_bytes: 0, time_left: DEFAULT_DEADLINE };
             let hub = Arc::downgrade(&view.hub);
             let moves =
                 move || hub.upgrade().into_iter().for_each(|hub| hub.with(|topics| topics.moves(hub.now(), &to)));
-            let sent = view.target(to).map(|target| send(&view.doors, request(target), moves));
+            let follows = request.follows_others();
+            let sent = view.target(to).map(|target| {
+                let request =
+                    Request { target, method: "feed", sealed, answer_bytes: 0, time_left: DEFAULT_DEADLINE, follows };
+                (request.target.clone(), send(&view.doors, request, moves))
+            });
+            let doors = view.doors.clone();
             under_way.push(async move {
-                let Some(sent) = sent else { return (to, token, Err(Failure::Silent)) };
-                let answer = sent.await.and_then(|text| envelope::read_extended_answer::<Answer, Vec<Text>>(&text));
+                let Some((target, sent)) = sent else { return (to, token, Err(Failure::Silent)) };
+                let answer = sent.await.and_then(|text| read_answer(&text, is_direct(&doors, &target.node)));
                 (to, token, answer.map_err(failure))
             });
         }
@@ -62,7 +67,7 @@ async fn run(mut view: View<Topics>) {
                 let now = hub.now();
                 hub.with(|topics| {
                     for (to, token, answer) in [first].into_iter().chain(others) {
-                        answer.iter().flat_map(|(_, cut)| cut).for_each(|cut| topics.cut_off(to, cut));
+                        answer.iter().for_each(|(_, cut)| topics.cut_off(to, cut));
                         topics.answered(now, to, token, answer.map(|(answer, _)| answer));
                     }
                 });
@@ -86,6 +91,16 @@ async fn run(mut view: View<Topics>) {
         }
         view.note_progress();
     }
+}
+
+/// Returns an answer, and the topics whose messages the member cannot bring here. Only a link keeps the order that credit needs.
+fn read_answer(text: &str, is_direct: bool) -> Result<(Answer, Vec<Text>), CallError> {
+    let read = envelope::read_extended_answer::<(Answer, Vec<Text>), Option<WindowUpdate>>(text);
+    // the earliest releases name no topics
+    let ((mut answer, cut), update) =
+        read.or_else(|_| envelope::read_answer(text).map(|only| ((only, Vec::new()), None)))?;
+    answer.update = update.flatten().map(|update| if is_direct { update } else { update.without_credit() });
+    Ok((answer, cut))
 }
 
 fn failure(why: CallError) -> Failure {

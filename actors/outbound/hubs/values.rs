@@ -9,9 +9,13 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     link::posts::Letter,
     routing::mix,
-    values::{Comparison, Entry, Key, Outcome, Purpose, Replica, Saved, Schedule, Seen, Step},
+    values::{Answer, Comparison, Entry, Key, Outcome, Purpose, Question, Replica, Saved, Schedule, Seen, Step},
 };
-use futures_util::{StreamExt as _, future::join, stream::FuturesUnordered};
+use futures_util::{
+    StreamExt as _,
+    future::{join, try_join_all},
+    stream::FuturesUnordered,
+};
 use tokio::{sync::oneshot, time::timeout_at};
 
 use super::{
@@ -21,7 +25,7 @@ use super::{
 };
 use crate::{
     cluster::hub::{Hub, Values},
-    outbound::bundling::spread,
+    outbound::bundling::gossip,
     runtime::errors::stopping,
     wiring::{caller::Caller, doors::Doors, messages::Save, outboxes::Target},
 };
@@ -69,7 +73,7 @@ pub(crate) async fn write(
     let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &doors.nid, &written) };
     let (node, gid) = (Caller::new(doors.clone()), hub.gid.clone());
     let spreading = async move {
-        if let Err(why) = async { spread(&node, (&gid, &"comm".into()), letter, None).await?.await }.await {
+        if let Err(why) = async { gossip(&node, (&gid, &"comm".into()), letter, None).await?.await }.await {
             log::debug!(target: "chinwag::values", cause:% = why; "a write in {gid} is left to comparisons: {why}");
         }
     };
@@ -232,15 +236,64 @@ async fn pull(
 ) -> Result<Option<Outcome>, CallError> {
     let ((mut comparison, mut question), waits) =
         hub.with(|values| (Comparison::begin(&values.replica), values.schedule.waits_for(&peer)));
-    let (purpose, mut outcome) = (if waits { Purpose::Follow } else { Purpose::Compare }, None);
-    loop {
+    let purpose = if waits { Purpose::Follow } else { Purpose::Compare };
+    let pulling = Pulling { doors, hub, peer, target, purpose, has_substitute };
+    let mut outcome = None;
+    let parts = loop {
+        let (answer, has_caught_up) = pulling.ask(&question, outcome.is_none()).await?;
+        outcome.get_or_insert(Outcome::Pulled { differed: answer.shows_difference(), has_caught_up });
+        match pulling.take(&mut comparison, answer)? {
+            None => return Ok(None),
+            Some(Step::Done) => return Ok(outcome),
+            Some(Step::Ask(next)) => question = next,
+        }
+        let parts = hub.with(|values| comparison.split(&values.replica));
+        if !parts.is_empty() {
+            break parts;
+        }
+    };
+    if try_join_all(parts.into_iter().map(|part| pulling.pull_part(part))).await?.contains(&false) {
+        return Ok(None);
+    }
+    hub.with(|values| comparison.finish(&mut values.replica))?;
+    Ok(outcome)
+}
+
+/// The requests of one comparison.
+struct Pulling<'a> {
+    doors: &'a Arc<Doors>,
+    hub: &'a Hub<Values>,
+    peer: Nid,
+    target: &'a Arc<Target>,
+    purpose: Purpose,
+    has_substitute: bool,
+}
+
+impl Pulling<'_> {
+    /// Returns the answer to a question, and whether the peer has caught up.
+    async fn ask(&self, question: &Question, is_first: bool) -> Result<(Answer, bool), CallError> {
+        let to = (&self.hub.gid, self.target);
         let (answer, has_caught_up, _) =
-            ask(doors, (&hub.gid, target), (&question, purpose), (outcome.is_none(), has_substitute)).await?;
-        let outcome = *outcome.get_or_insert(Outcome::Pulled { differed: answer.shows_difference(), has_caught_up });
-        match hub.with(|values| comparison.next(hub.now(), &mut values.replica, answer))? {
-            Step::Ask(_) if !hub.with(|values| values.schedule.pulls_from(peer)) => return Ok(None),
-            Step::Ask(next) => question = next,
-            Step::Done => return Ok(Some(outcome)),
+            ask(self.doors, to, (question, self.purpose), (is_first, self.has_substitute)).await?;
+        Ok((answer, has_caught_up))
+    }
+
+    /// Takes an answer. Returns `None` if the comparison is dropped, because this node pulls from another peer.
+    fn take(&self, comparison: &mut Comparison, answer: Answer) -> Result<Option<Step>, CallError> {
+        self.hub.with(|values| {
+            let step = comparison.next(self.hub.now(), &mut values.replica, answer)?;
+            Ok((matches!(step, Step::Done) || values.schedule.pulls_from(self.peer)).then_some(step))
+        })
+    }
+
+    /// Pulls the pages of a part. Returns false if the comparison is dropped.
+    async fn pull_part(&self, (mut part, mut question): (Comparison, Question)) -> Result<bool, CallError> {
+        loop {
+            let (answer, _) = self.ask(&question, false).await?;
+            match self.take(&mut part, answer)? {
+                Some(Step::Ask(next)) => question = next,
+                step => return Ok(step.is_some()),
+            }
         }
     }
 }

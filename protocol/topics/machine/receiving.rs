@@ -12,6 +12,7 @@ use crate::{
         wire::{Answer, Batch, ITEM_BYTES, Item, Outcome, Request, Sender},
     },
     value::Text,
+    window::ReceiveWindow,
 };
 
 impl Topics {
@@ -19,10 +20,14 @@ impl Topics {
     pub fn receive(&mut self, now: Duration, from: Nid, request: Request) -> Answer {
         self.meet(now, from, request.sender, true);
         let outcome = self.take_batch(now, from, request.batch).unwrap_or(Outcome::Refused);
-        let holds = self.peers.get(&from).and_then(|peer| peer.incoming).map(|(feed, _)| feed);
+        let (holds, window) = self.peers.get(&from).and_then(|peer| peer.incoming).unzip();
+        // if all members fill their windows at once, subscribers still have room
+        let free = self.queues.of_node.most().saturating_sub(self.queues.of_node.held());
+        let room = free / 2 / self.peers.len().max(1);
         Answer {
             sender: Sender { process: self.process, holds, has_statements: self.directory.has_statements() },
             outcome,
+            update: window.map(|window| window.update(now, room)),
         }
     }
 
@@ -34,18 +39,22 @@ impl Topics {
         };
         if peer.offered.take_if(|offered| *offered == feed).is_some() {
             self.forget(now, from, true);
-            self.peers.get_mut(&from)?.incoming = Some((feed, 0));
+            self.peers.get_mut(&from)?.incoming = Some((feed, ReceiveWindow::default()));
         }
         let peer = self.peers.get_mut(&from)?;
-        let Some((_, next)) = peer.incoming.as_mut().filter(|(known, _)| *known == feed) else {
+        let Some((_, window)) = peer.incoming.as_mut().filter(|(known, _)| *known == feed) else {
             return Some(Outcome::Unknown);
         };
-        if number >= *next {
+        if number > window.taken() {
+            return None;
+        }
+        if number == window.taken() {
             let grows = || items.iter().any(|item| matches!(item, Item::Interest(..) | Item::Present(..)));
             if self.members_of_node.held() >= self.members_of_node.most() && grows() {
                 return None;
             }
-            *next = number.saturating_add(1);
+            window.take(number + 1);
+            window.pass(now, number + 1, items.iter().map(Item::bytes).sum());
             for item in items.iter() {
                 self.take_item(now, from, item);
             }

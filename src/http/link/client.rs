@@ -47,6 +47,10 @@ use crate::{
 /// After how long without a byte the system probes a link. A guess: less than the minute for which strict NATs keep a connection.
 const PROBE_AFTER: Duration = Duration::from_secs(45);
 
+/// The most bytes that wait in the socket for their turn. The rest waits in its lane, where probes and other lanes overtake it.
+#[cfg(target_os = "linux")]
+const MAX_UNSENT: u32 = chinwag_protocol::link::BATCH as u32;
+
 /// The longest response to the opening request, in bytes and in headers. A guess: room for what proxies add.
 const LONGEST_HEAD: usize = 16 << 10;
 const MOST_HEADERS: usize = 64;
@@ -114,6 +118,9 @@ async fn connect<W: Wire>(
     let (wire, _) = connections.call(ConnectInfo::new(url)).await?.into_parts();
     // a batch must not wait until the one before it is acknowledged
     wire.tcp().set_nodelay(true).and_then(|()| keep_alive(wire.tcp().into(), PROBE_AFTER)).map_err(ConnectError::Io)?;
+    // a system that refuses this only lets more wait in front of a probe
+    #[cfg(target_os = "linux")]
+    let _ = socket2::SockRef::from(wire.tcp()).set_tcp_notsent_lowat(MAX_UNSENT);
     Ok(Box::new(wire))
 }
 

@@ -1,0 +1,130 @@
+use proptest::prelude::*;
+
+use super::*;
+
+const BATCH: usize = 32 << 10;
+const TRIP: Duration = Duration::from_millis(600);
+
+/// Sends all batches that may leave, and lets the receiver pass them on. Returns their bytes.
+fn round_trip(sender: &mut SendWindow<()>, receiver: &mut ReceiveWindow, now: Duration, room: usize) -> usize {
+    let tickets = Vec::from_iter(std::iter::from_fn(|| Some(sender.send(now, || Some(((), 1, BATCH)))?.0)));
+    for ticket in &tickets {
+        receiver.take(ticket.end);
+        receiver.pass(now, ticket.end, BATCH);
+        sender.answered(now, *ticket, Some(receiver.update(now, room)));
+    }
+    tickets.len() * BATCH
+}
+
+#[test]
+fn credit_grows_to_its_bound_within_few_round_trips_and_lapses_when_it_is_not_used() {
+    let (mut sender, mut receiver) = Default::default();
+    let carried = Vec::from_iter((0..20).map(|trip| round_trip(&mut sender, &mut receiver, TRIP * trip, usize::MAX)));
+    assert!(carried[0] == BATCH && carried[8..].iter().all(|bytes| *bytes == MAX_CREDIT), "{carried:?}");
+    assert_eq!(round_trip(&mut sender, &mut receiver, TRIP * 30, usize::MAX), FIRST_CREDIT);
+    assert_eq!(round_trip(&mut sender, &mut receiver, TRIP * 31, usize::MAX), 2 * FIRST_CREDIT);
+}
+
+#[test]
+fn a_receiver_without_room_and_one_of_an_earlier_release_get_one_batch_at_a_time() {
+    let (mut sender, mut receiver) = Default::default();
+    assert!((0..5).all(|trip| round_trip(&mut sender, &mut receiver, TRIP * trip, 0) == BATCH));
+    for _ in 0..5 {
+        let (ticket, ()) = sender.send(TRIP, || Some(((), 1, 1))).unwrap();
+        assert!(!sender.has_room(TRIP));
+        assert_eq!(sender.answered(TRIP, ticket, None), [()]);
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Event {
+    Send(u64),
+    /// The request at this place among those under way arrives, and its answer does too, or not.
+    Arrive(usize, bool),
+    Lose(usize),
+    Pass,
+}
+
+fn events() -> impl Strategy<Value = Vec<Event>> {
+    let place = || prop_oneof![6 => Just(0), 1 => 0..8_usize];
+    let event = prop_oneof![
+        6 => (1..4_u64).prop_map(Event::Send),
+        6 => (place(), prop::bool::weighted(0.9)).prop_map(|(place, is_answered)| Event::Arrive(place, is_answered)),
+        1 => place().prop_map(Event::Lose),
+        3 => Just(Event::Pass),
+    ];
+    prop::collection::vec(event, 0..200)
+}
+
+/// Both ends of a stream whose batches are their own numbers.
+#[derive(Default)]
+struct Pair {
+    sender: SendWindow<Ticket>,
+    receiver: ReceiveWindow,
+    under_way: Vec<Ticket>,
+    waiting: VecDeque<Ticket>,
+    passed: Vec<u64>,
+    acknowledged: Vec<u64>,
+}
+
+impl Pair {
+    fn send(&mut self, count: Option<u64>) {
+        let numbers = count.map(|count| Ticket { first: self.sender.end, end: self.sender.end + count });
+        let sent = self.sender.send(TRIP, || Some((numbers?, count?, BATCH))).map(|(ticket, _)| ticket);
+        self.under_way.extend(sent.or_else(|| self.sender.ask()));
+    }
+
+    fn happen(&mut self, event: &Event) {
+        match *event {
+            Event::Send(count) => self.send(Some(count)),
+            Event::Arrive(place, _) | Event::Lose(place) if place >= self.under_way.len() => {}
+            Event::Lose(place) => self.sender.failed(self.under_way.remove(place), true),
+            Event::Arrive(place, is_answered) => {
+                let ticket = self.under_way.remove(place);
+                let is_behind_gap = ticket.first > self.receiver.taken();
+                if !is_behind_gap && ticket.end > self.receiver.taken() {
+                    self.receiver.take(ticket.end);
+                    self.waiting.push_back(ticket);
+                }
+                if is_behind_gap || !is_answered {
+                    return self.sender.failed(ticket, !is_answered);
+                }
+                let batches = self.sender.answered(TRIP, ticket, Some(self.receiver.update(TRIP, usize::MAX)));
+                self.acknowledged.extend(batches.into_iter().flat_map(|batch| batch.first..batch.end));
+            }
+            Event::Pass => {
+                if let Some(Ticket { first, end }) = self.waiting.pop_front() {
+                    self.receiver.pass(TRIP, end, BATCH);
+                    self.passed.extend(first..end);
+                }
+            }
+        }
+    }
+}
+
+proptest! {
+    #[test]
+    fn under_any_failures_each_number_is_passed_on_once_and_in_order(events in events()) {
+        let mut pair = Pair::default();
+        for event in &events {
+            pair.happen(event);
+            prop_assert!(pair.passed.starts_with(&pair.acknowledged));
+        }
+        for _ in 0..1_000 {
+            pair.send(None);
+            [Event::Arrive(0, true), Event::Pass].iter().for_each(|event| pair.happen(event));
+        }
+        let all = Vec::from_iter(0..pair.sender.end);
+        prop_assert_eq!((&pair.passed, &pair.acknowledged), (&all, &all));
+    }
+
+    #[test]
+    fn a_stream_that_ends_knows_which_batches_the_receiver_has_and_lacks(events in events()) {
+        let mut pair = Pair::default();
+        events.iter().for_each(|event| pair.happen(event));
+        for (batch, fate) in pair.sender.into_batches() {
+            let is_taken = batch.end <= pair.receiver.taken();
+            prop_assert!(fate == Fate::Unknown || is_taken == (fate == Fate::Taken), "{batch:?} is {fate:?}");
+        }
+    }
+}

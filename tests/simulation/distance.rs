@@ -1,0 +1,380 @@
+//! Members that are far away, paused or on slow lines: streams keep their rate, and what is late is not lost.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use chinwag::{AnyOffer, Call, Gid, GroupActor, Phase, Remote, RemoteRecipient, Value};
+use chinwag_protocol::{
+    call::{CallContext, TraceParent},
+    link::posts::{Letter, Post},
+    packed::Packed,
+};
+use chinwag_simulation::{GROUP, Latency, Net, Simulation};
+use futures_util::future::join;
+
+use crate::{
+    partitions::holds,
+    sink::{Note, Sink, failures, metrics},
+    support::form::{one_in, sized},
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// As many small messages as fill 24 batches.
+const MANY: usize = 6_144;
+
+/// Runs a test on realistic nodes that all offer the actor `sink`.
+fn with_sinks(simulation: Simulation, nodes: usize, test: impl AsyncFnOnce(&Net, &[Sink])) {
+    let sinks = Vec::from_iter((0..nodes).map(|_| Sink::default()));
+    let run = simulation.nodes(nodes).run(async |net| {
+        for (index, sink) in sinks.iter().enumerate() {
+            net.node(index).offer(sink.offer("sink")).await.unwrap();
+        }
+        net.advance(15 * SECOND).await;
+        test(&net, &sinks).await;
+    });
+    run.unwrap();
+}
+
+fn at_latency(milliseconds: u32) -> Simulation {
+    Simulation::realistic(1).latency(Latency::Constant(milliseconds))
+}
+
+/// Checks that some work takes no more than so many round trips of 80 ms, and of 600 ms.
+fn takes_round_trips(most: f64, nodes: usize, work: impl AsyncFn(&Net, &[Sink]) -> Duration) {
+    for latency in one_in(2, [300, 40]) {
+        with_sinks(at_latency(latency), nodes, async |net, sinks| {
+            let trips = work(net, sinks).await.as_secs_f64() * 500.0 / f64::from(latency);
+            assert!(trips <= most, "{trips:.1} round trips of {} ms", 2 * latency);
+        });
+    }
+}
+
+/// Returns the time until some work is done and a condition holds.
+async fn time(net: &Net, work: impl Future<Output = ()>, holds: impl Fn(&Net) -> bool) -> Duration {
+    let began = net.now();
+    assert!(join(work, net.until(2 * MINUTE, holds)).await.1);
+    net.now() - began
+}
+
+fn sink(net: &Net) -> RemoteRecipient<Note> {
+    net.node(0).recipient(&net.addr(1), "sink", "note")
+}
+
+fn all(net: &Net) -> GroupActor<Note> {
+    net.node(0).group(GROUP).actor("sink", "note")
+}
+
+fn small(number: usize) -> Note {
+    Note(number, Vec::new())
+}
+
+fn trace(number: usize) -> TraceParent {
+    format!("00-{:032x}-00f067aa0ba902b7-01", number + 1).parse().unwrap()
+}
+
+#[test]
+fn one_way_messages_do_not_wait_for_round_trips() {
+    takes_round_trips(6.0, 2, async |net, sinks| {
+        let sink = sink(net);
+        let telling = async {
+            for number in 0..MANY {
+                sink.tell(small(number)).await.unwrap();
+            }
+        };
+        time(net, telling, |_| sinks[1].has_all(MANY)).await
+    });
+}
+
+#[test]
+fn one_way_messages_of_different_requests_travel_together_and_keep_their_traces() {
+    takes_round_trips(4.0, 2, async |net, _| {
+        let arrived = Arc::<Mutex<Vec<CallContext>>>::default();
+        let contexts = arrived.clone();
+        let offer = AnyOffer::from_fn("traced", ["note"], move |incoming| {
+            contexts.lock().unwrap().push(incoming.context);
+            async { Ok(Value::Null) }
+        });
+        net.node(1).offer(offer).await.unwrap();
+        let traces = Vec::from_iter((0..1_000).map(|number| (number % 3 < 2).then(|| trace(number))));
+        let telling = async {
+            for (number, trace) in traces.iter().enumerate() {
+                let node = trace.map_or_else(|| net.node(0), |trace| net.node(0).with_trace(trace));
+                node.recipient(&net.addr(1), "traced", "note").tell(small(number)).await.unwrap();
+            }
+        };
+        let took = time(net, telling, |_| arrived.lock().unwrap().len() == traces.len()).await;
+        assert!(arrived.lock().unwrap().iter().map(|context| context.trace).eq(traces));
+        took
+    });
+}
+
+#[test]
+fn a_lone_one_way_message_does_not_wait_for_the_one_before_it() {
+    with_sinks(at_latency(300), 2, async |net, sinks| {
+        sink(net).do_send(small(0)).unwrap();
+        net.advance(2 * SECOND).await;
+        for number in 1..20 {
+            sink(net).do_send(small(number)).unwrap();
+            net.advance(Duration::from_millis(10)).await;
+        }
+        net.advance(Duration::from_millis(300)).await;
+        assert!(sinks[1].has_all(20), "{:?}", sinks[1].got());
+    });
+}
+
+#[test]
+fn a_window_that_waits_for_its_actor_holds_one_call_and_is_not_sent_again() {
+    with_sinks(at_latency(40).bandwidth(100_000_000), 2, async |net, sinks| {
+        sinks[1].pause(20_000);
+        let before = net.counts().bytes;
+        (0..2 * MANY).for_each(|number| sink(net).do_send(small(number)).unwrap());
+        net.advance(10 * SECOND).await;
+        let calls = net.node(1).status().load().await.unwrap()["calls"].held;
+        sinks[1].pause(0);
+        assert!(net.until(MINUTE, |_| sinks[1].has_all(2 * MANY)).await);
+        let each = (net.counts().bytes - before) as usize / (2 * MANY);
+        assert!(calls <= 1 && each < 16, "{calls} calls, and {each} bytes for each message");
+    });
+}
+
+#[test]
+fn a_full_window_survives_broken_links_and_is_counted_when_its_receiver_is_restarted() {
+    with_sinks(at_latency(40), 2, async |net, sinks| {
+        (0..MANY).for_each(|number| sink(net).do_send(small(number)).unwrap());
+        for pause in [150, 230, 190, 270] {
+            net.advance(Duration::from_millis(pause)).await;
+            net.break_links(1);
+        }
+        assert!(net.until(MINUTE, |_| sinks[1].has_all(MANY)).await);
+        net.advance(SECOND).await;
+        (MANY..2 * MANY).for_each(|number| sink(net).do_send(small(number)).unwrap());
+        net.advance(Duration::from_millis(10)).await;
+        net.restart(1);
+        net.node(1).offer(sinks[1].offer("sink")).await.unwrap();
+        net.advance(10 * SECOND).await;
+        let lost = failures(&net.node(0), "message", "unknown").await as usize;
+        assert!(lost > 256 && lost + sinks[1].count() == 2 * MANY, "{lost} are lost, and {} ran", sinks[1].count());
+        assert!(sinks[1].got().is_sorted_by(|earlier, later| earlier < later));
+    });
+}
+
+#[test]
+fn a_post_of_an_earlier_release_is_answered_with_its_stream_once_it_is_in_the_mailbox() {
+    with_sinks(at_latency(1), 2, async |net, sinks| {
+        let post = async |stream, numbers: std::ops::Range<usize>| {
+            let first = numbers.start as u64;
+            let letter = |number| Letter { method: "note".into(), message: Packed::new(&small(number)).unwrap() };
+            let post = Post { stream, first, actor: "sink".into(), letters: numbers.map(letter).collect() };
+            let call = Call::new(Gid::local(), "comm", "post", vec![post.pack().to_value().unwrap()]);
+            net.node(0).call_on(&net.addr(1), call).await.unwrap().read::<u32>().unwrap()
+        };
+        let stream = post(None, 0..0).await;
+        for numbers in [0..3, 0..3, 3..5] {
+            assert_eq!(post(Some(stream), numbers.clone()).await, stream);
+            assert!(sinks[1].has_all(numbers.end));
+        }
+    });
+}
+
+#[test]
+fn spread_does_not_wait_for_round_trips_and_keeps_its_order_with_gossip() {
+    takes_round_trips(4.0, 3, async |net, sinks| {
+        let all = all(net);
+        let spreading = async {
+            for number in 0..MANY {
+                let note = small(number);
+                if number == MANY / 2 { all.gossip(note).await } else { all.spread(note).await }.unwrap();
+            }
+        };
+        time(net, spreading, |_| sinks.iter().all(|sink| sink.has_all(MANY))).await
+    });
+}
+
+#[test]
+fn spread_waits_for_room_while_a_member_is_slow() {
+    let mut settings = chinwag::Settings::default();
+    settings.retained_rumors = 16;
+    with_sinks(at_latency(5).settings(settings), 3, async |net, sinks| {
+        sinks[2].pause(2);
+        let all = all(net);
+        for number in 0..3 * MANY {
+            all.spread(small(number)).await.unwrap();
+        }
+        assert!(sinks[2].count() > 2_000, "the origin has not waited: {}", sinks[2].count());
+        assert!(net.until(MINUTE, |_| sinks[2].has_all(3 * MANY)).await, "{} have run", sinks[2].count());
+    });
+}
+
+#[test]
+fn a_node_that_drains_delivers_what_spread_has_accepted() {
+    with_sinks(at_latency(40), 3, async |net, sinks| {
+        for number in 0..1_000 {
+            all(net).spread(small(number)).await.unwrap();
+        }
+        net.drain(0);
+        assert!(net.until_ended(0, MINUTE).await);
+        assert!(net.until(MINUTE, |_| sinks.iter().all(|sink| sink.has_all(1_000))).await);
+    });
+}
+
+#[test]
+fn a_message_of_spread_that_cannot_start_is_counted() {
+    with_sinks(at_latency(1), 2, async |net, sinks| {
+        let all = all(net);
+        all.spread(Note(0, vec![0; 7 << 20])).await.unwrap();
+        all.spread(small(0)).await.unwrap();
+        assert!(net.until(MINUTE, |_| sinks[1].has_all(1)).await);
+        assert_eq!(failures(&net.node(0), "rumor", "refused").await, 1);
+    });
+}
+
+#[test]
+fn spread_needs_no_membership() {
+    with_sinks(Simulation::new(1).latency(Latency::Constant(40)), 3, async |net, sinks| {
+        let spreading = async {
+            for number in 0..50 {
+                all(net).spread(small(number)).await.unwrap();
+            }
+        };
+        assert!(time(net, spreading, |_| sinks.iter().all(|sink| sink.has_all(50))).await < SECOND);
+    });
+}
+
+#[test]
+fn a_far_subscriber_does_not_cap_a_topic() {
+    // these fill 24 batches
+    const COUNT: usize = 312;
+    takes_round_trips(9.0, 2, async |net, _| {
+        let topic = |node: usize| net.node(node).group(GROUP).topic::<(usize, String)>("news");
+        let mut messages = topic(1).messages().await.unwrap();
+        let began = net.now();
+        let publishing = async {
+            for number in 0..COUNT {
+                topic(0).publish((number, "x".repeat(20_000))).await.unwrap();
+            }
+        };
+        let reading = async {
+            for number in 0..COUNT {
+                assert_eq!(messages.next().await.unwrap().map(|(number, _)| number).map_err(drop), Ok(number));
+            }
+        };
+        join(publishing, reading).await;
+        net.now() - began
+    });
+}
+
+#[test]
+fn a_far_newcomer_pulls_several_pages_of_values_at_a_time() {
+    let catch_up = |megabytes: u32| {
+        let run = at_latency(40).nodes(2).run(async |net| {
+            net.advance(10 * SECOND).await;
+            net.stop(1);
+            assert!(net.until_ended(1, MINUTE).await);
+            let map = |node: usize| net.node(node).group(GROUP).map::<u32, String>("large");
+            for key in 0..10 * megabytes {
+                map(0).set(key, "x".repeat(105_000)).await.unwrap();
+            }
+            // the rumors of the writes are no longer retained
+            net.advance(11 * MINUTE).await;
+            net.restart(1);
+            let took = time(&net, async {}, |net| net.node(1).phase() == Phase::Ready).await;
+            assert_eq!(map(1).entries().unwrap().len(), 10 * megabytes as usize);
+            took
+        });
+        run.unwrap()
+    };
+    let [few, many] = [1, 9].map(catch_up);
+    assert!(many <= few + 4 * Duration::from_millis(80), "{few:?} for one page, and {many:?} for nine");
+}
+
+#[test]
+fn far_members_repair_what_a_partition_has_kept_from_them() {
+    for latency in one_in(2, [300, 125]) {
+        holds(&format!(
+            r#"{{"seed": 1, "nodes": 4, "latency": "constant:{latency}", "realistic": true, "watch": 1000, "seeds": [0, 1],
+            "events": [{{"at": 1000, "do": "partition", "sides": [[0, 1]]}}, {{"at": 16000, "do": "tell", "node": 0}},
+            {{"at": 16000, "do": "tell", "node": 2}}, {{"at": 20000, "do": "heal"}}]}}"#
+        ));
+    }
+}
+
+#[test]
+fn a_paused_member_delays_a_stream_for_the_others_by_one_wait_for_a_receipt() {
+    for paused in 1..sized(2, 6) {
+        let run = at_latency(1).nodes(6).run(async |net| {
+            net.advance(15 * SECOND).await;
+            let mut started = Vec::new();
+            for number in 0..sized(200, 700) {
+                if number == 20 {
+                    net.pause(paused);
+                }
+                net.tell(0, &number.to_string());
+                started.push(net.now());
+                net.advance(Duration::from_millis(3)).await;
+            }
+            net.resume(paused);
+            net.advance(5 * SECOND).await;
+            assert!(net.until(MINUTE, |net| (0..6).all(|node| net.heard(node).len() == started.len())).await);
+            for node in (0..6).filter(|node| *node != paused) {
+                let latest = net.heard(node).iter().zip(&started).map(|(heard, started)| heard.at - *started).max();
+                assert!(latest < Some(Duration::from_millis(500)), "node {node} is {latest:?} late");
+            }
+        });
+        run.unwrap();
+    }
+}
+
+#[test]
+fn a_large_rumor_on_slow_lines_reaches_each_member_once() {
+    const BYTES: usize = 400_000;
+    for nodes in one_in(2, [4, 12]) {
+        with_sinks(at_latency(10).bandwidth(125_000), nodes, async |net, _| {
+            let before = net.counts().bytes;
+            net.tell(0, &"x".repeat(BYTES));
+            assert!(net.until(MINUTE, |net| (0..nodes).all(|node| net.heard(node).len() == 1)).await);
+            net.advance(10 * SECOND).await;
+            let copies = (net.counts().bytes - before) as f64 / BYTES as f64 / (nodes - 1) as f64;
+            assert!(copies < 1.2, "{copies:.2} copies for each of {nodes} members");
+        });
+    }
+}
+
+#[test]
+fn members_report_the_gap_of_an_origin_that_has_ended_and_wait_for_a_silent_one() {
+    with_sinks(at_latency(40).bandwidth(125_000), 4, async |net, sinks| {
+        let group = net.node(0).with_deadline(Duration::from_millis(100)).group(GROUP);
+        drop(group.gossip().send(("x".repeat(2_000_000),), &Remote::new("record", "hear")).await);
+        drop(group.gossip().send((small(0),), &Remote::new("sink", "note")).await);
+        net.advance(3 * SECOND).await;
+        assert!(metrics(&net.node(1)).await.gossip.received > 0, "the small rumor has overtaken the large one");
+        net.partition([[0]]);
+        net.advance(30 * SECOND).await;
+        assert!(sinks[1..].iter().all(|sink| sink.count() == 0), "a verdict from silence is no knowledge");
+        net.crash(0);
+        net.heal();
+        assert!(net.until(30 * SECOND, |_| sinks[1..].iter().all(|sink| sink.has_all(1))).await);
+        assert_eq!(failures(&net.node(1), "rumor", "gap").await, 1);
+    });
+}
+
+#[test]
+fn a_push_that_has_waited_for_its_link_is_not_new_to_a_restarted_seed() {
+    let run = at_latency(5).nodes(3).seeds([2]).run(async |net| {
+        net.advance(15 * SECOND).await;
+        net.cut(0, 2);
+        net.break_links(2);
+        net.advance(Duration::from_millis(50)).await;
+        net.tell(0, "old");
+        net.advance(Duration::from_millis(800)).await;
+        assert_eq!(net.heard(2).len(), 1, "a third node has brought it");
+        net.restart(2);
+        net.heal();
+        net.advance(10 * SECOND).await;
+        assert_eq!(net.heard(2).len(), 1, "{:?}", net.heard(2));
+    });
+    run.unwrap();
+}
