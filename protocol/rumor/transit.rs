@@ -67,7 +67,7 @@ impl<P: Copy + Ord> Transits<P> {
             return delay;
         }
         // The clock has stood still for at most the least delay. A long push may have taken the rest.
-        *last = Reading { clock: clock + (delay - least), ..new };
+        *last = Reading { clock, arrived: now.saturating_sub(delay - least), delayed: Some((now, delay - least)) };
         delay - least
     }
 }
@@ -112,6 +112,7 @@ mod tests {
     fn a_clock_that_drifts_or_has_stood_still_causes_no_lasting_delay() {
         assert_eq!(delays([(0, 0), (3_600_000, 3_599_000)]), [0, 0]);
         assert_eq!(delays([(0, 0), (30_050, 100), (31_100, 1_150), (31_200, 1_250)]), [0, 299, 0, 0]);
+        assert_eq!(delays([(0, 0), (1_000, 900), (31_000, 1_000), (33_000, 3_000), (34_000, 4_000)])[3..], [0, 0]);
     }
 
     #[test]
