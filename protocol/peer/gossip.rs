@@ -88,8 +88,8 @@ impl Content for Shared {
         Some(((life, previous), Duration::from_millis(self.pause.into())))
     }
 
-    fn is_ordered(&self) -> bool {
-        self.place.is_some()
+    fn ordered_in(&self) -> Option<u64> {
+        self.place.map(|place| place.life)
     }
 }
 

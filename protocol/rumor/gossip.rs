@@ -371,7 +371,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let is_covered = handed.as_ref().is_some_and(|(_, arc)| self.covers(turn, arc));
         let answer = match request {
             // a comparison brings it after the entry, if it is due
-            Request::Push(rumor) if awaits_history && rumor.message.is_ordered() && !self.has_seen(&rumor.id) => {
+            Request::Push(rumor) if awaits_history && rumor.is_ordered() && !self.has_seen(&rumor.id) => {
                 self.wake(turn);
                 Answer::Busy
             }

@@ -74,9 +74,17 @@ pub trait Content: Clone {
         None
     }
 
-    /// Returns whether the message has a [place](super::Place) among those of its origin.
-    fn is_ordered(&self) -> bool {
-        false
+    /// Returns the life of its origin among whose messages this one has a [place](super::Place), if it has one.
+    fn ordered_in(&self) -> Option<u64> {
+        None
+    }
+}
+
+impl<P, M: Content> Rumor<P, M> {
+    /// Returns whether the rumor waits for the earlier ones of its origin.
+    pub(super) fn is_ordered(&self) -> bool {
+        let is_in = |incarnation| self.message.ordered_in().is_some_and(|life| life <= incarnation);
+        matches!(self.id, Id::Numbered { incarnation, .. } if is_in(incarnation))
     }
 }
 

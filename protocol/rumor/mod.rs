@@ -200,7 +200,7 @@ pub trait View<P> {
         false
     }
 
-    /// Returns whether the node accepts an [ordered](Content::is_ordered) rumor all the same, because it can wait in the [`Order`].
+    /// Returns whether the node accepts an [ordered](Content::ordered_in) rumor all the same, because it can wait in the [`Order`].
     fn can_hold_back(&self) -> bool {
         false
     }

@@ -76,7 +76,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return Answer::Had;
         }
         let too_long = matches!(&id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
-        let can_wait = rumor.message.is_ordered() && turn.view.can_hold_back();
+        let can_wait = rumor.is_ordered() && turn.view.can_hold_back();
         if too_long || !self.has_room(size) || !can_wait && turn.view.is_over_share(&id) {
             // a comparison has to bring it later
             self.wake(turn);
@@ -327,8 +327,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return self.failed(turn, token, sent);
         };
         let progress = !rumors.is_empty();
-        if more && progress {
-            self.traffic_mut().wants.note_fitting(rumors.len());
+        if progress {
+            self.traffic_mut().wants.note_answer(rumors.len(), more);
         }
         for rumor in rumors {
             // Accept only what was asked for, so that an answer cannot bypass a full queue.

@@ -22,7 +22,7 @@ pub(super) struct Wants<P> {
     /// The ids that are wanted and have no pull under way, in the order of their first offers. Other ids in this queue
     /// are skipped.
     ready: VecDeque<Id<P>>,
-    /// How many rumors the last full answer had, until none is wanted any more. Pulls ask for no more, so that several are under way.
+    /// How many rumors are likely to fit in an answer, until none is wanted any more. Pulls ask for no more, so that several are under way.
     fitting: Option<usize>,
 }
 
@@ -101,9 +101,14 @@ impl<P: Copy + Ord> Wants<P> {
         self.wanted.get(id).is_some_and(|want| !want.arcs.is_empty())
     }
 
-    /// Notes that an answer was full with so many rumors.
-    pub(super) fn note_fitting(&mut self, count: usize) {
-        self.fitting = Some(count);
+    /// Notes that an answer had so many rumors, and whether it had no room for more.
+    pub(super) fn note_answer(&mut self, count: usize, is_full: bool) {
+        self.fitting = match self.fitting {
+            _ if is_full => Some(count),
+            // the next rumors may be smaller
+            Some(fitting) if count >= fitting => Some(fitting.saturating_mul(2)),
+            fitting => fitting,
+        };
     }
 
     /// Returns the next peer to ask, and the rumors to ask for: the one that has waited longest, and others that the
@@ -175,5 +180,23 @@ impl<P: Copy + Ord> Wants<P> {
     /// Returns whether pull `number` asks for this rumor, which has not arrived otherwise.
     pub(super) fn awaits(&self, id: &Id<P>, number: u64) -> bool {
         self.wanted.get(id).is_some_and(|want| want.pull == Some(number))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pulls_shrink_after_a_full_answer_and_grow_again() {
+        let mut wants = Wants::default();
+        (1..=100).for_each(|sequence| wants.note(&Id::Numbered { origin: 1, incarnation: 1, sequence }, 1, true, 100));
+        wants.note_answer(1, true);
+        let asked = [1, 2, 3, 4].map(|number| {
+            let count = wants.next(number, 64).unwrap().1.len();
+            wants.note_answer(count, false);
+            count
+        });
+        assert_eq!(asked, [1, 2, 4, 8]);
     }
 }

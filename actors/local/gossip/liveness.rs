@@ -141,11 +141,10 @@ impl LivenessObserver {
         })
     }
 
-    /// Returns the address of a peer that has failed or left.
+    /// Returns the address of a peer that has failed. One that has left may have saved its last rumors for its next start.
     pub(super) fn last_address(&self, peer: &Nid) -> Option<NodeAddr> {
         let membership = self.read()?;
-        let is_gone = matches!(membership.swim().status(peer), Some(Status::Failed | Status::Left));
-        membership.address(peer).filter(|_| is_gone).cloned()
+        membership.address(peer).filter(|_| membership.swim().status(peer) == Some(Status::Failed)).cloned()
     }
 
     /// Returns whether another node than this peer is suspected, or has failed since that time. It may be behind a partition.
