@@ -41,8 +41,8 @@ const MARGIN: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
     static EXCHANGE: Exchange;
-    /// Whether a request of the task has been written to a connection.
-    static IS_WRITTEN: Cell<bool>;
+    /// Whether the request of the task has a TCP connection.
+    static IS_CONNECTED: Cell<bool>;
 }
 
 /// Makes a request, unless it has no connection within this time.
@@ -51,11 +51,16 @@ pub(super) async fn if_connected_within<T>(time: Duration, request: impl Future<
         let mut request = pin!(request);
         match timeout(time, &mut request).await {
             Ok(reply) => Some(reply),
-            Err(_) if IS_WRITTEN.with(Cell::get) => Some(request.await),
+            Err(_) if IS_CONNECTED.with(Cell::get) => Some(request.await),
             Err(_) => None,
         }
     };
-    IS_WRITTEN.scope(Cell::new(false), watched).await
+    IS_CONNECTED.scope(Cell::new(false), watched).await
+}
+
+/// Tells [`if_connected_within`] that there is a connection, on which TLS may have yet to begin.
+pub(super) fn note_connected() {
+    let _ = IS_CONNECTED.try_with(|is_connected| is_connected.set(true));
 }
 
 /// One request and its answer.
@@ -207,7 +212,7 @@ impl AsyncWrite for Socket {
         let _ = EXCHANGE.try_with(|exchange| {
             exchange.0.over.borrow_mut().get_or_insert_with(|| self.state.clone());
         });
-        let _ = IS_WRITTEN.try_with(|is_written| is_written.set(true));
+        note_connected();
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
 

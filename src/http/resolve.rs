@@ -26,6 +26,8 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
+use super::connection::note_connected;
+
 /// How long a connection waits for a lookup if it has an address that worked. A guess: a third of a probe's timeout.
 const PATIENCE: Duration = Duration::from_millis(100);
 
@@ -171,12 +173,13 @@ impl Service<ConnectInfo<Uri>> for Resolver {
         Box::pin(async move {
             // an IPv6 address has brackets in a URL
             if to.hostname().starts_with('[') || to.hostname().parse::<IpAddr>().is_ok() {
-                return tcp.call(to).await;
+                return tcp.call(to).await.inspect(|_| note_connected());
             }
             let (host, port) = (to.hostname().to_owned(), to.port());
             let found = resolver.addresses(&host).await;
             let found = found.map_err(|why| ConnectError::Resolver(Box::new(io::Error::other(why))))?;
             let connection = tcp.call(to.set_addrs(found.into_iter().map(|ip| SocketAddr::new(ip, port)))).await?;
+            note_connected();
             if let Ok(address) = connection.io_ref().peer_addr() {
                 resolver.connected(&host, address.ip());
             }
