@@ -96,7 +96,7 @@ impl Posts {
         // The messages have the depth that a call would have. Only those for `comm` itself are deeper, so that a chain of them ends.
         if post.actor == "comm" {
             context = context.nested(DEFAULT_DEADLINE)?;
-            causes = Causes::default();
+            causes.deepen();
         }
         context.time_left = DEFAULT_DEADLINE;
         let bytes = &self.state.budgets.message_bytes;

@@ -191,8 +191,9 @@ where
     fn next(&self, queue: &mut Queue) -> Next {
         let Some(mut stream) = queue.stream.take() else { return Next::Wait(None) };
         let Stream { id, is_windowed, ref mut window } = stream;
-        // only within this node does a context also say who the client is
-        let has_causes = is_windowed && !self.target.node.is_same_node(&self.doors.me);
+        // Only within this node does a context also say who the client is. A post for `comm` is refused as a whole if it is too deep.
+        let has_causes =
+            is_windowed && !self.target.node.is_same_node(&self.doors.me) && self.target.key.actor != "comm";
         let shares = |first: &Outgoing, next: &Outgoing| match has_causes {
             true => first.context.rights == next.context.rights,
             false => first.is_like(next),
@@ -258,8 +259,6 @@ where
             self.with(|queue| queue.stream.take()).into_iter().flat_map(|stream| stream.window.into_batches());
         for (index, (batch, fate)) in batches.enumerate() {
             match fate {
-                // a node that stops performs or reports what it has accepted
-                Fate::Taken if why.is_refused_as(&ErrorKind::Stopping) => {}
                 Fate::Taken | Fate::Unknown => self.report(&batch, &unknown),
                 Fate::Undelivered if is_final && index == 0 => self.report(&batch, why),
                 Fate::Undelivered => undelivered.extend(batch),

@@ -210,6 +210,11 @@ impl Causes {
         self.0.iter_mut().for_each(|(index, _)| *index = index.saturating_sub(letters));
     }
 
+    /// Makes each letter one call deeper.
+    pub fn deepen(&mut self) {
+        self.0.iter_mut().for_each(|(_, cause)| cause.depth = cause.depth.saturating_add(1));
+    }
+
     /// Returns about how many bytes of memory they take.
     pub fn memory_bytes(&self) -> usize {
         let texts = self.0.iter().map(|(_, cause)| cause.to_form()).flat_map(|(_, request, _, state)| [request, state]);
@@ -245,9 +250,13 @@ impl Streams {
     /// Opens a stream with an id that `draw` returns. The streams that have been unused for longest make room.
     pub fn open(&mut self, mut draw: impl FnMut() -> u32) -> u32 {
         if self.open.len() >= MOST_STREAMS {
-            let mut uses: Vec<u64> = self.open.values().map(|(_, used)| *used).collect();
-            let oldest = *uses.select_nth_unstable(MOST_STREAMS / 8).1;
-            self.open.retain(|_, (_, used)| *used > oldest);
+            // a sender would repeat the letters that wait here, and the inbox bounds how many streams have such
+            let is_idle = |window: &ReceiveWindow| window.passed() >= window.taken();
+            let mut uses =
+                Vec::from_iter(self.open.values().filter(|(window, _)| is_idle(window)).map(|(_, used)| *used));
+            uses.sort_unstable();
+            let oldest = uses.get(MOST_STREAMS / 8).copied().unwrap_or(u64::MAX);
+            self.open.retain(|_, (window, used)| *used > oldest || !is_idle(window));
         }
         let id = std::iter::repeat_with(&mut draw).find(|id| !self.open.contains_key(id)).unwrap_or_default();
         self.uses += 1;

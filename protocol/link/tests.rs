@@ -164,6 +164,15 @@ fn a_post_that_arrives_again_is_taken_once_and_only_by_the_process_that_opened_i
 }
 
 #[test]
+fn new_streams_displace_idle_ones_and_none_whose_letters_wait() {
+    let (mut streams, mut ids) = (Streams::default(), 0..);
+    let [waiting, idle] = [(); 2].map(|()| streams.open(|| ids.next().unwrap()));
+    streams.window(waiting).unwrap().take(1);
+    (0..20_000).for_each(|_| _ = streams.open(|| ids.next().unwrap()));
+    assert!(streams.window(waiting).is_some() && streams.window(idle).is_none());
+}
+
+#[test]
 fn each_letter_of_a_post_keeps_its_cause_and_an_earlier_release_cannot_mistake_such_a_post() {
     use crate::call::{CallContext, MAX_DEPTH};
 

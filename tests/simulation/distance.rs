@@ -163,6 +163,21 @@ fn a_full_window_survives_broken_links_and_is_counted_when_its_receiver_is_resta
 }
 
 #[test]
+fn a_window_that_a_receiver_cannot_perform_before_it_stops_is_counted_by_its_sender() {
+    with_sinks(at_latency(40), 2, async |net, sinks| {
+        sinks[1].pause(20_000);
+        (0..2 * MANY).for_each(|number| sink(net).do_send(small(number)).unwrap());
+        net.advance(SECOND).await;
+        net.drain(1);
+        assert!(net.until_ended(1, MINUTE).await);
+        net.advance(5 * SECOND).await;
+        let counted = metrics(&net.node(0)).await.message_failures;
+        // the others were in the mailbox
+        assert!(counted.iter().map(|of| of.count).sum::<u64>() as usize >= MANY, "{counted:?}");
+    });
+}
+
+#[test]
 fn a_post_of_an_earlier_release_is_answered_with_its_stream_once_it_is_in_the_mailbox() {
     with_sinks(at_latency(1), 2, async |net, sinks| {
         let post = async |stream, numbers: std::ops::Range<usize>| {
