@@ -74,7 +74,7 @@ async fn sustained(report: &mut Report, time: Duration) {
     let mut rows = Vec::new();
     for third in 1..=3 {
         // this fails if a member misses a message or gets one out of order
-        let (rate, copies) = cluster.stream(time / 3).await;
+        let (rate, copies) = cluster.stream(time / 3, chinwag::Sending::GOSSIP).await;
         rows.push(vec![
             figure((time * third / 3).as_secs_f64(), 0),
             figure(rate, 0),

@@ -9,6 +9,8 @@
 pub mod actors;
 pub mod bare;
 pub mod cluster;
+#[cfg(target_os = "linux")]
+pub mod line;
 pub mod load;
 pub mod proc;
 #[path = "../../tests/support/program.rs"]

@@ -165,10 +165,10 @@ pub(super) fn node(protection: &str) -> Builder {
     }
 }
 
-/// Runs a member, whose arguments are its protection and its seed.
+/// Runs a member, whose arguments are its protection, its seed and its address.
 pub fn member(arguments: &[String]) {
     actix_web::rt::System::new().block_on(async {
-        let node = node(&arguments[0]).join(arguments[1].as_str()).start().await.unwrap();
+        let node = node(&arguments[0]).ip(arguments[2].as_str()).join(arguments[1].as_str()).start().await.unwrap();
         announce(node.server().address());
         node.stopped().await;
     });
@@ -201,21 +201,23 @@ pub async fn measure(row: Row, protection: Protection, quick: bool) -> (f64, Opt
     let time = super::time(quick);
     let nodes = match row {
         Row::Requests(..) | Row::Tell => 2,
-        Row::Stream(nodes) | Row::Burst(nodes) | Row::One(nodes) | Row::OneLater(nodes) | Row::Call(nodes) => nodes,
+        Row::Stream(nodes) | Row::Burst(nodes) | Row::Spread(nodes) | Row::SpreadBurst(nodes) => nodes,
+        Row::One(nodes) | Row::OneLater(nodes) | Row::Call(nodes) => nodes,
     };
+    let sending = if matches!(row, Row::Spread(_) | Row::SpreadBurst(_)) { Sending::Spread } else { Sending::GOSSIP };
     let cluster = Cluster::start(nodes, protection).await;
     let measured = match row {
         Row::Requests(load, in_flight) => (cluster.requests(load, in_flight, time).await, None),
-        Row::Stream(_) => {
-            cluster.stream(time).await;
-            let (rate, copies) = cluster.stream(time).await;
+        Row::Stream(_) | Row::Spread(_) => {
+            cluster.stream(time, sending).await;
+            let (rate, copies) = cluster.stream(time, sending).await;
             (rate, Some(copies))
         }
-        Row::Burst(_) => {
-            cluster.stream(time).await;
+        Row::Burst(_) | Row::SpreadBurst(_) => {
+            cluster.stream(time, sending).await;
             let mut rates = Vec::new();
             for end in (1..=3).map(|_| cluster.sent.get() + BURST) {
-                rates.push(cluster.gossip_while(|| cluster.sent.get() < end).await.0);
+                rates.push(cluster.gossip_while(sending, || cluster.sent.get() < end).await.0);
             }
             let (began, group) = (Instant::now(), cluster.driver.with_deadline(Duration::from_secs(1)).group("work"));
             let answers = group.status().get("sid").await.unwrap().into_value();
@@ -223,13 +225,26 @@ pub async fn measure(row: Row, protection: Protection, quick: bool) -> (f64, Opt
             eprintln!("after the burst, all answer a status call in {:.0?}", began.elapsed());
             (median(&rates), None)
         }
-        Row::Tell => (cluster.tell(time).await, None),
+        Row::Tell => (cluster.tell(time, false).await, None),
         Row::One(_) => (cluster.one_message(0, SETTLE).await, None),
         Row::OneLater(_) => (cluster.one_message(200, Duration::from_secs(if quick { 11 } else { 60 })).await, None),
         Row::Call(_) => (cluster.call().await, None),
     };
     cluster.stop().await;
     measured
+}
+
+/// How messages to all are sent.
+#[derive(Clone, Copy)]
+pub enum Sending {
+    /// By so many loops of `gossip`.
+    Gossip(usize),
+    /// By one loop of `spread`.
+    Spread,
+}
+
+impl Sending {
+    pub const GOSSIP: Sending = Sending::Gossip(64);
 }
 
 /// A node in this process, and the processes of the others.
@@ -241,14 +256,20 @@ pub struct Cluster {
 
 impl Cluster {
     pub async fn start(nodes: usize, protection: Protection) -> Cluster {
+        Cluster::start_on(nodes, protection, &|_| "127.0.0.1".to_owned()).await
+    }
+
+    /// Does the same on hosts with the numbers from 1 on. `enter` moves this thread to one of them, and returns its address.
+    pub async fn start_on(nodes: usize, protection: Protection, enter: &dyn Fn(usize) -> String) -> Cluster {
         let protection = match protection {
             Protection::None => "none".to_owned(),
             Protection::Secret => "secret".to_owned(),
             Protection::Tls => certificates().display().to_string(),
         };
-        let driver = node(&protection).start().await.unwrap();
-        let members =
-            (1..nodes).map(|_| Role::start_with("member", &[&protection, &driver.addr().authority()])).collect();
+        let driver = node(&protection).ip(enter(1)).start().await.unwrap();
+        let start = |host| Role::start_with("member", &[&protection, &driver.addr().authority(), &enter(host)]);
+        let members = (2..=nodes).map(start).collect();
+        enter(1);
         let (cluster, began) = (Cluster { driver, members, sent: Cell::new(0) }, Instant::now());
         while cluster.actor::<Ask>("ask").providers().await.unwrap().len() < nodes {
             assert!(began.elapsed() < Duration::from_secs(60), "not all members offer the actor");
@@ -276,17 +297,24 @@ impl Cluster {
         self.driver.group("work").actor("sink", method)
     }
 
-    /// Returns the address of the actor of another process.
+    /// Returns the address of the actor of the process with the lowest address after this one.
     async fn other<M: RemoteMessage>(&self, method: &str) -> RemoteRecipient<M> {
         let providers = self.actor::<M>(method).providers().await.unwrap();
-        let peer = providers.iter().find(|provider| !provider.node.is_same_node(self.driver.addr())).unwrap();
+        let others = providers.iter().filter(|provider| !provider.node.is_same_node(self.driver.addr()));
+        let peer = others.min_by_key(|provider| provider.node.authority()).unwrap();
         self.actor(method).on(&peer.node)
     }
 
-    async fn tell(&self, time: Duration) -> f64 {
+    /// Tells for a while, and returns the messages per second. A message that `is_traced` belongs to a request of its own.
+    pub async fn tell(&self, time: Duration, is_traced: bool) -> f64 {
         let (sink, began, start) = (self.other::<Note>("note").await, Instant::now(), SystemTime::now());
         while began.elapsed() < time {
-            sink.tell(self.note()).await.unwrap();
+            let note = self.note();
+            let traced = is_traced.then(|| {
+                let trace = format!("00-{:032x}-00f067aa0ba902b7-01", note.number + 1).parse().unwrap();
+                sink.through(self.driver.handle().with_trace(trace))
+            });
+            traced.as_ref().unwrap_or(&sink).tell(note).await.unwrap();
         }
         let Sink { notes, out_of_order, last } = self.other::<Ask>("ask").await.send(Ask).await.unwrap();
         assert_eq!((notes, out_of_order), (self.sent.get(), 0));
@@ -315,20 +343,24 @@ impl Cluster {
     }
 
     /// Gossips for a while. Returns the messages per second, and how often a member has received each.
-    pub async fn stream(&self, time: Duration) -> (f64, f64) {
+    pub async fn stream(&self, time: Duration, sending: Sending) -> (f64, f64) {
         let began = OnceCell::new();
-        self.gossip_while(|| began.get_or_init(Instant::now).elapsed() < time).await
+        self.gossip_while(sending, || began.get_or_init(Instant::now).elapsed() < time).await
     }
 
-    async fn gossip_while(&self, goes_on: impl Fn() -> bool) -> (f64, f64) {
+    async fn gossip_while(&self, sending: Sending, goes_on: impl Fn() -> bool) -> (f64, f64) {
         let (notes, before, copies) = (self.actor::<Note>("note"), self.sent.get(), self.copies().await);
         let start = SystemTime::now();
         let sender = async |_| {
             while goes_on() {
-                notes.gossip(self.note()).await.unwrap();
+                match sending {
+                    Sending::Gossip(_) => notes.gossip(self.note()).await.unwrap(),
+                    Sending::Spread => notes.spread(self.note()).await.unwrap(),
+                }
             }
         };
-        join_all((0..64).map(sender)).await;
+        let loops = if let Sending::Gossip(loops) = sending { loops } else { 1 };
+        join_all((0..loops).map(sender)).await;
         let (took, sent) = (self.until_all_have(start).await, (self.sent.get() - before) as f64);
         (sent / took.as_secs_f64(), (self.copies().await - copies) / sent / self.members.len() as f64)
     }

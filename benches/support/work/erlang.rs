@@ -55,6 +55,11 @@ impl Erlang {
     }
 
     pub fn measure(&self, row: Row, time: Duration) -> f64 {
+        self.measure_on(row, time, &|_| {})
+    }
+
+    /// Does the same on several hosts. `enter` moves this thread to the one of a node.
+    pub fn measure_on(&self, row: Row, time: Duration, enter: &dyn Fn(usize)) -> f64 {
         let milliseconds = time.as_millis();
         let (nodes, expression) = match row {
             Row::Requests(load, in_flight) => {
@@ -65,18 +70,23 @@ impl Erlang {
                 };
                 (2, format!("work:requests({load}, {in_flight}, {milliseconds})"))
             }
-            Row::Stream(nodes) => (nodes, format!("work:stream({nodes}, {milliseconds})")),
-            Row::Burst(nodes) => (nodes, format!("work:burst({nodes}, {BURST})")),
+            Row::Stream(nodes) | Row::Spread(nodes) => (nodes, format!("work:stream({nodes}, {milliseconds})")),
+            Row::Burst(nodes) | Row::SpreadBurst(nodes) => (nodes, format!("work:burst({nodes}, {BURST})")),
             Row::Tell => (2, format!("work:tell({milliseconds})")),
             Row::One(nodes) | Row::OneLater(nodes) => (nodes, format!("work:one({nodes})")),
             Row::Call(nodes) => (nodes, format!("work:call({nodes})")),
         };
+        enter(1);
         let port = TcpListener::bind("127.1.0.1:0").unwrap().local_addr().unwrap().port();
         let line =
             |child: &mut OwnedChild| BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-        let mut members: Vec<_> = (2..=nodes).map(|index| self.start(index, port, "work:member()")).collect();
+        let start = |index, expression| {
+            enter(index);
+            self.start(index, port, expression)
+        };
+        let mut members: Vec<_> = (2..=nodes).map(|index| start(index, "work:member()")).collect();
         assert!(members.iter_mut().all(|member| line(member) == "up"), "an Erlang node does not start");
-        let said = line(&mut self.start(1, port, &expression));
+        let said = line(&mut start(1, &expression));
         said.parse().unwrap_or_else(|_| panic!("the driver says {said:?}"))
     }
 }

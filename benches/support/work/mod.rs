@@ -7,6 +7,7 @@
 //! messages to all   have a number and 100 characters; the time runs until the last process has the last one. chinwag gossips with 64
 //!                   in flight, Erlang sends to each process without acknowledgement or repair, and NATS to subscribers that count bytes
 //! a burst           the same for 1,000 messages
+//! by spread         the same two from one loop of `spread`
 //! one-way messages  the same messages, told to one actor of another process for 2 s
 //! one message       the median time until the last process has it, from 8 s after the group has formed; or after 200 others and a minute
 //! a call on all     the median time until all have answered, from 8 s after the group has formed
@@ -15,7 +16,7 @@
 //! Erlang needs `erl` and `erlc`, of which the newest on the path are taken, and NATS `nats-server`. Each is left out if it is not there.
 
 pub mod chinwag;
-mod erlang;
+pub mod erlang;
 pub mod floor;
 pub mod nats;
 pub mod sharing;
@@ -40,6 +41,9 @@ pub enum Row {
     /// To so many processes.
     Stream(usize),
     Burst(usize),
+    /// The same two from one loop of `spread`.
+    Spread(usize),
+    SpreadBurst(usize),
     Tell,
     One(usize),
     /// One message over links that have rested.
@@ -52,7 +56,7 @@ const BURST: u64 = 1_000;
 const SINGLES: usize = 21;
 const BETWEEN: Duration = Duration::from_millis(150);
 
-pub const ROWS: [Row; 13] = [
+pub const ROWS: [Row; 15] = [
     Row::Requests(Load::Text, 1),
     Row::Requests(Load::Text, 64),
     Row::Requests(Load::Rows, 16),
@@ -62,6 +66,8 @@ pub const ROWS: [Row; 13] = [
     Row::Stream(20),
     Row::Stream(100),
     Row::Burst(100),
+    Row::Spread(20),
+    Row::SpreadBurst(100),
     Row::One(5),
     Row::One(100),
     Row::OneLater(100),
@@ -82,6 +88,8 @@ impl fmt::Display for Row {
             Row::Requests(Load::Bytes, in_flight) => write!(f, "requests/s, 64 kB of bytes, {in_flight} in flight"),
             Row::Stream(nodes) => write!(f, "messages/s to all of {nodes} processes"),
             Row::Burst(nodes) => write!(f, "messages/s to all of {nodes}, a burst of {BURST}"),
+            Row::Spread(nodes) => write!(f, "messages/s by spread to all of {nodes}"),
+            Row::SpreadBurst(nodes) => write!(f, "messages/s by spread to all of {nodes}, a burst of {BURST}"),
             Row::Tell => write!(f, "one-way messages/s, 100 bytes, to one actor"),
             Row::One(nodes) => write!(f, "one message to {nodes} processes, ms"),
             Row::OneLater(nodes) => write!(f, "the same to {nodes} after a pause, ms"),

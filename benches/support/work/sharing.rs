@@ -67,6 +67,15 @@ async fn publish(cluster: &Cluster, count: u64, is_timed: bool) -> (u64, Vec<Had
     (began, until_had(cluster, count * members.len() as u64).await)
 }
 
+/// Returns the messages per second of a topic that all other members subscribe to. A first turn finds out how many take this time.
+pub async fn topic_rate(cluster: &Cluster, time: Duration) -> f64 {
+    let turn = async |count| {
+        let (began, had) = publish(cluster, count, false).await;
+        rate(&had, began)
+    };
+    turn((turn(50_000).await * time.as_secs_f64()) as u64).await
+}
+
 async fn crossings() -> f64 {
     const TOPICS: usize = 10_000;
     let cluster = Cluster::start(21, Protection::None).await;
