@@ -137,6 +137,11 @@ impl<B> SendWindow<B> {
         self.batches.iter().map(|waiting| &waiting.batch)
     }
 
+    /// Returns the last batch, and the number after it.
+    pub fn last_mut(&mut self) -> Option<(&mut B, u64)> {
+        self.batches.back_mut().map(|last| (&mut last.batch, last.numbers.end))
+    }
+
     /// Returns whether all batches are acknowledged.
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty()

@@ -21,7 +21,7 @@ use chinwag_actors::{
 use chinwag_protocol::{
     call::{CallError, MAX_DEADLINE},
     identity::NodeAddr,
-    link::{Parcel, VERSION},
+    link::{Frames, Parcel, VERSION},
     packed::Packed,
     wire::Limits,
 };
@@ -113,9 +113,9 @@ impl Socket for End {
         }
     }
 
-    fn send(&mut self, task: &mut Context<'_>, next: &mut dyn FnMut() -> Option<Bytes>) -> bool {
+    fn send(&mut self, task: &mut Context<'_>, frames: &mut Frames) -> bool {
         while self.poll_room(task).is_ready()
-            && let Some(batch) = next()
+            && let Some(batch) = frames.next_batch()
         {
             self.write(Some(batch));
         }

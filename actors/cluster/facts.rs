@@ -15,7 +15,10 @@
 use std::{
     collections::BTreeMap,
     ops::Bound,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, RwLock,
+        atomic::{AtomicU32, Ordering},
+    },
     time::Duration,
 };
 
@@ -39,6 +42,8 @@ pub(crate) struct Facts {
     known: watch::Sender<Arc<KnownFacts>>,
     /// What the last answer of each member showed.
     answers: RwLock<BTreeMap<Nid, LastAnswer>>,
+    /// The least round trip of the member that was probed last. It outlasts that member.
+    last_distance: AtomicU32,
 }
 
 /// What the last answer of a member showed.
@@ -48,6 +53,8 @@ struct LastAnswer {
     calls: Option<u32>,
     /// How long it took to answer a probe, in microseconds.
     round_trip: Option<u32>,
+    /// The least such time, which is that of the way and not that of a busy moment.
+    least_round_trip: Option<u32>,
 }
 
 /// The facts of all members at one time, by the [`key`](NodeAddr::key) of the member. This node is one of them. Any other
@@ -90,7 +97,12 @@ impl Facts {
         let store = FactStore::new(me, 1);
         let known =
             KnownFacts { members: store.facts_of(&me.key()).map(|own| (me.key(), own.clone())).into_iter().collect() };
-        Facts { store: Mutex::new(store), known: watch::Sender::new(Arc::new(known)), answers: RwLock::default() }
+        Facts {
+            store: Mutex::new(store),
+            known: watch::Sender::new(Arc::new(known)),
+            answers: RwLock::default(),
+            last_distance: 0.into(),
+        }
     }
 
     /// The facts as they are now.
@@ -186,11 +198,23 @@ impl Facts {
         answers.get(member)?.round_trip.map(|micros| Duration::from_micros(micros.into()))
     }
 
+    /// Returns how much the distance adds to the first call on a node, which needs a name, a connection, TLS, a link and an answer. A node
+    /// that has not been probed counts as the farthest member, or else as the one that was probed last.
+    pub(crate) fn time_to_reach(&self, node: Option<&Nid>) -> Duration {
+        let answers = self.answers.read().unwrap_or_else(PoisonError::into_inner);
+        let farthest = || answers.values().filter_map(|answer| answer.least_round_trip).max();
+        let micros = node.and_then(|node| answers.get(node)?.least_round_trip).or_else(farthest);
+        5 * Duration::from_micros(micros.unwrap_or_else(|| self.last_distance.load(Ordering::Relaxed)).into())
+    }
+
     /// Takes note of how long a member took to answer a probe.
     pub(crate) fn note_round_trip(&self, member: Nid, took: Duration) {
         let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
         let mut answers = self.answers.write().unwrap_or_else(PoisonError::into_inner);
-        answers.entry(member).or_default().round_trip = Some(micros);
+        let answer = answers.entry(member).or_default();
+        answer.round_trip = Some(micros);
+        let least = *answer.least_round_trip.insert(answer.least_round_trip.map_or(micros, |least| least.min(micros)));
+        self.last_distance.store(least, Ordering::Relaxed);
     }
 
     /// Forgets what nodes said that are no members any more.

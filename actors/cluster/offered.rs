@@ -13,16 +13,18 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{Call, CallError, ErrorKind},
     identity::Nid,
+    link::posts::Letter,
     packed::Packed,
     value::{Object, Text, Value},
 };
 
 use crate::{
     request::{
-        Invoke, Request, Response,
+        Invoke, Outcomes, Request, Response,
         form::{Form, Values},
+        letters::Letters,
         span::Span,
     },
     runtime::{errors::unknown_method, owner::Owner, watch},
@@ -125,6 +127,8 @@ pub(crate) struct Method {
     pub perform: Perform<Values>,
     /// The same for a packed message.
     pub perform_packed: Perform<Packed>,
+    /// The same for several one-way messages.
+    pub perform_letters: Option<PerformLetters>,
     /// The JSON schemas of the message and its result, `{message, result}`, if the offer states them.
     pub schema: Option<Value>,
     /// The address for messages of the same program, a `LocalAddress<M>`.
@@ -134,6 +138,9 @@ pub(crate) struct Method {
 /// Performs a call of this form.
 pub(crate) type Perform<F> = Box<dyn Fn(Request, F, MailboxSeat) -> Response<<F as Form>::Answer> + Send + Sync>;
 
+/// Performs one-way messages, or returns `None` if each needs a request of its own. Nobody abandons them, so they take no [`MailboxSeat`].
+pub(crate) type PerformLetters = Box<dyn Fn(&Call, &[Letter]) -> Option<Outcomes> + Send + Sync>;
+
 impl Invoke for Arc<Offered> {
     fn invoke(&self, request: Request) -> Response {
         self.perform(request, Values, |method| &method.perform)
@@ -141,6 +148,15 @@ impl Invoke for Arc<Offered> {
 
     fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
         self.perform(request, message, |method| &method.perform_packed)
+    }
+
+    fn invoke_letters(&self, letters: Letters<'_>) -> Outcomes {
+        let method = self.methods.iter().find(|method| method.name == letters.call.method);
+        // a span needs the context of each letter
+        let together = method.and_then(|method| method.perform_letters.as_ref()).filter(|_| !Span::is_enabled());
+        together
+            .and_then(|perform| perform(letters.call, letters.letters))
+            .unwrap_or_else(|| letters.one_by_one(|request, message| self.invoke_packed(request, message)))
     }
 }
 

@@ -29,13 +29,12 @@ use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Performed, Reply},
     identity::Gid,
     link::posts::{Causes, Letter},
-    packed::Packed,
     release_if_empty,
     value::{Text, Value, memory_bytes},
 };
 use futures_util::{
     FutureExt as _, StreamExt as _,
-    future::{LocalBoxFuture, OptionFuture, join_all, pending, select},
+    future::{OptionFuture, join_all, pending, select},
     stream::FuturesUnordered,
 };
 use tokio::{
@@ -49,7 +48,7 @@ use crate::{
     cluster::providers::{is_offered, name_in},
     limits::limiter::{Permit, client_of},
     persistence::backlog::{Receipt, Running},
-    request::{Request, Response, Source, value},
+    request::{Outcomes, ReplyFuture, Request, Response, Source, letters::Letters, value},
     runtime::{
         errors::crashed,
         task::{let_woken_tasks_run, spawn},
@@ -85,7 +84,7 @@ const BRISK: Duration = Duration::from_millis(100);
 
 /// The messages that a node has accepted.
 pub(crate) struct Inbox {
-    pipeline: Rc<Pipeline>,
+    pub pipeline: Rc<Pipeline>,
     /// What waits, by sender, group and service. A task empties each line.
     lines: RefCell<BTreeMap<Line, Waiting>>,
     /// The number of messages of each origin that have not ended.
@@ -163,7 +162,7 @@ struct Queued {
     /// Until when it waits for its method, if that was missing when it came.
     waits_until: Option<Instant>,
     /// Takes the first thing that is known: that the method is missing, the result of a call, or that letters are with their actor.
-    outcome: Option<oneshot::Sender<Reply>>,
+    outcome: Option<Box<dyn FnOnce(Reply)>>,
 }
 
 impl Queued {
@@ -173,39 +172,48 @@ impl Queued {
     }
 
     fn tell(&mut self, reply: Reply) {
-        // most senders do not wait
-        drop(self.outcome.take().map(|outcome| outcome.send(reply)));
+        if let Some(outcome) = self.outcome.take() {
+            outcome(reply);
+        }
     }
 }
 
-/// A message that has gone into the pipeline.
+/// Messages that have gone into the pipeline.
 enum Started {
-    Call(Response),
-    /// The inbox counts a letter itself if it has the meter.
-    Letter(Response<Packed>, Option<Rc<Meter>>),
+    Call(Option<Response>),
+    /// Letters for one method each, the last ones first. The inbox counts those that have a meter.
+    Letters(Vec<(Outcomes, Option<Rc<Meter>>)>),
 }
 
 impl Started {
-    /// Returns the reply if it is there, or else its future. `took` is the time since it `began`.
-    fn now(self, service: &Text, (began, took): (Instant, Duration)) -> Result<Reply, LocalBoxFuture<'static, Reply>> {
-        let (response, meter) = match self {
-            Started::Call(response) => return response.now(),
-            Started::Letter(response, meter) => (response, meter),
+    /// Returns the reply of the next message if it is there, or else its future. `took` is the time since the messages `began`.
+    fn next(&mut self, service: &Text, (began, took): (Instant, Duration)) -> Option<Result<Reply, ReplyFuture>> {
+        let runs = match self {
+            Started::Call(response) => return response.take().map(Response::now),
+            Started::Letters(runs) => runs,
         };
-        let read = move |reply: Result<Packed, CallError>, took: Duration| {
-            meter.iter().for_each(|meter| meter.count(took, reply.as_ref().map_or(true, Packed::is_error)));
-            reply.and_then(|result| if result.is_error() { result.to_reply() } else { value(Value::Null) })
-        };
-        // the code that writes an answer is the application's, and may panic
-        match catch_unwind(AssertUnwindSafe(|| response.now())).unwrap_or_else(|_| Ok(Err(crashed(service)))) {
-            Ok(reply) => Ok(read(reply, took)),
-            Err(reply) => {
-                let (service, reply) = (service.clone(), AssertUnwindSafe(reply).catch_unwind());
-                Err(reply
-                    .map(move |reply| read(reply.unwrap_or_else(|_| Err(crashed(&service))), began.elapsed()))
-                    .boxed_local())
+        let (outcome, meter) = loop {
+            let (outcomes, meter) = runs.last_mut()?;
+            // the code that writes an error is the application's, and may panic
+            match catch_unwind(AssertUnwindSafe(|| outcomes.next())) {
+                Ok(Some(outcome)) => break (outcome, &*meter),
+                Ok(None) => drop(runs.pop()),
+                Err(_) => break (Response::Now(Err(crashed(service))), &*meter),
             }
-        }
+        };
+        let count = |outcome: Result<(), CallError>, meter: Option<&Meter>, took: Duration| {
+            meter.into_iter().for_each(|meter| meter.count(took, outcome.is_err()));
+            outcome.and_then(|()| value(Value::Null))
+        };
+        Some(match outcome {
+            Response::Now(outcome) => Ok(count(outcome, meter.as_deref(), took)),
+            Response::Later(outcome) => {
+                let (service, meter) = (service.clone(), meter.clone());
+                Err(Box::pin(AssertUnwindSafe(outcome).catch_unwind().map(move |outcome| {
+                    count(outcome.unwrap_or_else(|_| Err(crashed(&service))), meter.as_deref(), began.elapsed())
+                })))
+            }
+        })
     }
 }
 
@@ -247,18 +255,18 @@ impl Inbox {
         self.unfinished.borrow().values().sum()
     }
 
-    /// Adds what has been accepted.
+    /// Adds what has been accepted. `outcome` is called before the next message of its line begins.
     pub(crate) fn add(
         self: &Rc<Inbox>,
         message: Accepted,
         receipt: Option<Rc<Receipt>>,
-        outcome: oneshot::Sender<Reply>,
+        outcome: impl FnOnce(Reply) + 'static,
     ) {
         let counted = if message.rumor_of.is_some() { message.count() } else { 0 };
         let permits = self.pipeline.state.budgets.add_to_inbox(message.origin, counted, message.bytes);
         let line = (message.sender, message.rumor_of.clone(), message.call.service.clone());
         let mut queued =
-            Queued { message: Rc::new(message), permits, receipt, waits_until: None, outcome: Some(outcome) };
+            Queued { message: Rc::new(message), permits, receipt, waits_until: None, outcome: Some(Box::new(outcome)) };
         let count = queued.message.count().saturating_sub(queued.first());
         if count > 0 {
             *self.unfinished.borrow_mut().entry(queued.message.origin).or_default() += count;
@@ -415,7 +423,7 @@ impl Inbox {
             }
             let (mut worked, began) = (self.handing_over.lock().await, Instant::now());
             let indices = next..next + count;
-            let started = self.start(&message, indices.clone());
+            let mut started = self.start(&message, indices.clone());
             let_woken_tasks_run().await;
             let took = began.elapsed();
             let fitting = count * QUICK.as_micros() as usize / (took.as_micros() as usize).max(1);
@@ -431,9 +439,10 @@ impl Inbox {
                 let reports = &self.pipeline.caller.doors().reports;
                 reports.ran_without_pause(&format_args!("{gid}.{service}.{method}"), took);
             }
-            for (index, started) in indices.zip(started) {
+            for index in indices {
+                let Some(reply) = started.next(&message.call.service, (began, took)) else { break };
                 let running = running.pop();
-                let is_taken = match started.now(&message.call.service, (began, took)) {
+                let is_taken = match reply {
                     Ok(reply) => {
                         last = if reply.is_ok() { reply } else { Box::pin(self.retry(&message, index, reply)).await };
                         self.end(&message, index, last.as_ref().map(drop));
@@ -450,7 +459,7 @@ impl Inbox {
                         true
                     }
                 };
-                if is_taken && message.letters.is_some() && message.rumor_of.is_some() {
+                if is_taken && queued.outcome.is_some() && message.letters.is_some() && message.rumor_of.is_some() {
                     queued.tell(value(Value::Null));
                 }
             }
@@ -473,17 +482,25 @@ impl Inbox {
     }
 
     /// Puts a call, or the letters with these indices, into the pipeline.
-    fn start(&self, message: &Accepted, indices: Range<usize>) -> Vec<Started> {
-        let (pipeline, mut call) = (self.pipeline.clone(), self.names_of(message));
+    fn start(&self, message: &Accepted, indices: Range<usize>) -> Started {
+        let (mut call, clock) = (self.names_of(message), self.pipeline.state.clock);
         (call.arguments, call.context) = (message.call.arguments.clone(), message.call.context.clone());
-        match &message.letters {
-            None => vec![Started::Call(pipeline.run(Source::Inbox, Request::one_way(call, self.pipeline.state.clock)))],
-            Some(letters) => {
-                let cause_of = |index| message.causes.of_letter(indices.start + index);
-                let started = pipeline.run_letters(call, &letters[indices.clone()], cause_of).into_iter();
-                started.map(|(response, meter)| Started::Letter(response, meter)).collect()
-            }
+        let Some(letters) = &message.letters else {
+            return Started::Call(Some(self.pipeline.clone().run(Source::Inbox, Request::one_way(call, clock))));
+        };
+        let (mut runs, mut first) = (Vec::with_capacity(1), indices.start);
+        for letters in letters[indices].chunk_by(|one, next| one.method == next.method) {
+            call.method = letters[0].method.clone();
+            runs.push(self.pipeline.run_letters(Letters {
+                call: &call,
+                letters,
+                causes: (&message.causes, first),
+                clock,
+            }));
+            first += letters.len();
         }
+        runs.reverse();
+        Started::Letters(runs)
     }
 
     /// Tries a message again for as long as it is refused for the moment.
@@ -494,11 +511,10 @@ impl Inbox {
         {
             debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             clock.sleep(RETRY_PAUSE).await;
-            for started in self.start(message, index..index + 1) {
-                reply = match started.now(&message.call.service, (Instant::now(), Duration::ZERO)) {
-                    Ok(reply) => reply,
-                    Err(reply) => reply.await,
-                };
+            match self.start(message, index..index + 1).next(&message.call.service, (Instant::now(), Duration::ZERO)) {
+                Some(Ok(next)) => reply = next,
+                Some(Err(next)) => reply = next.await,
+                None => break,
             }
         }
         reply

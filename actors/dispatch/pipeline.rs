@@ -10,7 +10,6 @@ use std::{
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed},
     identity::Gid,
-    link::posts::{Cause, Letter},
     packed::Packed,
     peer,
     value::Text,
@@ -27,8 +26,9 @@ use crate::{
     cluster::providers::is_offered,
     limits::limiter::Permit,
     request::{
-        FromPeer, ReplyFuture, Request, Response, Source,
+        FromPeer, Outcomes, ReplyFuture, Request, Response, Source,
         form::{Form, Values},
+        letters::Letters,
     },
     runtime::{
         errors::{crashed, deadline_exceeded, unknown_method},
@@ -230,35 +230,30 @@ impl Pipeline {
         }
     }
 
-    /// Begins typed messages of the inbox for one service, in order. Those with the same method are checked and routed together. The caller
-    /// counts each that has a meter, and catches a panic of its answer.
-    pub(super) fn run_letters<'a>(
-        self: &Rc<Pipeline>,
-        call: Call,
-        letters: &[Letter],
-        cause_of: impl Fn(usize) -> Option<&'a Cause>,
-    ) -> Vec<(Response<Packed>, Option<Rc<Meter>>)> {
-        let (mut request, mut started) = (Request::one_way(call, self.state.clock), Vec::with_capacity(letters.len()));
-        for letters in letters.chunk_by(|one, next| one.method == next.method) {
-            request.call.method = letters[0].method.clone();
-            let routed =
-                check_rights_of_packed(&request.call, &letters[0].message).and_then(|()| self.route(&request.call));
-            for Letter { message, .. } in letters {
-                let (mut own, message) = (request.clone(), message.clone());
-                cause_of(started.len()).into_iter().for_each(|cause| cause.apply(&mut own.call.context));
-                started.push(match &routed {
-                    Ok(Routed::Here(route, _)) if !may_ship_code(&request.call, &message) => {
-                        self.state.meters.count_served();
-                        let invoke = AssertUnwindSafe(|| route.service.invoke_packed(own, message));
-                        let response =
-                            catch_unwind(invoke).unwrap_or_else(|_| Response::Now(Err(crashed(&request.call))));
-                        (response, Some(self.meter(&routed, &request.call)))
-                    }
-                    _ => (self.clone().run_packed(Source::Inbox, own, message), None),
-                });
+    /// Begins typed messages of the inbox, which are checked and routed together. The caller counts each if there is a meter, and catches
+    /// a panic of its outcome.
+    pub(super) fn run_letters(self: &Rc<Pipeline>, letters: Letters<'_>) -> (Outcomes, Option<Rc<Meter>>) {
+        let call = letters.call;
+        let is_plain =
+            !call.is_protocol() && !letters.letters.iter().any(|letter| may_ship_code(call, &letter.message));
+        let routed = check_rights(call).and_then(|()| self.route(call));
+        match &routed {
+            Ok(Routed::Here(route, _)) if is_plain => {
+                letters.letters.iter().for_each(|_| self.state.meters.count_served());
+                (route.service.invoke_letters(letters), Some(self.meter(&routed, call)))
+            }
+            _ => {
+                (letters.one_by_one(|request, message| self.clone().run_packed(Source::Inbox, request, message)), None)
             }
         }
-        started
+    }
+
+    /// Runs a typed call that came inside another one, which has been admitted.
+    pub(crate) fn run_admitted(self: Rc<Pipeline>, request: Request, message: Packed) -> Response<Packed> {
+        match check_rights_of_packed(&request.call, &message) {
+            Err(why) => refuse(why),
+            Ok(()) => self.answer(request, message, || ()),
+        }
     }
 
     /// Returns the counts of a call's method. Callbacks and addresses have random names, so each kind counts as one.

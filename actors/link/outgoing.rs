@@ -199,7 +199,7 @@ impl<I> Link<I> {
             return Poll::Pending;
         }
         let mut end = self.end.borrow_mut();
-        if !socket.hold(task, end.frames.unfinished()) || !socket.send(task, &mut || end.frames.next_batch()) {
+        if !socket.hold(task, end.frames.unfinished()) || !socket.send(task, &mut end.frames) {
             return Poll::Ready(());
         }
         if end.is_at_rest() {

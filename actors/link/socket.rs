@@ -3,7 +3,7 @@
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use chinwag_protocol::{call::CallError, identity::NodeAddr};
+use chinwag_protocol::{call::CallError, identity::NodeAddr, link::Frames};
 
 use crate::platform::transport::{Replier, TransportFuture, Typed};
 
@@ -12,9 +12,9 @@ pub trait Socket {
     /// Returns the next batch that has arrived, or `None` if the connection has ended. An empty batch says that a part of one has arrived.
     fn poll_receive(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>>;
 
-    /// Sends batches while `next` has some and the connection takes them, and wakes the task when it takes more. Returns false if the
+    /// Sends batches while the frames have some and the connection takes them, and wakes the task when it takes more. Returns false if the
     /// connection has ended.
-    fn send(&mut self, task: &mut Context<'_>, next: &mut dyn FnMut() -> Option<Bytes>) -> bool;
+    fn send(&mut self, task: &mut Context<'_>, frames: &mut Frames) -> bool;
 
     /// Counts the bytes of unfinished answers as memory of the peer. Returns false if there is no room for them.
     fn hold(&mut self, _task: &mut Context<'_>, _bytes: usize) -> bool {

@@ -10,7 +10,7 @@ use std::{
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, ErrorKind},
     identity::{Gid, NodeAddr},
-    link::{CallerEnd, Lane, Parcel},
+    link::{CallerEnd, Frames, Lane, Parcel},
     packed::Packed,
 };
 use tokio::time::{Instant, sleep};
@@ -29,7 +29,7 @@ impl Socket for Silent {
         Poll::Pending
     }
 
-    fn send(&mut self, _: &mut Context<'_>, _: &mut dyn FnMut() -> Option<Bytes>) -> bool {
+    fn send(&mut self, _: &mut Context<'_>, _: &mut Frames) -> bool {
         true
     }
 
@@ -130,8 +130,8 @@ impl Socket for Rc<Wire> {
         self.read(1, task)
     }
 
-    fn send(&mut self, _: &mut Context<'_>, next: &mut dyn FnMut() -> Option<Bytes>) -> bool {
-        std::iter::from_fn(next).for_each(|batch| self.write(0, batch));
+    fn send(&mut self, _: &mut Context<'_>, frames: &mut Frames) -> bool {
+        std::iter::from_fn(|| frames.next_batch()).for_each(|batch| self.write(0, batch));
         true
     }
 

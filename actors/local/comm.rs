@@ -3,7 +3,7 @@
 //! | method | answers | error |
 //! |---|---|---|
 //! | `send(args, {node, service, method[, gid]}[, {deadline}])` | the answer of the called method; a rumor, which has no deadline, can give it more milliseconds than 5,000 | its error |
-//! | `post(letters)` | used between chinwag nodes, see [`posts`](chinwag_protocol::link::posts) | |
+//! | `post(letters)`, `follow(message)` | used between chinwag nodes, see [`posts`](chinwag_protocol::link::posts) | |
 //! | `drain` | used between chinwag nodes, see `node/draining.rs` | |
 //! | `relay`, `deliver` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
 //! | `feed`, `merge`, `compare` | used between chinwag nodes, see [`topics`](chinwag_protocol::topics) and [`values`](chinwag_protocol::values) | |
@@ -11,7 +11,7 @@
 use std::{rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallError},
+    call::{Call, CallError, ErrorKind},
     identity::NodeAddr,
     packed::Packed,
 };
@@ -31,7 +31,8 @@ use crate::{
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 8] = ["compare", "deliver", "drain", "feed", "merge", "post", "relay", "send"];
+pub(crate) const METHODS: [&str; 9] =
+    ["compare", "deliver", "drain", "feed", "follow", "merge", "post", "relay", "send"];
 
 struct Comm {
     lanes: Rc<Lanes>,
@@ -72,6 +73,9 @@ impl Invoke for Comm {
             let receiving = self.posts.clone().receive(request, blob);
             return Response::Later(Box::pin(async move { value(receiving.await?) }));
         }
+        if request.call.method == "follow" {
+            return Response::Now(Err(CallError::new(ErrorKind::Busy, "comm.follow needs a link")));
+        }
         let sent = read_send(&request, self.sharing.state.settings.longest_deadline)
             .map(|(to, call)| self.lanes.send(&to, call));
         sent.map_or_else(|why| Response::Now(Err(why)), Response::Later)
@@ -89,6 +93,9 @@ impl Invoke for Comm {
                 yield_now().await;
                 answer
             }));
+        }
+        if request.call.method == "follow" {
+            return self.posts.follow(request, message.as_blob()).unwrap_or_else(|why| Response::Now(Err(why)));
         }
         if request.call.method != "post" {
             return request.with_value(&message, |request| self.invoke(request));

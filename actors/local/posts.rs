@@ -1,12 +1,18 @@
-//! `comm.post`: takes the one-way messages of other nodes. [`posts`](chinwag_protocol::link::posts) describes the exchange.
+//! `comm.post` and `comm.follow`: take the one-way messages of other nodes, and the calls behind them.
+//! [`posts`](chinwag_protocol::link::posts) describes the exchange.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+};
 
 use bytes::Bytes;
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind},
     identity::Gid,
-    link::posts::{Causes, Post, Streams, WINDOWED, write_post_answer},
+    link::posts::{Causes, Letter, Post, Streams, WINDOWED, write_post_answer},
+    packed::Packed,
     release_if_empty,
     value::Value,
     window::ReceiveWindow,
@@ -20,8 +26,7 @@ use tokio::{
 use crate::{
     dispatch::inbox::{Accepted, Inbox},
     limits::limiter::client_of,
-    request::Request,
-    runtime::task::spawn,
+    request::{Request, Response},
     wiring::state::NodeState,
 };
 
@@ -32,6 +37,29 @@ pub(super) struct Posts {
     streams: RefCell<Streams>,
     /// The post of each stream that waits until further letters are with their actor. The next post takes its place.
     held: RefCell<BTreeMap<u32, oneshot::Sender<()>>>,
+    /// The calls that wait for the letters before them. Each has been admitted.
+    followers: RefCell<BTreeMap<Position, Follower>>,
+    arrivals: Cell<u64>,
+}
+
+/// A stream, the number of the letters in it that a call follows, and the order of that call's arrival.
+type Position = (u32, u64, u64);
+
+struct Follower {
+    request: Request,
+    message: Packed,
+    begun: oneshot::Sender<Response<Packed>>,
+}
+
+/// Takes a follower back when its caller no longer waits.
+struct Withdrawal(Rc<Posts>, Position);
+
+impl Drop for Withdrawal {
+    fn drop(&mut self) {
+        let mut followers = self.0.followers.borrow_mut();
+        followers.remove(&self.1);
+        release_if_empty(&mut followers);
+    }
 }
 
 /// A post of an open stream.
@@ -44,7 +72,8 @@ struct Arrived {
 
 impl Posts {
     pub(super) fn new(state: Rc<NodeState>, inbox: Rc<Inbox>) -> Posts {
-        Posts { state, inbox, streams: RefCell::default(), held: RefCell::default() }
+        let (streams, held, followers, arrivals) = Default::default();
+        Posts { state, inbox, streams, held, followers, arrivals }
     }
 
     /// Takes the letters of a post, and answers with how far their stream has got.
@@ -74,6 +103,50 @@ impl Posts {
             return Err(busy("earlier messages wait for the actor"));
         }
         self.answer(stream, origin, is_windowed)
+    }
+
+    /// Begins a call once the letters that it follows are with their actor.
+    pub(super) fn follow(
+        self: &Rc<Posts>,
+        mut request: Request,
+        blob: Option<Bytes>,
+    ) -> Result<Response<Packed>, CallError> {
+        let malformed = || CallError::argument("comm.follow", 1, "message", "it is malformed");
+        let post =
+            blob.and_then(|blob| Post::read(&blob).ok()).filter(|post| post.actor != "comm").ok_or_else(malformed)?;
+        let (Some(stream), Ok([Letter { method, message }])) = (post.stream, <[Letter; 1]>::try_from(post.letters))
+        else {
+            return Err(malformed());
+        };
+        (request.call.service, request.call.method) = (post.actor, method);
+        if self.window(stream)?.passed() >= post.first {
+            return Ok(self.inbox.pipeline.clone().run_admitted(request, message));
+        }
+        // the caller learns in time that the call was not performed
+        let due = self.state.clock.after(request.origin().time_for_a_call());
+        let position = (stream, post.first, self.arrivals.replace(self.arrivals.get() + 1));
+        let (begun, beginning) = oneshot::channel();
+        self.followers.borrow_mut().insert(position, Follower { request, message, begun });
+        let withdrawal = Withdrawal(self.clone(), position);
+        Ok(Response::Later(Box::pin(async move {
+            let response = timeout_at(due, beginning).await.ok().and_then(Result::ok);
+            drop(withdrawal);
+            response
+                .ok_or_else(|| busy("earlier messages left no room for this one within its deadline"))?
+                .reply()
+                .await
+        })))
+    }
+
+    /// Begins the calls that follow no more than so many letters of a stream.
+    fn begin_followers(&self, stream: u32, end: u64) {
+        let positions = (stream, 0, 0)..=(stream, end, u64::MAX);
+        let due = Vec::from_iter(self.followers.borrow().range(positions).map(|(position, _)| *position));
+        for position in due {
+            let follower = self.followers.borrow_mut().remove(&position);
+            let Some(Follower { request, message, begun }) = follower else { continue };
+            drop(begun.send(self.inbox.pipeline.clone().run_admitted(request, message).polled()));
+        }
     }
 
     fn window(&self, stream: u32) -> Result<ReceiveWindow, CallError> {
@@ -114,13 +187,10 @@ impl Posts {
         causes.skip(count - post.letters.len());
         let accepted = Accepted::of_post(call, post.letters, causes, origin, stream);
         let bytes = accepted.bytes;
-        let (outcome, handed) = oneshot::channel();
-        self.inbox.add(accepted, None, outcome);
-        let posts = self.clone();
-        spawn(async move {
-            // the inbox reports what becomes of each message
-            let _ = handed.await;
-            posts.note_passed(stream, post.first.saturating_add(count as u64), bytes);
+        let (posts, end) = (Rc::downgrade(self), post.first.saturating_add(count as u64));
+        // the inbox reports what becomes of each message
+        self.inbox.add(accepted, None, move |_| {
+            posts.upgrade().iter().for_each(|posts| posts.note_passed(stream, end, bytes))
         });
         Ok(())
     }
@@ -129,6 +199,7 @@ impl Posts {
         if let Some(window) = self.streams.borrow_mut().window(stream) {
             window.pass(self.state.now(), end, bytes);
         }
+        self.begin_followers(stream, end);
         let mut held = self.held.borrow_mut();
         // an error means that the post has been answered
         held.remove(&stream).into_iter().for_each(|post| _ = post.send(()));

@@ -295,7 +295,7 @@ impl<M: RemoteMessage> GroupActor<M> {
                 return bundling::spread_alone(caller, to.0, || self.rumor_of(message.clone())).await;
             }
         };
-        let room = bundling::spread(caller, to, letter, self.options()).await?;
+        let room = bundling::accept(caller, to, letter, self.options(), None).await?;
         drop(turn);
         if let Some(room) = room {
             // nothing is sent, and the channel closes

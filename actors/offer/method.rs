@@ -2,6 +2,8 @@
 
 use std::{
     fmt,
+    future::ready,
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc, Weak,
         atomic::{AtomicBool, Ordering},
@@ -12,19 +14,22 @@ use actix::{Message, ResponseFuture};
 use chinwag_protocol::{
     call::{Answer, Call, CallContext, CallError, ErrorKind},
     identity::Gid,
-    value::{Text, Value},
+    link::posts::Letter,
+    packed::Packed,
+    value::{ConversionError, Text, Value},
 };
 use serde::{Serialize, de::DeserializeOwned};
+use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent};
 use crate::{
     cluster::{
         numbers::Attempt,
-        offered::{MailboxSeat, Method, Perform},
+        offered::{MailboxSeat, Method, Perform, PerformLetters},
     },
     handle::NodeHandle,
     request::{Request, Response, form::Form},
-    runtime::errors::stopping,
+    runtime::errors::{crashed, stopping},
     service::Scope,
     wiring::{caller::Caller, doors::Doors, reading::reading_as, tags::check_tags},
 };
@@ -135,6 +140,7 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
         perform_packed: Box::new(move |request, message, place| {
             request.with_value(&message, |request| perform(request, place))
         }),
+        perform_letters: None,
         schema: None,
         local: Arc::new(()),
     }
@@ -145,7 +151,8 @@ fn create<M: RemoteMessage>(service: &Text, method: &Text, address: LocalAddress
     Method {
         name: method.clone(),
         perform: perform(address.clone(), name.clone(), node.clone()),
-        perform_packed: perform(address.clone(), name, node),
+        perform_packed: perform(address.clone(), name.clone(), node.clone()),
+        perform_letters: Some(perform_letters(address.clone(), name, node)),
         schema: None,
         local: address,
     }
@@ -171,6 +178,53 @@ fn perform<M: RemoteMessage, F: Form>(address: Arc<LocalAddress<M>>, name: Name,
     })
 }
 
+fn perform_letters<M: RemoteMessage>(address: Arc<LocalAddress<M>>, name: Name, node: Weak<Doors>) -> PerformLetters {
+    Box::new(move |call: &Call, letters: &[Letter]| {
+        let LocalAddress::Plain(receiver) = &*address else { return None };
+        let doors = node.upgrade().filter(|doors| check_tags(doors, &name, call.arguments.get(1)).is_ok())?;
+        // the code that reads a message is the application's, and may panic
+        let send = |letter: &Letter| match catch_unwind(AssertUnwindSafe(|| Packed::read::<M>(&letter.message))) {
+            Ok(Ok(message)) => match receiver.send(message) {
+                Sent::Replaced(result) => Told::InMailbox(result),
+                sent => Told::boxed(sent, name.clone()),
+            },
+            Ok(Err(why)) => Told::Boxed(Box::pin(ready(Err(malformed(&name, why))))),
+            Err(_) => Told::Boxed(Box::pin(ready(Err(crashed(&name))))),
+        };
+        let told: Vec<Told<M>> = reading_as(Caller::new(doors), || letters.iter().map(send).collect());
+        let name = name.clone();
+        Some(Box::new(told.into_iter().map(move |told| told.outcome(&name))))
+    })
+}
+
+/// A one-way message that has been sent to its actor.
+enum Told<M: RemoteMessage> {
+    /// The actor is one that the node has created. Its result can be looked at without a future.
+    InMailbox(oneshot::Receiver<M::Result>),
+    Boxed(ResponseFuture<Result<(), CallError>>),
+}
+
+impl<M: RemoteMessage> Told<M> {
+    fn boxed(sent: Sent<M>, name: Name) -> Told<M> {
+        Told::Boxed(Box::pin(async move { Packed::check_result(&sent.result(&name).await?) }))
+    }
+
+    fn outcome(self, name: &Name) -> Response<()> {
+        match self {
+            Told::InMailbox(mut result) => match result.try_recv() {
+                Ok(result) => Response::Now(Packed::check_result(&result)),
+                Err(TryRecvError::Closed) => Response::Now(Err(crashed(name))),
+                Err(TryRecvError::Empty) => Told::<M>::boxed(Sent::Replaced(result), name.clone()).outcome(name),
+            },
+            Told::Boxed(outcome) => Response::Later(outcome).polled(),
+        }
+    }
+}
+
+fn malformed(name: &Name, why: ConversionError) -> CallError {
+    CallError::argument(&name.to_string(), 1, "message", why)
+}
+
 /// Reads the message of a call, unless the call is for members with other tags.
 fn read<M: DeserializeOwned>(
     doors: &Arc<Doors>,
@@ -180,7 +234,7 @@ fn read<M: DeserializeOwned>(
 ) -> Result<M, CallError> {
     check_tags(doors, name, request.call.arguments.get(1))?;
     let message = reading_as(Caller::new(doors.clone()), || form.read(&request.call));
-    message.map_err(|why| CallError::argument(&name.to_string(), 1, "message", why))
+    message.map_err(|why| malformed(name, why))
 }
 
 fn answer<M, F: Form>(sent: Sent<M>, name: Name, place: MailboxSeat) -> Response<F::Answer>

@@ -1,6 +1,6 @@
 //! Messages that can reach an actor of another node, and the addresses of actors in this program that take them.
 
-use std::{fmt, sync::Arc};
+use std::fmt;
 
 use actix::{Actor, Addr, Handler, Message, Recipient, dev::ToEnvelope, prelude::RecipientRequest};
 use chinwag_protocol::{
@@ -8,11 +8,12 @@ use chinwag_protocol::{
     identity::Gid,
 };
 use serde::{Serialize, de::DeserializeOwned};
+use tokio::sync::oneshot;
 
 use crate::{
     runtime::{
         errors::crashed,
-        supervise::{Deliver, Delivery, Supervised},
+        supervise::{Supervised, not_running},
     },
     service::Scope,
 };
@@ -209,7 +210,8 @@ where
     M: Message<Result: Send> + Send + 'static,
 {
     fn receiver(&self) -> Receiver<M> {
-        Receiver(Kind::Replaced(Arc::new(self.0.clone())))
+        let actor = self.0.clone();
+        Receiver(Kind::Replaced(Box::new(move |message| actor.send(message).map_or(Sent::Unstarted, Sent::Replaced))))
     }
 }
 
@@ -220,7 +222,7 @@ enum Kind<M: Message<Result: Send> + Send + 'static> {
     /// The address of the actor, as the application gave it.
     Fixed(Recipient<M>),
     /// An actor that is replaced when it panics, and then has another address.
-    Replaced(Arc<dyn Deliver<M>>),
+    Replaced(Box<dyn Fn(M) -> Sent<M> + Send + Sync>),
 }
 
 impl<M: Message<Result: Send> + Send + 'static> fmt::Debug for Receiver<M> {
@@ -236,7 +238,7 @@ impl<M: Message<Result: Send> + Send + 'static> Receiver<M> {
             // An address whose mailbox is full keeps a message until its future is polled, and later ones overtake it. A new clone has a
             // place of its own.
             Kind::Fixed(recipient) => Sent::Fixed(recipient.clone().send(message)),
-            Kind::Replaced(actor) => Sent::Replaced(actor.deliver(message)),
+            Kind::Replaced(send) => send(message),
         }
     }
 }
@@ -244,8 +246,9 @@ impl<M: Message<Result: Send> + Send + 'static> Receiver<M> {
 /// A message in the mailbox of an actor.
 pub(crate) enum Sent<M: Message<Result: Send> + Send + 'static> {
     Fixed(RecipientRequest<M>),
-    Replaced(Delivery<M::Result>),
+    Replaced(oneshot::Receiver<M::Result>),
     Stopped,
+    Unstarted,
 }
 
 impl<M: Message<Result: Send> + Send + 'static> Sent<M> {
@@ -253,8 +256,9 @@ impl<M: Message<Result: Send> + Send + 'static> Sent<M> {
     pub(crate) async fn result(self, what: &(dyn fmt::Display + Sync)) -> Result<M::Result, CallError> {
         match self {
             Sent::Fixed(request) => request.await.map_err(|_| crashed(what)),
-            Sent::Replaced(delivery) => delivery.await,
+            Sent::Replaced(result) => result.await.map_err(|_| crashed(what)),
             Sent::Stopped => Err(has_stopped(what)),
+            Sent::Unstarted => Err(not_running()),
         }
     }
 }

@@ -37,7 +37,7 @@ use crate::{
         caller::Caller,
         doors::Doors,
         messages::Broadcast,
-        outboxes::{Item, Key, OF_NODE, Outbox, Outgoing, Queue},
+        outboxes::{Item, Key, OF_NODE, Outbox, Outgoing, Queue, bytes_of},
     },
 };
 
@@ -69,17 +69,7 @@ pub(crate) async fn gossip(
     Ok(async { told.await.map_err(|_| stopping(&"this message"))? })
 }
 
-/// Does the same for a message whose failure is only reported. If many wait, this returns what ends once there is room.
-pub(crate) async fn spread(
-    caller: &Caller,
-    to: Actor<'_>,
-    letter: Letter,
-    options: Option<Value>,
-) -> Result<Option<oneshot::Receiver<()>>, CallError> {
-    accept(caller, to, letter, options, None).await
-}
-
-/// Does the same for a message that has to be a rumor of its own. Returns once that has started.
+/// Spreads a message that has to be a rumor of its own, and only reports its failure. Returns once that has started.
 pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() -> Message) -> Result<(), CallError> {
     let doors = caller.doors();
     let sample = message();
@@ -116,7 +106,9 @@ fn context_of(caller: &Caller) -> CallContext {
     context
 }
 
-async fn accept(
+/// Puts a message into its outbox. Without an `outcome`, its failure is only reported, and if many wait, this returns what ends once there
+/// is room.
+pub(crate) async fn accept(
     caller: &Caller,
     (gid, actor): Actor<'_>,
     letter: Letter,
@@ -253,12 +245,12 @@ impl Bundling {
 
     /// Waits until a whole bundle waits, or a message has waited until `due`, which this sets.
     async fn until_filled(&self, due: &mut Option<Instant>) {
-        if let Some(letter) = self.with(|queue| queue.items.is_empty().then(|| queue.expect(1))) {
+        if let Some(letter) = self.with(|queue| queue.items.is_empty().then(|| queue.arrival_of(1))) {
             // nothing is sent, and the channel closes
             let _ = letter.await;
         }
         let due = *due.get_or_insert_with(|| self.doors.clock.after(FILLING));
-        drop(timeout_at(due, self.with(|queue| queue.expect(MOST_LETTERS))).await);
+        drop(timeout_at(due, self.with(|queue| queue.arrival_of(MOST_LETTERS))).await);
     }
 
     /// Tells the senders of a bundle its outcome. Returns its bytes and, if several have waited, what ends once as many are back.
@@ -266,7 +258,7 @@ impl Bundling {
         let outcome = outcome_of(reply);
         let bytes = bytes_of(&batch);
         let senders = batch.iter().filter(|outgoing| outgoing.outcome.is_some()).count();
-        let returning = (senders > 1).then(|| self.with(|queue| queue.expect(senders)));
+        let returning = (senders > 1).then(|| self.with(|queue| queue.arrival_of(senders)));
         for Outgoing { letter, outcome: sender, .. } in batch {
             match (sender, &outcome) {
                 // an error means that the sender no longer waits
@@ -277,10 +269,6 @@ impl Bundling {
         }
         (bytes, returning)
     }
-}
-
-fn bytes_of(batch: &[Outgoing]) -> usize {
-    batch.iter().map(|outgoing| outgoing.letter.message.bytes().len()).sum()
 }
 
 /// Checks that the first peers of a rumor have not all refused it. This node counts only if it has none.

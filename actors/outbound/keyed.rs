@@ -25,7 +25,7 @@ use crate::{
     wiring::caller::Caller,
 };
 
-/// How long a member may say nothing until it is pinged, and how long it has for the answer. Both are guesses. They leave the next member
+/// How long a member may say nothing until it is pinged, and how long it has for the answer on a LAN. Both are guesses. They leave the next member
 /// the time to find out for itself that the first one is silent.
 const QUIET: Duration = Duration::from_millis(400);
 const PING_TIME: Duration = Duration::from_millis(800);
@@ -113,7 +113,8 @@ fn passes_on(why: &CallError) -> bool {
 
 /// Fails once a member does not answer. One whose handlers are slow answers, and keeps the call.
 async fn watch(caller: &Caller, member: &Provider) -> Result<Infallible, CallError> {
-    let own = Caller::new(caller.doors().clone()).despite_drain().with_deadline(PING_TIME);
+    let time = PING_TIME + caller.doors().facts.time_to_reach(Some(&member.key));
+    let own = Caller::new(caller.doors().clone()).despite_drain().with_deadline(time);
     let mut pause = QUIET;
     loop {
         caller.doors().clock.sleep(pause).await;

@@ -4,6 +4,7 @@ pub(crate) mod arguments;
 pub(crate) mod bundling;
 pub(crate) mod choice;
 pub(crate) mod fan_out;
+mod following;
 pub(crate) mod hubs;
 mod keyed;
 pub(crate) mod lanes;

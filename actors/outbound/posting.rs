@@ -11,21 +11,22 @@ use std::{sync::Arc, time::Duration};
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed},
     identity::Gid,
-    link::posts::{Causes, Letter, Post, WINDOWED, read_post_answer},
+    link::posts::{Causes, Letter, MOST_BYTES, Post, WINDOWED, read_post_answer},
     packed::{Packed, read_result},
     window::{Fate, SendWindow, Ticket, WindowUpdate},
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::OptionFuture, stream::FuturesOrdered};
 use tokio::{sync::oneshot, time::Instant};
 
+use super::following::Following;
 use crate::{
     lifecycle::Phase,
     limits::limiter::Permit,
-    runtime::{backoff::Backoff, errors::stopping},
+    runtime::{backoff::Backoff, errors::stopping, task::spawn},
     telemetry::reports::MessageKind,
     wiring::{
         doors::Doors,
-        outboxes::{Item, Outbox, Outgoing, Queue, Stream, Target},
+        outboxes::{Batch, Item, Outbox, Outgoing, Queue, Stream, Target, bytes_of},
     },
 };
 
@@ -89,6 +90,7 @@ struct Setback {
 #[expect(clippy::large_enum_variant, reason = "it is returned, and never stored")]
 enum Next {
     Send(Ticket, Call, Packed),
+    Follow(Following, Call, Packed),
     /// It waits for an answer, or for this sign of a new letter.
     Wait(Option<oneshot::Receiver<()>>),
 }
@@ -96,7 +98,7 @@ enum Next {
 impl<E, F, K> Posting<'_, E, K>
 where
     E: Fn(Call, Packed) -> F,
-    F: Future<Output = Result<Packed, CallError>>,
+    F: Future<Output = Result<Packed, CallError>> + 'static,
     K: Fn() -> bool,
 {
     /// Sends the letters at the front of the queue until the actor has them, or its node refuses some or is gone.
@@ -151,6 +153,10 @@ where
                     under_way.push_back(self.post(call, post).map(move |answer| (ticket, answer)));
                     continue;
                 }
+                Next::Follow(following, call, post) => {
+                    spawn(following.run((self.exchange)(call, post)));
+                    continue;
+                }
                 Next::Wait(_) if under_way.is_empty() => return setback.map_or(Ok(()), Err),
                 Next::Wait(letter) => OptionFuture::from(letter),
             };
@@ -199,10 +205,9 @@ where
             false => first.is_like(next),
         };
         let fill = || {
-            let batch = Some(queue.take_letters(shares)).filter(|batch| !batch.is_empty())?;
-            let bytes = batch.iter().map(|outgoing| size_of::<Letter>() + outgoing.letter.message.bytes().len()).sum();
-            let count = batch.len() as u64;
-            Some((batch, count, bytes))
+            let letters = Some(queue.take_letters(shares)).filter(|letters| !letters.is_empty())?;
+            let (count, bytes) = (letters.len(), bytes_of(&letters));
+            Some((Batch { letters, followers: Vec::new() }, count as u64, bytes + count * size_of::<Letter>()))
         };
         let write = |ticket: Ticket, batch: &[Outgoing], context: &CallContext| {
             let letters = batch.iter().map(|outgoing| outgoing.letter.clone()).collect();
@@ -217,14 +222,34 @@ where
         };
         let now = self.now();
         let next = if let Some((ticket, batch)) = window.send(now, fill) {
-            write(ticket, batch, &batch[0].context)
+            write(ticket, &batch.letters, &batch.letters[0].context)
+        } else if let Some(follow) =
+            (has_causes && window.has_room(now)).then(|| self.follow(queue, id, window)).flatten()
+        {
+            follow
         } else if let Some((ticket, waiting)) = window.ask().zip(window.batches().next()) {
-            write(ticket, &[], &waiting[0].context)
+            write(ticket, &[], &waiting.letters[0].context)
         } else {
-            Next::Wait((queue.items.is_empty() && !window.is_empty() && window.has_room(now)).then(|| queue.expect(1)))
+            Next::Wait(
+                (queue.items.is_empty() && !window.is_empty() && window.has_room(now)).then(|| queue.arrival_of(1)),
+            )
         };
         queue.stream = Some(stream);
         next
+    }
+
+    /// Sends the call at the front of the queue behind the last batch. A long one waits, because a post would copy it.
+    fn follow(&self, queue: &mut Queue, stream: u32, window: &mut SendWindow<Batch>) -> Option<Next> {
+        let (batch, first) = window.last_mut()?;
+        let call =
+            queue.take_call(|call| call.typed.message.bytes().len() <= MOST_BYTES && call.deadline > Instant::now())?;
+        let letter = Letter { method: call.typed.call.method.clone(), message: call.typed.message.clone() };
+        let post = Post { stream: Some(stream), first, actor: call.typed.call.service.clone(), letters: vec![letter] };
+        let mut outer = Call::new(Gid::local(), "comm", "follow", Vec::new()).within(call.typed.call.context.clone());
+        outer.context.time_left = self.doors.clock.until(call.deadline);
+        let (follower, following) = Following::new(call);
+        batch.followers.push(follower);
+        Some(Next::Follow(following, outer, post.pack()))
     }
 
     fn note_answer(&self, ticket: Ticket, update: Option<WindowUpdate>) {
@@ -257,14 +282,17 @@ where
         let mut undelivered = Vec::new();
         let batches =
             self.with(|queue| queue.stream.take()).into_iter().flat_map(|stream| stream.window.into_batches());
-        for (index, (batch, fate)) in batches.enumerate() {
-            match fate {
-                Fate::Taken | Fate::Unknown => self.report(&batch, &unknown),
-                Fate::Undelivered if is_final && index == 0 => self.report(&batch, why),
-                Fate::Undelivered => undelivered.extend(batch),
+        for (index, (mut batch, fate)) in batches.enumerate() {
+            if fate != Fate::Undelivered {
+                self.report(&batch.letters, &unknown);
+                continue;
             }
+            if is_final && index == 0 {
+                self.report(&std::mem::take(&mut batch.letters), why);
+            }
+            undelivered.push(batch);
         }
-        self.with(|queue| queue.put_back(undelivered));
+        self.with(|queue| undelivered.into_iter().rev().for_each(|batch| queue.put_back(batch)));
     }
 
     /// Reports the first letters as lost, or all if their node does not answer.
@@ -284,8 +312,12 @@ where
 
     fn report(&self, lost: &[Outgoing], why: &CallError) {
         for Outgoing { letter, .. } in lost {
-            let name = format!("{}.{} of {}", self.target.key.actor, letter.method, self.target.node);
-            self.doors.reports.message_failed(MessageKind::OneWay, &name, why);
+            let Target { key, node, .. } = self.target;
+            self.doors.reports.message_failed(
+                MessageKind::OneWay,
+                &format_args!("{}.{} of {node}", key.actor, letter.method),
+                why,
+            );
         }
     }
 

@@ -130,10 +130,12 @@ fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
         // a queue has room for what it could send at once, if it did not have to start a task first
         let is_next = queue.under_way.held() + queue.waiting.held() < doors.outboxes.bounds.under_way;
         match if is_next { Ok(queue.waiting.charge(client, 1)) } else { queue.waiting.take(client, 1) } {
-            Ok(_permit) => {
+            Ok(permit) => {
                 let deadline = doors.clock.after(typed.call.context.time_left);
                 Either::Right(
-                    queue.push(Item::Call(Box::new(Queued { typed, deadline, replier, _permit }))).then_some(index),
+                    queue
+                        .push(Item::Call(Box::new(Queued { typed, deadline, replier, waiting: Some(permit) })))
+                        .then_some(index),
                 )
             }
             Err(why) => {
@@ -254,9 +256,10 @@ impl Pump {
         let exchange = |call, message| {
             let (replier, answer) = Replier::new();
             self.send_now(Typed { call, message, lane: self.target.lane }, replier);
-            async {
+            let (doors, target) = (self.doors.clone(), self.target.clone());
+            async move {
                 let reply = answer.await;
-                note_answer(&self.doors, &self.target.node, &reply).await;
+                note_answer(&doors, &target.node, &reply).await;
                 reply.map(Packed::from)
             }
         };

@@ -208,6 +208,11 @@ impl Replier {
     pub fn is_gone(&self) -> bool {
         self.sender.is_closed()
     }
+
+    /// Ends once that is so.
+    pub(crate) fn poll_gone(&mut self, task: &mut Context<'_>) -> Poll<()> {
+        self.sender.poll_closed(task)
+    }
 }
 
 /// The answer that a [`Replier`] passes on.

@@ -2,6 +2,7 @@
 
 pub(crate) mod arguments;
 pub(crate) mod form;
+pub(crate) mod letters;
 pub(crate) mod options;
 pub mod script;
 pub(crate) mod span;
@@ -11,6 +12,7 @@ use std::{
     fmt,
     future::poll_fn,
     net::SocketAddr,
+    panic::{AssertUnwindSafe, catch_unwind},
     task::{Poll, ready},
     time::Duration,
 };
@@ -21,6 +23,7 @@ use actix::{
 };
 use chinwag_protocol::{
     call::{Answer, Call, CallContext, CallError, Client, ErrorKind, MAX_DEADLINE, Reply, Rights},
+    link::posts::Letter,
     packed::Packed,
     peer,
     rumor::Handover,
@@ -29,7 +32,8 @@ use chinwag_protocol::{
 use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
-use crate::runtime::{clock::Clock, supervise::Delivery};
+use self::letters::Letters;
+use crate::runtime::{clock::Clock, errors::crashed, supervise::Delivery};
 
 /// A call on its way to the actor that answers it.
 #[derive(Clone, Debug)]
@@ -122,6 +126,11 @@ impl<T: 'static> Response<T> {
             Response::Now(reply) => Ok(reply),
             Response::Later(mut reply) => (&mut reply).now_or_never().ok_or(reply),
         }
+    }
+
+    /// Polls the answer once, which also gives a service its call.
+    pub(crate) fn polled(self) -> Response<T> {
+        self.now().map_or_else(Response::Later, Response::Now)
     }
 
     /// Converts the answer or the error once it is there.
@@ -228,6 +237,30 @@ pub(crate) trait Invoke {
     /// The same for a call whose first argument is a typed message. A service that takes values gets it as one.
     fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
         request.with_value(&message, |request| self.invoke(request))
+    }
+
+    /// Begins several one-way messages, in order.
+    fn invoke_letters(&self, letters: Letters<'_>) -> Outcomes {
+        letters.one_by_one(|request, message| self.invoke_packed(request, message))
+    }
+}
+
+/// What has become of some letters. One that has ended when it is taken needs no future.
+pub(crate) type Outcomes = Box<dyn Iterator<Item = Response<()>>>;
+
+impl Letters<'_> {
+    /// Begins each letter as a request with its own context.
+    pub(crate) fn one_by_one(self, invoke: impl Fn(Request, Packed) -> Response<Packed>) -> Outcomes {
+        let (causes, first) = self.causes;
+        let begin = |(index, letter): (usize, &Letter)| {
+            let mut request = Request::one_way(self.call.clone(), self.clock);
+            causes.of_letter(index).into_iter().for_each(|cause| cause.apply(&mut request.call.context));
+            // the code that reads a message is the application's, and may panic
+            catch_unwind(AssertUnwindSafe(|| invoke(request, letter.message.clone())))
+                .unwrap_or_else(|_| Response::Now(Err(crashed(self.call))))
+        };
+        let begun = Vec::from_iter((first..).zip(self.letters).map(begin));
+        Box::new(begun.into_iter().map(|response| response.polled().map(|result| result?.check())))
     }
 }
 

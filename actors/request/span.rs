@@ -40,6 +40,11 @@ impl Span {
         Span { span }
     }
 
+    /// Whether anybody listens.
+    pub(crate) fn is_enabled() -> bool {
+        tracing::span_enabled!(target: "chinwag::call", tracing::Level::INFO)
+    }
+
     /// Runs a method in the span.
     pub(crate) fn around<T: 'static>(self, method: impl FnOnce() -> Response<T>) -> Response<T> {
         use tracing::Instrument as _;
@@ -57,6 +62,10 @@ impl Span {
 impl Span {
     pub(crate) fn of(_: &Call) -> Span {
         Span {}
+    }
+
+    pub(crate) fn is_enabled() -> bool {
+        false
     }
 
     pub(crate) fn around<T: 'static>(self, method: impl FnOnce() -> Response<T>) -> Response<T> {

@@ -19,13 +19,22 @@ use std::{
     time::Duration,
 };
 
-use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, dev::ToEnvelope, prelude::Request};
+use actix::{
+    Actor, Context, Handler, Message,
+    dev::{
+        ToEnvelope,
+        channel::{AddressSender, channel},
+    },
+};
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     monitor::Down,
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio::{
+    sync::oneshot,
+    task::{AbortHandle, JoinHandle},
+};
 
 use super::errors::crashed;
 
@@ -70,7 +79,7 @@ struct Slot<A: Actor> {
 }
 
 struct Instance<A: Actor> {
-    addr: Addr<A>,
+    addr: AddressSender<A>,
     /// Ends the actor, and the task that would replace it.
     task: AbortHandle,
     /// Set before the observer hears of it, when the task has not finished yet.
@@ -123,7 +132,7 @@ impl<A: Actor> Supervised<A> {
     /// Puts a message into the mailbox of the current instance, if the actor has been started.
     ///
     /// An address of the instance itself would be dead after a replacement, and cloning one takes two allocations.
-    fn send<M>(&self, message: M) -> Result<Request<A, M>, M>
+    pub(crate) fn send<M>(&self, message: M) -> Result<oneshot::Receiver<M::Result>, M>
     where
         A: Handler<M>,
         A::Context: ToEnvelope<A, M>,
@@ -131,7 +140,10 @@ impl<A: Actor> Supervised<A> {
         M::Result: Send,
     {
         match self.instance() {
-            Some(instance) => Ok(instance.addr.send(message)),
+            Some(instance) => {
+                // the mailbox has no bound, so it refuses a message only after a panic
+                Ok(instance.addr.send(message).unwrap_or_else(|_| oneshot::channel().1))
+            }
             None => Err(message),
         }
     }
@@ -179,7 +191,7 @@ where
     }
 }
 
-fn not_running() -> CallError {
+pub(crate) fn not_running() -> CallError {
     CallError::new(ErrorKind::Stopping, "the node has not started, or has stopped")
 }
 
@@ -214,7 +226,8 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
         A: Handler<M>,
     {
         if let Some(instance) = self.instance() {
-            instance.addr.do_send(message);
+            // an error means that the actor has panicked
+            let _ = instance.addr.do_send(message);
         }
     }
 
@@ -260,10 +273,9 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
 ///
 /// The mailbox has no bound of its own, as admission bounds the calls. actix's bound holds back no sender for long (each clone of
 /// an address has a place beside it), makes a sender past it wait in a queue of wakers, and lets messages overtake each other.
-fn context<A: Actor<Context = Context<A>>>() -> (Addr<A>, Box<Context<A>>) {
-    let mut context = Box::new(Context::new());
-    context.set_mailbox_capacity(0);
-    (context.address(), context)
+fn context<A: Actor<Context = Context<A>>>() -> (AddressSender<A>, Box<Context<A>>) {
+    let (sender, mailbox) = channel(0);
+    (sender, Box::new(Context::with_receiver(mailbox)))
 }
 
 #[cfg(test)]
@@ -347,9 +359,9 @@ mod tests {
     #[actix::test]
     async fn the_first_message_starts_an_actor_that_is_started_on_demand() {
         let address: Rc<OnceLock<Supervised<Fragile>>> = Rc::default();
-        let (ask, mut asked) = tokio::sync::mpsc::unbounded_channel::<tokio::sync::oneshot::Sender<()>>();
+        let (ask, mut asked) = tokio::sync::mpsc::unbounded_channel::<oneshot::Sender<()>>();
         let start: StartOnDemand = Arc::new(move || {
-            let (done, started) = tokio::sync::oneshot::channel();
+            let (done, started) = oneshot::channel();
             ask.send(done).unwrap();
             Box::pin(async move { started.await.unwrap() })
         });

@@ -1,7 +1,7 @@
 //! [`Outbox`]: the typed messages that wait to leave for one actor, whether or not their senders want an answer.
 //!
 //! A task takes a [`Queue`] from its front, so its messages stay in order: a call goes onto the link, and one-way messages leave in
-//! batches, which are acknowledged before a call follows them. What has gathered makes the next batch, and a lone message waits for nothing.
+//! batches. A call behind such a batch is a [`Follower`]. What has gathered makes the next batch, and a lone message waits for nothing.
 //!
 //! The node's thread empties the first queue, so its messages leave even if their sender blocks or ends. A thread of actix calls over links of
 //! its own, which saves waking two threads for each call. It then has a queue of its own, and a sender changes queues only while its last one
@@ -130,12 +130,18 @@ impl Outgoing {
     }
 }
 
+/// Returns the bytes of the messages of a batch.
+pub(crate) fn bytes_of(batch: &[Outgoing]) -> usize {
+    batch.iter().map(|outgoing| outgoing.letter.message.bytes().len()).sum()
+}
+
 /// A call that waits.
 pub(crate) struct Queued {
     pub typed: Typed,
     pub deadline: Instant,
     pub replier: Replier,
-    pub _permit: Permit,
+    /// Its place among the calls that wait.
+    pub waiting: Option<Permit>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "nearly all items are letters, and a box would cost each an allocation")]
@@ -151,7 +157,21 @@ pub(crate) struct Stream {
     pub id: u32,
     /// Whether the receiver sends updates and reads causes, which one of an earlier release does not.
     pub is_windowed: bool,
-    pub window: SendWindow<Vec<Outgoing>>,
+    pub window: SendWindow<Batch>,
+}
+
+/// The letters of a post, and the calls that have left behind them.
+pub(crate) struct Batch {
+    pub letters: Vec<Outgoing>,
+    pub followers: Vec<Follower>,
+}
+
+/// A call that its receiver begins only after a batch. It goes back into the queue with that batch if the receiver never takes the batch.
+pub(crate) struct Follower {
+    /// Empty once the call has ended or has gone back.
+    pub call: Arc<Mutex<Option<Queued>>>,
+    /// Dropped once the fate of the batch is known.
+    pub _settled: oneshot::Sender<()>,
 }
 
 /// The messages of an outbox that one thread sends. Their permits bound them.
@@ -239,8 +259,23 @@ impl Queue {
         batch
     }
 
-    /// Puts letters back at the front.
-    pub(crate) fn put_back(&mut self, letters: Vec<Outgoing>) {
+    /// Takes the first item if it is a call for which something holds and a place is free, and gives it that place.
+    pub(crate) fn take_call(&mut self, holds: impl FnOnce(&Queued) -> bool) -> Option<Queued> {
+        let Item::Call(first) = self.items.front()? else { return None };
+        let permit = holds(first).then(|| self.under_way.try_turn(first.typed.call.context.client()))??;
+        let Item::Call(mut first) = self.items.pop_front()? else { return None };
+        (first.replier.permit, first.waiting) = (Some(permit), None);
+        Some(*first)
+    }
+
+    /// Puts a batch that its receiver does not have back at the front.
+    pub(crate) fn put_back(&mut self, Batch { letters, followers }: Batch) {
+        for follower in followers.into_iter().rev() {
+            let Some(mut call) = follower.call.lock().unwrap_or_else(PoisonError::into_inner).take() else { continue };
+            call.replier.permit = None;
+            call.waiting = Some(self.waiting.charge(call.typed.call.context.client(), 1));
+            self.items.push_front(Item::Call(Box::new(call)));
+        }
         for outgoing in letters.into_iter().rev() {
             self.bytes += outgoing.bytes();
             self.items.push_front(Item::Letter(outgoing));
@@ -271,7 +306,7 @@ impl Queue {
     }
 
     /// Returns what ends once so many more letters wait, or a whole batch does.
-    pub(crate) fn expect(&mut self, more: usize) -> oneshot::Receiver<()> {
+    pub(crate) fn arrival_of(&mut self, more: usize) -> oneshot::Receiver<()> {
         let (arrived, arriving) = oneshot::channel();
         if self.items.len() < MOST_LETTERS && self.bytes < MOST_BYTES {
             self.awaited = Some((MOST_LETTERS.min(self.items.len() + more), arrived));

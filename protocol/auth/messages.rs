@@ -75,6 +75,11 @@ impl Messages {
 
     /// Does the same, and returns only what is sent in front of the message.
     pub fn signature(&mut self, key: Option<&Key>, now: Duration, message: &[u8]) -> Vec<u8> {
+        self.signature_of_parts(key, now, &[message])
+    }
+
+    /// Does the same for a message in several parts.
+    pub fn signature_of_parts(&mut self, key: Option<&Key>, now: Duration, message: &[&[u8]]) -> Vec<u8> {
         self.count += 1;
         let mut sent = Vec::with_capacity(1 + 4 + TAG_BYTES + TIME_BYTES);
         match key {
@@ -108,7 +113,7 @@ impl Messages {
                 let (time, message) = rest.split_first_chunk::<TIME_BYTES>()?;
                 let id = KeyId::from_bytes(*id);
                 // hashes are compared in constant time
-                let is_valid = |key: &Key| self.tag(key, *time, message) == Hash::from_bytes(*tag);
+                let is_valid = |key: &Key| self.tag(key, *time, &[message]) == Hash::from_bytes(*tag);
                 let signer = find(id).filter(is_valid).map_or(Signer::Unknown(id), |key| Signer::Key(key.role()));
                 let is_late = milliseconds(now) > u64::from_be_bytes(*time).saturating_add(milliseconds(MAX_AGE));
                 (!is_late).then_some((signer, message))
@@ -118,7 +123,7 @@ impl Messages {
     }
 
     /// Returns the signature of the message that is signed or read now.
-    fn tag(&mut self, key: &Key, time: [u8; TIME_BYTES], message: &[u8]) -> Hash {
+    fn tag(&mut self, key: &Key, time: [u8; TIME_BYTES], message: &[&[u8]]) -> Hash {
         let derived = match self.derived {
             Some((id, derived)) if id == key.id() => derived,
             _ => {
@@ -129,7 +134,9 @@ impl Messages {
                 derived
             }
         };
-        Hasher::new_keyed(&derived).update(&self.count.to_be_bytes()).update(&time).update(message).finalize()
+        let mut hasher = Hasher::new_keyed(&derived);
+        hasher.update(&self.count.to_be_bytes()).update(&time);
+        message.iter().fold(&mut hasher, |hasher, part| hasher.update(part)).finalize()
     }
 }
 

@@ -13,8 +13,11 @@ use serde::Serialize;
 /// The most bytes in a frame, and so the most that a small message waits for on each lane. A message of 64 KiB needs no second one.
 const FRAME: usize = 66 << 10;
 
-/// The most bytes in a batch. It ends with the frame that fills half of it.
+/// The most bytes in a batch. It ends with the frame that fills half of it, or that has a long body.
 pub const BATCH: usize = 2 * FRAME + 8;
+
+/// The length from which on copying a body costs more than a write of its own. A guess.
+const LONG_BODY: usize = FRAME / 2;
 
 /// How many long messages can be under way at a time. It bounds what a receiver holds of unfinished ones.
 const SLOTS: usize = 4;
@@ -56,8 +59,10 @@ pub struct Received {
 /// Both directions of a link.
 #[derive(Debug)]
 pub struct Frames {
-    /// The next batch.
+    /// The next batch, without its tail.
     ready: BytesMut,
+    /// The long body that ends that batch, or nothing.
+    tail: Bytes,
     /// The messages that did not fit into it. No lane is empty.
     lanes: BTreeMap<Lane, VecDeque<Unsent>>,
     /// The lane that had the last turn.
@@ -102,6 +107,7 @@ impl Frames {
     pub fn new(longest: usize) -> Frames {
         Frames {
             ready: BytesMut::new(),
+            tail: Bytes::new(),
             lanes: BTreeMap::new(),
             turn: Lane::default(),
             is_taken: [false; SLOTS],
@@ -120,12 +126,18 @@ impl Frames {
         // serializing into memory fails only for types without a length, of which there are none here
         self.head = postcard::to_extend(head, std::mem::take(&mut self.head)).unwrap_or_default();
         let length = self.head.len() + body.len();
-        if length <= FRAME && self.ready.len() < FRAME && self.lanes.is_empty() {
-            return write_frame(&mut self.ready, 1, length, self.head.as_slice().chain(body));
+        if length <= FRAME && self.has_room() && self.lanes.is_empty() {
+            self.tail = write_frame(&mut self.ready, 1, &self.head, body);
+            return;
         }
         self.unsent += length;
         let rest = Bytes::copy_from_slice(&self.head).chain(body);
         self.lanes.entry(lane).or_default().push_back(Unsent { id, rest, slot: None });
+    }
+
+    /// Returns whether the next batch takes a further frame.
+    fn has_room(&self) -> bool {
+        self.ready.len() < FRAME && self.tail.is_empty()
     }
 
     /// Takes a message back. Returns false if a part of it is in a batch.
@@ -142,7 +154,7 @@ impl Frames {
 
     /// Returns how many bytes wait to be sent.
     pub fn unsent(&self) -> usize {
-        self.unsent + self.ready.len()
+        self.unsent + self.ready.len() + self.tail.len()
     }
 
     /// Returns how many bytes have arrived of unfinished messages.
@@ -152,8 +164,13 @@ impl Frames {
 
     /// Returns what is ready to be sent, if anything is.
     pub fn next_batch(&mut self) -> Option<Bytes> {
-        while self.ready.len() < FRAME && self.write_next() {}
-        (!self.ready.is_empty()).then(|| self.ready.split().freeze())
+        self.next_parts().map(|[start, tail]| if tail.is_empty() { start } else { [start, tail].concat().into() })
+    }
+
+    /// Does the same for a socket that copies the batch anyway. The second part is a long body as it was pushed, or empty.
+    pub fn next_parts(&mut self) -> Option<[Bytes; 2]> {
+        while self.has_room() && self.write_next() {}
+        (!self.ready.is_empty()).then(|| [self.ready.split().freeze(), std::mem::take(&mut self.tail)])
     }
 
     /// Frees the buffer of the batches, because the link rests.
@@ -179,7 +196,9 @@ impl Frames {
             self.is_taken[slot] = !is_last;
         }
         let kind = unsent.slot.map_or(0, |slot| 2 * (slot as u8 + 1)) + u8::from(is_last);
-        write_frame(&mut self.ready, kind, length, (&mut unsent.rest).take(length));
+        let head_length = length.min(unsent.rest.first_ref().len());
+        let head = unsent.rest.first_mut().split_to(head_length);
+        self.tail = write_frame(&mut self.ready, kind, &head, unsent.rest.last_mut().split_to(length - head_length));
         self.unsent -= length;
         if is_last {
             queue.pop_front();
@@ -229,9 +248,14 @@ impl Frames {
     }
 }
 
-fn write_frame(batch: &mut BytesMut, kind: u8, length: usize, content: impl bytes::Buf) {
+/// Appends a frame. Returns its body if that is long, and has been left out.
+fn write_frame(batch: &mut BytesMut, kind: u8, head: &[u8], body: Bytes) -> Bytes {
+    let length = head.len() + body.len();
+    let (copied, tail) = if body.len() < LONG_BODY { (body, Bytes::new()) } else { (Bytes::new(), body) };
     // a guess: the answers of a turn fit without growing
-    batch.reserve((4 + length).max(if batch.capacity() == 0 { 500 } else { 0 }));
+    batch.reserve((4 + length - tail.len()).max(if batch.capacity() == 0 { 500 } else { 0 }));
     batch.put_u32(u32::from(kind) << 24 | length as u32);
-    batch.put(content);
+    batch.put_slice(head);
+    batch.put_slice(&copied);
+    tail
 }

@@ -155,6 +155,22 @@ impl Packed {
         write::after(head, result).map(Packed).map_err(|why| CallError::from(why).of_handler())
     }
 
+    /// Returns the error that an actor has returned, if any, for a message whose result nobody reads.
+    ///
+    /// # Errors
+    /// That error, and those of [`of_result`](Packed::of_result).
+    pub fn check_result<R: Serialize + DeserializeOwned>(result: &R) -> Result<(), CallError> {
+        if is_result::<R>() { Packed::of_result(result)?.check() } else { Ok(()) }
+    }
+
+    /// Does the same for a packed result.
+    ///
+    /// # Errors
+    /// As [`to_reply`](Packed::to_reply).
+    pub fn check(&self) -> Result<(), CallError> {
+        if self.is_error() { self.to_reply().map(drop) } else { Ok(()) }
+    }
+
     /// Packs the answer of a service as a result.
     ///
     /// # Errors

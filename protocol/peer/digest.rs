@@ -1,11 +1,20 @@
 //! The digest of a message of gossip, by which nodes notice that they hold different messages under one id.
 
-use blake3::Hasher;
+use base64::{
+    Engine as _,
+    engine::{Simd, general_purpose::PAD},
+};
+use blake3::{Hash, Hasher};
 
 use crate::{
     call::Remote,
-    value::{Object, Value},
+    value::{Array, Object, Value},
 };
+
+/// What takes the bytes that are hashed.
+trait Sink: FnMut(&[u8]) {}
+
+impl<F: FnMut(&[u8])> Sink for F {}
 
 /// Returns a hash of a method and its arguments, or `None` if a reference node could change them when it passes them on.
 ///
@@ -13,36 +22,64 @@ use crate::{
 /// invalid dates, and moves the targets of references. It also sets the node of a remote, which therefore does not count.
 pub(super) fn digest(remote: &Remote, arguments: &Value) -> Option<u64> {
     let mut hasher = Hasher::new();
-    for name in [remote.gid.as_str(), &remote.service, &remote.method] {
-        add_text(&mut hasher, name);
-    }
-    add_value(&mut hasher, arguments)?;
-    hasher.finalize().as_bytes().first_chunk().copied().map(u64::from_be_bytes)
+    let sink = &mut |bytes: &[u8]| _ = hasher.update(bytes);
+    add_remote(sink, remote);
+    add_value(sink, arguments)?;
+    shorten(hasher.finalize())
 }
 
-fn add_value(hasher: &mut Hasher, value: &Value) -> Option<()> {
-    hasher.update(value.type_name().as_bytes());
+/// Returns the same for a bundle whose last argument stands for these letters. They count as their Base64, because that is all that
+/// reference nodes and earlier releases see. BLAKE3 is several times faster on one piece than after a head of odd length.
+pub(super) fn digest_of_bundle(remote: &Remote, arguments: &Array, letters: &[u8]) -> Option<u64> {
+    let length = base64::encoded_len(letters.len(), true)?;
+    // a guess: room for the names
+    let mut input = Vec::with_capacity(length + 256);
+    let sink = &mut |bytes: &[u8]| input.extend_from_slice(bytes);
+    add_remote(sink, remote);
+    sink(Value::Array(Array::new()).type_name().as_bytes());
+    add_number(sink, arguments.len() as u64);
+    arguments.iter().take(arguments.len().checked_sub(1)?).try_for_each(|element| add_value(sink, element?))?;
+    sink(Value::from("").type_name().as_bytes());
+    add_number(sink, length as u64);
+    let start = input.len();
+    input.resize(start + length, 0);
+    Simd::standard(PAD).encode_slice(letters, &mut input[start..]).ok()?;
+    shorten(blake3::hash(&input))
+}
+
+fn shorten(hash: Hash) -> Option<u64> {
+    hash.as_bytes().first_chunk().copied().map(u64::from_be_bytes)
+}
+
+fn add_remote(sink: &mut impl Sink, remote: &Remote) {
+    for name in [remote.gid.as_str(), &remote.service, &remote.method] {
+        add_text(sink, name);
+    }
+}
+
+fn add_value(sink: &mut impl Sink, value: &Value) -> Option<()> {
+    sink(value.type_name().as_bytes());
     match value {
         Value::Undefined | Value::Null => {}
-        Value::Boolean(boolean) => add_number(hasher, u64::from(*boolean)),
+        Value::Boolean(boolean) => add_number(sink, u64::from(*boolean)),
         // the wire has one NaN and one zero
-        Value::Number(number) if number.is_nan() => add_number(hasher, u64::MAX),
-        Value::Number(number) => add_number(hasher, (number + 0.0).to_bits()),
-        Value::BigInt(integer) => add_text(hasher, integer.as_str()),
-        Value::String(text) => add_text(hasher, text),
-        Value::Date(date) => add_number(hasher, date.milliseconds()?.cast_unsigned()),
+        Value::Number(number) if number.is_nan() => add_number(sink, u64::MAX),
+        Value::Number(number) => add_number(sink, (number + 0.0).to_bits()),
+        Value::BigInt(integer) => add_text(sink, integer.as_str()),
+        Value::String(text) => add_text(sink, text),
+        Value::Date(date) => add_number(sink, date.milliseconds()?.cast_unsigned()),
         Value::Array(array) => {
-            add_number(hasher, array.len() as u64);
+            add_number(sink, array.len() as u64);
             for element in array.iter() {
-                add_value(hasher, element?)?;
+                add_value(sink, element?)?;
             }
         }
         Value::Object(object) if has_special_key(object) => return None,
         Value::Object(object) => {
-            add_number(hasher, object.len() as u64);
+            add_number(sink, object.len() as u64);
             for (key, member) in object.iter() {
-                add_text(hasher, key);
-                add_value(hasher, member)?;
+                add_text(sink, key);
+                add_value(sink, member)?;
             }
         }
         Value::Error(_) | Value::Function(_) | Value::Native(_) | Value::Reference(_) => return None,
@@ -57,13 +94,13 @@ fn has_special_key(object: &Object) -> bool {
         || object.get("type").and_then(Value::as_str) == Some("reference")
 }
 
-fn add_text(hasher: &mut Hasher, text: &str) {
-    add_number(hasher, text.len() as u64);
-    hasher.update(text.as_bytes());
+fn add_text(sink: &mut impl Sink, text: &str) {
+    add_number(sink, text.len() as u64);
+    sink(text.as_bytes());
 }
 
-fn add_number(hasher: &mut Hasher, number: u64) {
-    hasher.update(&number.to_le_bytes());
+fn add_number(sink: &mut impl Sink, number: u64) {
+    sink(&number.to_le_bytes());
 }
 
 #[cfg(test)]
@@ -75,7 +112,7 @@ mod tests {
     use super::*;
     use crate::{
         identity::{Gid, NodeAddr},
-        value::{Array, Date, ErrorValue, Function, Reference},
+        value::{Date, ErrorValue, Function, Reference},
     };
 
     fn of(argument: impl Into<Value>) -> Option<u64> {
@@ -89,6 +126,18 @@ mod tests {
         let remotes = [Remote::new("s", "n"), Remote::new("t", "m"), Remote::new("s", "m").of(Gid::all())];
         digests.extend(remotes.map(|remote| digest(&remote, &vec![Value::Null].into())));
         assert_eq!(digests.iter().flatten().collect::<BTreeSet<_>>().len(), digests.len());
+    }
+
+    #[test]
+    fn letters_of_any_length_have_the_digest_of_their_text() {
+        let remote = Remote::new("gossip", "bundle");
+        let arguments = |text: String| Value::from(vec![Value::from("sink"), "note".into(), 3.into(), text.into()]);
+        for length in (0..100).chain([1_023, 1_024, 70_001]) {
+            let letters = Vec::from_iter((0..length).map(|place: u32| (place * 131 + length) as u8));
+            let of_bytes = digest_of_bundle(&remote, arguments(String::new()).as_array().unwrap(), &letters);
+            let of_text = digest(&remote, &arguments(base64::prelude::BASE64_STANDARD.encode(&letters)));
+            assert!(of_bytes.is_some() && of_bytes == of_text, "{length}");
+        }
     }
 
     #[test]

@@ -28,7 +28,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{
-    digest::digest,
+    digest::{digest, digest_of_bundle},
     fields::{self, Hex, is_false},
     handover,
     method::Method,
@@ -80,7 +80,10 @@ pub type Shared = Arc<Message>;
 
 impl Content for Shared {
     fn digest(&self) -> Option<u64> {
-        *self.digest.get_or_init(|| digest(&self.remote, &self.all_arguments()))
+        *self.digest.get_or_init(|| match self.letters.as_ref().zip(self.arguments.as_array()) {
+            Some((letters, arguments)) => digest_of_bundle(&self.remote, arguments, letters),
+            None => digest(&self.remote, &self.arguments),
+        })
     }
 
     fn predecessor(&self) -> Option<((u64, u64), Duration)> {

@@ -19,6 +19,13 @@ use super::{
 /// How many times the limit on requests can be under way beside it, to peers that are behind. A guess: two seconds of a quick stream.
 pub(super) const STUCK_SHARE: usize = 2;
 
+impl super::GossipConfig {
+    /// Returns the bound on [requests](Self::requests) together with that for the peers that are behind.
+    pub fn requests_in_all(&self) -> usize {
+        self.requests.max(1).saturating_mul(1 + STUCK_SHARE)
+    }
+}
+
 /// The rumors that wait and the requests under way.
 #[derive(Clone, Debug)]
 pub(super) struct Traffic<P> {

@@ -1,18 +1,19 @@
 //! Members that are far away, paused or on slow lines: streams keep their rate, and what is late is not lost.
 
 use std::{
+    ops::Range,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use chinwag::{AnyOffer, Call, Gid, GroupActor, Phase, Remote, RemoteRecipient, Value};
+use chinwag::{AnyOffer, Call, CallError, ErrorKind, Gid, GroupActor, Phase, Remote, RemoteRecipient, Value};
 use chinwag_protocol::{
-    call::{CallContext, TraceParent},
+    call::{CallContext, Performed, TraceParent},
     link::posts::{Letter, Post},
     packed::Packed,
 };
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
-use futures_util::future::join;
+use futures_util::{FutureExt as _, StreamExt as _, future::join, stream::FuturesUnordered};
 
 use crate::{
     partitions::holds,
@@ -112,6 +113,108 @@ fn one_way_messages_of_different_requests_travel_together_and_keep_their_traces(
     });
 }
 
+/// Sends the numbers in order without waiting, the odd ones as calls. Returns the future of the calls that fail.
+fn mix(sink: &RemoteRecipient<Note>, numbers: Range<usize>) -> impl Future<Output = Vec<CallError>> + use<> {
+    let mut calls = FuturesUnordered::new();
+    for number in numbers {
+        if number % 2 == 0 {
+            sink.do_send(small(number)).unwrap();
+        } else {
+            calls.push(sink.send(small(number)));
+            // the first poll sends the message
+            assert!(calls.next().now_or_never().is_none());
+        }
+    }
+    calls.filter_map(async |result| result.err()).collect()
+}
+
+#[test]
+fn calls_between_one_way_messages_keep_their_order_and_wait_for_no_acknowledgement() {
+    takes_round_trips(3.0, 2, async |net, sinks| {
+        let began = net.now();
+        assert_eq!(mix(&sink(net), 0..100).await, []);
+        assert!(sinks[1].has_all(100), "{:?}", sinks[1].got());
+        net.now() - began
+    });
+}
+
+#[test]
+fn calls_behind_one_way_messages_go_on_with_them_after_a_restart_or_a_refusal() {
+    with_sinks(at_latency(40), 2, async |net, sinks| {
+        assert_eq!(mix(&sink(net), 0..10).await, []);
+        net.restart(1);
+        net.node(1).offer(sinks[1].offer("sink")).await.unwrap();
+        net.advance(SECOND).await;
+        assert_eq!(mix(&sink(net), 10..20).await, []);
+        net.node(0).recipient::<Note>(&net.addr(1), "sink", "missing").do_send(small(99)).unwrap();
+        assert_eq!(mix(&sink(net), 21..22).await, []);
+        assert!(sinks[1].got().into_iter().eq((0..20).chain([21])), "{:?}", sinks[1].got());
+        assert_eq!(failures(&net.node(0), "message", "missing").await, 1);
+    });
+}
+
+#[test]
+fn a_call_behind_one_way_messages_keeps_its_deadline_and_is_never_repeated() {
+    with_sinks(at_latency(40), 2, async |net, sinks| {
+        sinks[1].pause(20_000);
+        (0..2 * MANY).for_each(|number| sink(net).do_send(small(number)).unwrap());
+        let began = net.now();
+        let late = sink(net).send(small(0)).await.unwrap_err();
+        assert!(late.performed() == Performed::No && net.now() - began < 6 * SECOND, "{late}");
+        sinks[1].pause(0);
+        assert!(net.until(MINUTE, |_| sinks[1].has_all(2 * MANY)).await);
+        for (round, pause) in [10, 50, 70, 90].into_iter().enumerate() {
+            net.advance(SECOND).await;
+            let first = 2 * MANY + 20 * round;
+            let breaking = async {
+                net.advance(Duration::from_millis(pause)).await;
+                net.break_links(1);
+            };
+            let failed = join(mix(&sink(net), first..first + 20), breaking).await.0;
+            assert!(failed.iter().all(|why| why.kind == ErrorKind::Interrupted), "{failed:?}");
+        }
+        net.advance(5 * SECOND).await;
+        assert!(sinks[1].got().is_sorted_by(|earlier, later| earlier < later));
+        assert_eq!(sinks[1].got().into_iter().filter(|number| number % 2 == 0).count(), MANY + 40);
+    });
+}
+
+#[test]
+fn a_far_member_of_a_keyed_offer_is_not_taken_for_silent_while_its_link_opens() {
+    with_sinks(at_latency(300), 3, async |net, _| {
+        let calls = Arc::<Mutex<usize>>::default();
+        for node in 1..3 {
+            let calls = calls.clone();
+            let offer = AnyOffer::from_fn("cart", ["add"], move |_| {
+                *calls.lock().unwrap() += 1;
+                tokio::time::sleep(2 * SECOND).map(|()| Ok(Value::Null))
+            });
+            net.node(node).offer(offer.only_in(GROUP.parse().unwrap()).keyed()).await.unwrap();
+        }
+        net.advance(10 * SECOND).await;
+        net.break_links(0);
+        net.advance(Duration::from_millis(1)).await;
+        let message = std::collections::BTreeMap::from([("key", "ada")]);
+        net.node(0).call(GROUP.parse().unwrap(), "cart", "add", (message,)).await.unwrap();
+        assert_eq!(*calls.lock().unwrap(), 1);
+    });
+}
+
+#[test]
+fn a_node_that_drains_waits_for_a_far_seed_that_has_been_restarted() {
+    let run = at_latency(300).nodes(2).seeds([0]).run(async |net| {
+        net.advance(15 * SECOND).await;
+        net.node(0).group("all").counter("visits").add(7).await.unwrap();
+        net.drain(0);
+        assert!(net.until_ended(0, MINUTE).await);
+        net.restart(0);
+        net.drain(1);
+        assert!(net.until_ended(1, MINUTE).await);
+        assert_eq!(net.node(0).group("all").counter("visits").get(), 7);
+    });
+    run.unwrap();
+}
+
 #[test]
 fn a_lone_one_way_message_does_not_wait_for_the_one_before_it() {
     with_sinks(at_latency(300), 2, async |net, sinks| {
@@ -180,7 +283,7 @@ fn a_window_that_a_receiver_cannot_perform_before_it_stops_is_counted_by_its_sen
 #[test]
 fn a_post_of_an_earlier_release_is_answered_with_its_stream_once_it_is_in_the_mailbox() {
     with_sinks(at_latency(1), 2, async |net, sinks| {
-        let post = async |stream, numbers: std::ops::Range<usize>| {
+        let post = async |stream, numbers: Range<usize>| {
             let first = numbers.start as u64;
             let letter = |number| Letter { method: "note".into(), message: Packed::new(&small(number)).unwrap() };
             let post = Post { stream, first, actor: "sink".into(), letters: numbers.map(letter).collect() };

@@ -625,8 +625,7 @@ impl GroupGossip {
         // The machine sends a rumor to all of its peers at once, which can exceed the bound on requests.
         // An origin makes two requests to each.
         let peers = self.fanout(members).max(config.offers.max(config.pushes).saturating_add(2)).saturating_mul(2) + 1;
-        // Peers that are behind have twice the bound for themselves.
-        let requests = config.requests.max(1).saturating_mul(3).saturating_add(peers).saturating_sub(1);
+        let requests = config.requests_in_all().saturating_add(peers).saturating_sub(1);
         let largest = config.queue_bytes.max(rumor::GossipConfig::default().queue_bytes);
         [
             // A rumor that still has to be sent is not dropped, and one rumor is held whatever its size.

@@ -49,7 +49,7 @@ impl Gossip {
             return drop(outcome.send(Err(why)));
         }
         let accepted = accepted(origin, (sender(&id), gid), &message, call, letters);
-        self.inbox.add(accepted, backlog.map(|backlog| backlog.accept(gid, id, message, None)), outcome);
+        self.inbox.add(accepted, backlog.map(|backlog| backlog.accept(gid, id, message, None)), sending(outcome));
     }
 
     /// Performs a message that this node has sent, which makes this call. A node that stops does so, too, because the other members do.
@@ -74,7 +74,7 @@ impl Gossip {
                 drop(backlog.saving.saved());
                 receipt
             });
-            self.inbox.add(accepted, receipt, outcome);
+            self.inbox.add(accepted, receipt, sending(outcome));
         }
         receiver
     }
@@ -88,7 +88,7 @@ impl Gossip {
         let (receipt, (outcome, _)) = (backlog.accept(gid, id, message.clone(), Some(left)), oneshot::channel());
         match to_call(&message, rights) {
             Ok((call, letters)) => {
-                self.inbox.add(accepted(origin, (sender, gid), &message, call, letters), Some(receipt), outcome);
+                self.inbox.add(accepted(origin, (sender, gid), &message, call, letters), Some(receipt), drop);
             }
             Err(why) => {
                 receipt.mark();
@@ -114,6 +114,11 @@ impl Gossip {
             }
         }
     }
+}
+
+/// Returns what passes the outcome of a rumor on. Most senders do not wait for it.
+fn sending(outcome: oneshot::Sender<Reply>) -> impl FnOnce(Reply) {
+    |reply| drop(outcome.send(reply))
 }
 
 /// Returns what keeps a rumor in order with the others of its origin.

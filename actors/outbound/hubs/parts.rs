@@ -20,7 +20,7 @@ use crate::{
 /// In how many groups a node catches up or hands over at a time. A guess.
 const GROUPS: usize = 16;
 
-/// How long a seed may take to say that it runs, and the pause until the node looks again whether it has joined it. Both are guesses.
+/// How long a seed on a LAN may take to say that it runs, and the pause until the node looks again whether it has joined it. Both are guesses.
 const SEED_TIME: Duration = Duration::from_millis(500);
 const SEED_PAUSE: Duration = Duration::from_millis(50);
 
@@ -100,12 +100,12 @@ impl ValuesPart {
     /// after a restart, before the two have found each other again. The membership is about to join it, and it can then take the values.
     async fn has_seed_on_its_way(&self, gid: &Gid) -> bool {
         let state = &self.state;
+        let time = SEED_TIME + self.doors.facts.time_to_reach(None);
         for seed in if state.settings.membership.on { state.seeds.nodes().await } else { Vec::new() } {
             for address in state.transport.resolve(seed.host(), seed.port()).await.unwrap_or_default() {
                 let address = address.with_prefix(seed.prefix());
-                let ask = |key: &str| {
-                    state.call(&address, Call::new(Gid::local(), "status", "get", vec![key.into()]), SEED_TIME)
-                };
+                let ask =
+                    |key: &str| state.call(&address, Call::new(Gid::local(), "status", "get", vec![key.into()]), time);
                 // a seed can state another address than the one that leads to it
                 let Ok(nid) = ask("nid").await.map(Answer::into_value) else { continue };
                 let Some(nid) = nid.as_str().and_then(|nid| nid.parse::<Nid>().ok()).filter(|nid| *nid != state.nid)
@@ -114,7 +114,7 @@ impl ValuesPart {
                 };
                 if state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&nid)) {
                     let members = Call::new(Gid::local(), "groups", "get", vec![gid.to_string().into()]);
-                    let members = state.call(&address, members, SEED_TIME).await.map(Answer::into_value);
+                    let members = state.call(&address, members, time).await.map(Answer::into_value);
                     if !members.is_ok_and(|members| members.get(&nid.sid().to_string()).is_some()) {
                         continue;
                     }

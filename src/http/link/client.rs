@@ -24,7 +24,7 @@ use chinwag_actors::{
     link::{Dialled, Network, Peer, Socket},
     transport::{Replier, TransportFuture, Typed},
 };
-use chinwag_protocol::{auth::Messages, call::ErrorKind, identity::NodeAddr};
+use chinwag_protocol::{auth::Messages, call::ErrorKind, identity::NodeAddr, link::Frames};
 use tokio::time::Instant;
 
 use super::{
@@ -201,7 +201,7 @@ impl Socket for WebSocket {
         Poll::Ready(message.map_err(|end| self.end(task, end.reason())).ok())
     }
 
-    fn send(&mut self, task: &mut Context<'_>, next: &mut dyn FnMut() -> Option<Bytes>) -> bool {
+    fn send(&mut self, task: &mut Context<'_>, frames: &mut Frames) -> bool {
         loop {
             match self.stream.poll_send(task) {
                 Poll::Ready(Ok(())) => {}
@@ -209,12 +209,12 @@ impl Socket for WebSocket {
             }
             if let Some(ping) = self.reader.ping.take() {
                 Parser::write_message(&mut self.stream.unsent, ping, OpCode::Pong, true, true);
-            } else if let Some(batch) = next() {
+            } else if let Some([start, tail]) = frames.next_parts() {
                 let ring = self.keys.as_ref().map(|keys| keys.cluster());
                 let key = ring.as_ref().and_then(|ring| ring.signing());
-                let signature =
-                    self.messages.signature(key, key.map_or(Duration::ZERO, |_| self.opened.elapsed()), &batch);
-                write_masked(&mut self.stream.unsent, [&signature, &batch]);
+                let now = key.map_or(Duration::ZERO, |_| self.opened.elapsed());
+                let signature = self.messages.signature_of_parts(key, now, &[&start, &tail]);
+                write_masked(&mut self.stream.unsent, &[&signature, &start, &tail]);
             } else {
                 return true;
             }

@@ -97,8 +97,9 @@ impl Reader {
 }
 
 /// Appends a binary message of a client (RFC 6455, 5.2). The writer of actix-http would need its parts copied into one.
-pub(super) fn write_masked(frames: &mut BytesMut, parts: [&[u8]; 2]) {
-    let (length, mask) = (parts[0].len() + parts[1].len(), rand::random::<u32>().to_ne_bytes());
+pub(super) fn write_masked(frames: &mut BytesMut, parts: &[&[u8]]) {
+    let length: usize = parts.iter().map(|part| part.len()).sum();
+    let mask = rand::random::<u32>().to_ne_bytes();
     frames.reserve(HEAD + length);
     frames.put_u8(0x82);
     match length {
@@ -111,7 +112,7 @@ pub(super) fn write_masked(frames: &mut BytesMut, parts: [&[u8]; 2]) {
     }
     frames.put_slice(&mask);
     let start = frames.len();
-    parts.into_iter().for_each(|part| frames.put_slice(part));
+    parts.iter().for_each(|part| frames.put_slice(part));
     let (words, rest) = frames[start..].as_chunks_mut();
     for word in words {
         *word = (u32::from_ne_bytes(*word) ^ u32::from_ne_bytes(mask)).to_ne_bytes();
@@ -127,7 +128,7 @@ mod tests {
     fn a_masked_message_of_any_length_is_read_by_the_parser_of_actix() {
         for length in [1, 2, 124, 125, 126, 127, 65_535, 65_536, LONGEST] {
             let (message, mut frames) = (Vec::from_iter((0..length).map(|place| place as u8)), BytesMut::new());
-            write_masked(&mut frames, message.split_at(1).into());
+            write_masked(&mut frames, &[&message[..1], &message[1..]]);
             let read = Parser::parse(&mut frames, true, LONGEST).unwrap();
             assert!(read == Some((true, OpCode::Binary, Some(message[..].into()))) && frames.is_empty(), "{length}");
         }

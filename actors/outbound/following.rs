@@ -1,0 +1,60 @@
+//! Waits for the answer to a call that has left behind one-way messages, as a [`Follower`] of their batch.
+
+use std::{
+    future::poll_fn,
+    pin::pin,
+    sync::{Arc, Mutex, PoisonError},
+    task::Poll,
+};
+
+use chinwag_protocol::{
+    call::{CallError, Performed},
+    packed::Packed,
+};
+use futures_util::FutureExt as _;
+use tokio::{sync::oneshot, time::timeout_at};
+
+use crate::wiring::outboxes::{Follower, Queued};
+
+/// What passes the answer to a follower on.
+pub(super) struct Following {
+    call: Arc<Mutex<Option<Queued>>>,
+    settled: oneshot::Receiver<()>,
+}
+
+impl Following {
+    /// Returns the two ends of a call that leaves now.
+    pub(super) fn new(call: Queued) -> (Follower, Following) {
+        let call = Arc::new(Mutex::new(Some(call)));
+        let (_settled, settled) = oneshot::channel();
+        (Follower { call: call.clone(), _settled }, Following { call, settled })
+    }
+
+    /// Passes the answer on, unless the caller gives up or the call goes back into its queue.
+    pub(super) async fn run(self, answer: impl Future<Output = Result<Packed, CallError>>) {
+        let lock = || self.call.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(deadline) = lock().as_ref().map(|call| call.deadline) else { return };
+        let settled = self.settled.shared();
+        let mut answer = pin!(async {
+            let answer = answer.await;
+            // the stream may end for the same reason, and the next one then takes the call
+            if answer.as_ref().is_err_and(|why| why.performed() == Performed::No) {
+                drop(timeout_at(deadline, settled.clone()).await);
+            }
+            answer
+        });
+        let mut wakes = settled.clone().fuse();
+        let answer = poll_fn(|task| {
+            let _ = wakes.poll_unpin(task);
+            if lock().as_mut().is_none_or(|call| call.replier.poll_gone(task).is_ready()) {
+                return Poll::Ready(None);
+            }
+            answer.as_mut().poll(task).map(Some)
+        });
+        let answer = answer.await;
+        let call = lock().take();
+        if let Some((call, answer)) = call.zip(answer) {
+            call.replier.reply(answer.map(Into::into));
+        }
+    }
+}
