@@ -60,7 +60,7 @@ pub(crate) struct NodeArgs {
     /// At SIGTERM or a drain, first be not ready and serve on for this long, so that a load balancer can notice [default: 0s]
     #[arg(long, value_name = "TIME", value_parser = drain_delay)]
     pub(crate) drain_delay: Option<Duration>,
-    /// Tag that the node has from the start, such as zone=b; the value is JSON or else text; may be repeated
+    /// Tag that the node has from the start, such as rack=b; the value is JSON or else text; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = values::tags)]
     pub(crate) tag: Vec<List<(String, Value)>>,
     /// Offer a program as a service, such as stock.count=./stock.py or stock.count=http://127.0.0.1:9000; it gets each message as JSON,
@@ -71,6 +71,9 @@ pub(crate) struct NodeArgs {
     /// Name of the cluster; clusters with different names never merge [default: empty]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
+    /// Availability zone or site of the node; a rumor enters each zone once, and calls prefer their own [default: none]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) zone: Option<String>,
     /// Detect failed nodes, and remove them from groups [default: on]
     #[arg(long, value_name = "on|off", value_parser = values::switch)]
     pub(crate) membership: Option<bool>,

@@ -29,7 +29,7 @@ const SUMMED: [&str; 3] = ["counts", "heapTotal", "heapUsed"];
   chinwag call local status get load
   chinwag call all status get heapUsed --reduce max
   chinwag call town comm send '[21]' '{service: \"math\", method: \"double\"}'
-  chinwag call shop inventory reserve '{item: \"nut\", count: 2}' --with zone=b")]
+  chinwag call shop inventory reserve '{item: \"nut\", count: 2}' --with rack=b")]
 pub(super) struct CallArgs {
     /// Group, or `local`
     gid: Gid,

@@ -35,6 +35,7 @@ pub(crate) struct Member {
     pub(crate) rtt: Option<f64>,
     /// How many calls it had under way.
     pub(crate) load: Option<f64>,
+    pub(crate) zone: Option<String>,
     pub(crate) tags: Object,
 }
 
@@ -50,6 +51,7 @@ impl Member {
             life: number("life").unwrap_or_default(),
             rtt: number("rtt"),
             load: number("load"),
+            zone: entry.get("zone").and_then(Value::as_str).map(str::to_owned),
             tags: entry.get("tags").and_then(Value::as_object).cloned().unwrap_or_default(),
         })
     }

@@ -63,6 +63,14 @@ impl Listing {
         self.rows.push((tone, cells.iter().map(|cell| plain(cell)).collect()));
     }
 
+    /// Leaves out a column.
+    pub(crate) fn remove(&mut self, name: &str) {
+        if let Some(index) = self.columns.iter().position(|(column, _)| *column == name) {
+            self.columns.remove(index);
+            self.rows.iter_mut().for_each(|(_, cells)| drop(cells.remove(index)));
+        }
+    }
+
     /// Prints the table.
     pub(crate) fn print(&self) -> Result<(), Failure> {
         print_styled(&self.render(width(), is_coloured()))

@@ -252,6 +252,9 @@ pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
     if let Some(name) = &args.cluster {
         config.cluster(name)?;
     }
+    if let Some(name) = &args.zone {
+        config.zone(name)?;
+    }
     for seed in args.join.iter().flatten() {
         config.join(seed)?;
     }

@@ -33,7 +33,7 @@ const PREFIX: &str = "CHINWAG_";
 const CONNECTION: [&str; 8] = ["connect", "timeout", "json", "secret-file", "tls-cert", "tls-key", "tls-ca", "tls-uri"];
 
 /// The options that `--config` can contain, and their keys there.
-const IN_CONFIG: [(&str, &str); 8] = [
+const IN_CONFIG: [(&str, &str); 9] = [
     ("ip", "ip"),
     ("port", "port"),
     ("advertise", "advertise"),
@@ -41,6 +41,7 @@ const IN_CONFIG: [(&str, &str); 8] = [
     ("group", "groups"),
     ("tag", "tags"),
     ("cluster", "cluster"),
+    ("zone", "inZone"),
     ("membership", "membership"),
 ];
 
@@ -110,6 +111,7 @@ impl Given {
             _ => None,
         };
         let config = typed.values(&["config"]).and_then(|texts| texts.first().cloned());
+        let is_fed = config.as_ref().is_some_and(|text| text == "-");
         let config = config.map(|text| configuration(&text.to_string_lossy()));
         let (mut added, mut settings) = (Vec::new(), Vec::new());
         if let Some(file) = variables.get("CONFIG_FILE").filter(|_| is_node && typed.values(&["config-file"]).is_none())
@@ -127,6 +129,8 @@ impl Given {
             let names = [vec![name], option.get_all_aliases().unwrap_or_default()].concat();
             let key = IN_CONFIG.iter().find(|(option, _)| *option == name).map(|(_, key)| *key);
             let configured = key.and_then(|key| config.as_ref().map(|config| config.get(key)));
+            // a configuration on standard input can have any key
+            let configured = configured.filter(|value| value.is_some() || is_fed);
             let variable = variable(name);
             let (values, source) = if let Some(values) = typed.values(&names) {
                 (Some(values), "command line".to_owned())

@@ -13,6 +13,7 @@
 //! | *requests* of these protocols from node to node | [`peer`] |
 //! | *links*: many calls at a time over one connection | [`link`] |
 //! | *windows*: how many batches of a stream are under way | [`window`] |
+//! | *zones*: where each node is | [`zone`] |
 //! | *topics* and who is present in them | [`topics`] |
 //! | *shared values*: maps and counters on which all members converge | [`values`] |
 //!
@@ -24,7 +25,7 @@
 //! | which nodes know which others | [`overlay`] |
 //! | which lives of other nodes are believed | [`life`] |
 //! | which member runs an actor that a group has once | [`singleton`] |
-//! | which member gets a message, of those that offer an actor | [`routing`] |
+//! | which member gets a message, of those that offer an actor | [`routing`], [`spilling`] |
 //! | what must outlive a process, and how a file holds it | [`durable`] |
 //! | how a full node divides its capacity among clients | [`pool`], [`turns`], [`backlog`] |
 //! | how the groups of a node share a bound | [`allowance`] |
@@ -129,6 +130,7 @@ pub mod rumor;
 pub mod shedding;
 pub mod singleton;
 
+pub mod spilling;
 mod stringify;
 pub mod swim;
 pub mod topics;
@@ -139,6 +141,7 @@ pub mod values;
 pub mod watcher;
 pub mod window;
 pub mod wire;
+pub mod zone;
 
 pub use chance::Chance;
 pub use peer_id::PeerId;

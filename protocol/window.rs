@@ -88,6 +88,7 @@ struct Unacknowledged<B> {
     batch: B,
     numbers: Ticket,
     bytes: usize,
+    made_at: Duration,
     /// How often it has been sent without a refusal.
     attempts: u32,
 }
@@ -130,6 +131,11 @@ impl<B> SendWindow<B> {
     /// Begins a stream whose receiver has granted credit when it opened.
     pub fn with_credit(now: Duration, credit: usize) -> SendWindow<B> {
         SendWindow { credit: credit.min(MAX_CREDIT), granted_at: now, ..SendWindow::default() }
+    }
+
+    /// Returns for how long the oldest batch has waited for its acknowledgement.
+    pub fn lag(&self, now: Duration) -> Duration {
+        self.batches.front().map_or(Duration::ZERO, |oldest| now.saturating_sub(oldest.made_at))
     }
 
     /// Iterates over the batches that have no acknowledgement.
@@ -184,7 +190,7 @@ impl<B> SendWindow<B> {
             let (batch, count, bytes) = fill()?;
             let numbers = Ticket { first: self.end, end: self.end + count };
             self.end = numbers.end;
-            self.batches.push_back(Unacknowledged { batch, numbers, bytes, attempts: 0 });
+            self.batches.push_back(Unacknowledged { batch, numbers, bytes, made_at: now, attempts: 0 });
         }
         let next = self.batches.get_mut(self.sent)?;
         next.attempts += 1;

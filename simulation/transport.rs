@@ -140,6 +140,10 @@ impl Transport for RealisticTransport {
         Some(self.0.linked())
     }
 
+    fn count_bytes(&self, count: chinwag_actors::transport::CountBytes) {
+        self.0.count_bytes(count);
+    }
+
     fn keep_link(&self, to: &NodeAddr) {
         self.0.keep(to);
     }

@@ -74,6 +74,7 @@ pub struct Builder {
     seeds: Vec<AddSeed>,
     groups: Vec<String>,
     cluster: Option<String>,
+    zone: Option<String>,
     secret: Option<String>,
     mounted: Option<String>,
     tags: Vec<(String, Value)>,
@@ -504,6 +505,17 @@ impl Builder {
     /// ```
     pub fn cluster(mut self, name: impl Into<String>) -> Builder {
         self.cluster = Some(name.into());
+        self
+    }
+
+    /// Sets the availability zone or the site that the node is in. A rumor then enters each zone once, calls for any member prefer this
+    /// zone, and a replicated write waits for another one. An empty name stands for none, which is the default.
+    ///
+    /// ```
+    /// let builder = chinwag::Node::builder().zone("eu-west-1a").join("10.0.0.7:8080");
+    /// ```
+    pub fn zone(mut self, name: impl Into<String>) -> Builder {
+        self.zone = Some(name.into());
         self
     }
 

@@ -8,7 +8,8 @@
 //! | `onStart` | | function to call once the node listens |
 //! | `join` | | nodes to join through, `HOST:PORT`; tried in turn until one answers |
 //! | `groups` | | groups that the node is in from the start |
-//! | `tags` | | what the node says of itself to all members, `{zone: "b"}` |
+//! | `tags` | | what the node says of itself to all members, `{disk: "ssd"}` |
+//! | `inZone` | none | the availability zone or site of the node |
 //! | `cluster` | empty | nodes of clusters with different names never become members of each other |
 //! | `membership` | on | `off`: the node probes no peer; members see that it is alive, as they do of any node that answers calls |
 //! | failure detection | [`Settings::membership`] | periods, timeouts, confirmations |
@@ -134,7 +135,7 @@ impl Config {
 
     /// The keys of a configuration.
     pub const KEYS: &[&str] =
-        &["ip", "port", "advertise", "onStart", "membership", "join", "groups", "tags", "cluster"];
+        &["ip", "port", "advertise", "onStart", "membership", "join", "groups", "tags", "cluster", "inZone"];
 
     /// Reads a configuration in either of the two forms.
     ///
@@ -223,6 +224,9 @@ impl Config {
                     let name = value.as_str().ok_or(ConfigError::NotText(value.type_name()))?;
                     config.cluster(name)?;
                 }
+                // programs keep what they like under `zone`
+                "inZone" if value.is_nullish() => {}
+                "inZone" => config.zone(value.as_str().ok_or(ConfigError::NotText(value.type_name()))?)?,
                 _ => {
                     config.extra.insert(key, value.clone());
                 }
@@ -291,6 +295,23 @@ impl Config {
             return Err(ConfigError::Cluster(shown(name)));
         }
         self.settings.membership.cluster = name.to_owned();
+        Ok(())
+    }
+
+    /// Sets the zone that the node is in. An empty name stands for none, as a template writes it that has no value.
+    ///
+    /// # Errors
+    /// [`ConfigError::Zone`] if the name is longer than 64 bytes or has control characters.
+    ///
+    /// ```
+    /// let mut config = chinwag::Config::default();
+    /// config.zone("eu-west-1a")?;
+    /// assert_eq!(config.settings.membership.zone, "eu-west-1a".parse().ok());
+    /// # Ok::<(), chinwag::ConfigError>(())
+    /// ```
+    pub fn zone(&mut self, name: &str) -> Result<(), ConfigError> {
+        let zone = (!name.trim().is_empty()).then(|| name.parse());
+        self.settings.membership.zone = zone.transpose().map_err(ConfigError::Zone)?;
         Ok(())
     }
 
@@ -453,6 +474,9 @@ pub enum ConfigError {
     /// The name of the cluster is not valid.
     #[error("a cluster's name has at most 64 bytes and no control characters, not {0:?}")]
     Cluster(String),
+    /// The text is no name of a zone.
+    #[error(transparent)]
+    Zone(chinwag_protocol::zone::ZoneError),
     /// `membership` is neither on nor off.
     #[error("membership is on or off, not {0}")]
     Switch(String),

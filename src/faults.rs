@@ -245,6 +245,10 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
         self.transport.linked().filter(|_| self.faults.are_none())
     }
 
+    fn count_bytes(&self, count: chinwag_actors::transport::CountBytes) {
+        self.transport.count_bytes(count);
+    }
+
     fn keep_link(&self, to: &NodeAddr) {
         self.transport.keep_link(to);
     }

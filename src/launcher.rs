@@ -36,6 +36,7 @@ use chinwag_protocol::{
     identity::NodeAddr,
     value::Value,
     wire::{self, Limits},
+    zone::Zone,
 };
 use futures_util::FutureExt;
 use tokio::{
@@ -125,6 +126,8 @@ pub(crate) struct Children {
     pub keys: Option<Arc<Keys>>,
     /// The switches of this node that its children have, too.
     pub arguments: Vec<OsString>,
+    /// The zone of this node. It is that of each child whose configuration names none.
+    pub zone: Option<Zone>,
 }
 
 impl Children {
@@ -135,7 +138,7 @@ impl Children {
         }
         let mut launcher = ChildLauncher::new(self.program).detached(self.detached).store(self.store);
         launcher.grandchildren = grandchildren;
-        (launcher.keys, launcher.arguments) = (self.keys, self.arguments);
+        (launcher.keys, launcher.arguments, launcher.zone) = (self.keys, self.arguments, self.zone);
         if let Some(output) = self.output {
             launcher = launcher.output(output);
         }
@@ -162,6 +165,7 @@ pub(crate) struct ChildLauncher {
     keys: Option<Arc<Keys>>,
     /// The switches that this node has, too.
     arguments: Vec<OsString>,
+    zone: Option<Zone>,
 }
 
 impl fmt::Debug for ChildLauncher {
@@ -181,7 +185,17 @@ impl ChildLauncher {
             log::log!(target: "chinwag::node", level, "{exit}");
         });
         let (output, arguments, store, keys) = (Output::stderr(), Vec::new(), None, None);
-        ChildLauncher { program, output, detached: false, grandchildren: 0, store, on_exit, keys, arguments }
+        ChildLauncher {
+            program,
+            output,
+            detached: false,
+            grandchildren: 0,
+            store,
+            on_exit,
+            keys,
+            arguments,
+            zone: None,
+        }
     }
 
     /// Sets the output that gets the lines that children write. Default: this process's standard error.
@@ -211,8 +225,14 @@ impl ChildLauncher {
 
 impl Launcher for ChildLauncher {
     fn launch(&self, config: &Value) -> Result<Launched, CallError> {
+        let mut config = config.clone();
+        if let (Value::Object(config), Some(zone)) = (&mut config, &self.zone)
+            && !config.contains_key("inZone")
+        {
+            config.insert("inZone", zone.as_str());
+        }
         // the new node reads it as a message
-        let config = wire::encode_within(config, Limits::default().bytes)
+        let config = wire::encode_within(&config, Limits::default().bytes)
             .map_err(|why| CallError::new(ErrorKind::BadArgument, format!("the new node's configuration: {why}")))?;
         let program = self.program.locate()?;
         // each child takes four files of this process, of which many systems allow 1,024 at first

@@ -112,6 +112,7 @@ impl Setup {
         let (admitted, remote) = (config.admit.iter().map(IpAddr::to_canonical).collect(), config.remote_rights());
         self.children.keys = keys.clone();
         self.children.arguments.extend(switches(config));
+        self.children.zone.clone_from(&config.settings.membership.zone);
         if let Some(keys) = &keys {
             self.services.push(keyring::service(keys.clone()));
         }

@@ -9,6 +9,7 @@
 //! | `tag/NAME` | the tags that a node's owner has set |
 //! | `offer/NAME`, `offer/NAME@GID` | the actors that a node offers: everywhere, or in one group |
 //! | `endings` | the actors that have ended last, for their [monitors](chinwag_protocol::monitor) |
+//! | `zone` | where the node [is](chinwag_protocol::zone) |
 //! | `draining` | the node is about to stop |
 //! | `singleton/GID/NAME` | the fencing term of an actor that runs once in a group |
 
@@ -16,8 +17,8 @@ use std::{
     collections::BTreeMap,
     ops::Bound,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, RwLock,
-        atomic::{AtomicU32, Ordering},
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock,
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -29,6 +30,7 @@ use chinwag_protocol::{
     identity::{Nid, NodeAddr},
     monitor::{ENDINGS, Endings},
     value::Value,
+    zone::{ZONE, Zone, Zones},
 };
 
 use crate::{
@@ -44,6 +46,10 @@ pub(crate) struct Facts {
     answers: RwLock<BTreeMap<Nid, LastAnswer>>,
     /// The least round trip of the member that was probed last. It outlasts that member.
     last_distance: AtomicU32,
+    /// Whether any node has had a zone.
+    has_zones: AtomicBool,
+    /// The zones of a simulation whose nodes exchange no facts.
+    given_zones: Option<Arc<Zones>>,
 }
 
 /// What the last answer of a member showed.
@@ -62,6 +68,13 @@ struct LastAnswer {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KnownFacts {
     pub members: BTreeMap<Nid, Arc<MemberFacts>>,
+    /// Read from the facts when it is first needed.
+    zones: OnceLock<Arc<Zones>>,
+}
+
+/// Returns the zone of a member.
+pub(crate) fn zone(facts: &MemberFacts) -> Option<Zone> {
+    Zone::of_fact(facts.entries.get(ZONE)?)
 }
 
 /// Iterates over the tags of a member, in the order of their names.
@@ -92,17 +105,29 @@ impl Owner<Facts> {
 
 impl Facts {
     /// The facts of a node that has none and knows nobody.
-    pub(crate) fn new(me: &NodeAddr) -> Facts {
+    pub(crate) fn new(me: &NodeAddr, given_zones: Option<Arc<Zones>>) -> Facts {
         // the membership says in which life the node is
         let store = FactStore::new(me, 1);
-        let known =
-            KnownFacts { members: store.facts_of(&me.key()).map(|own| (me.key(), own.clone())).into_iter().collect() };
+        let members = store.facts_of(&me.key()).map(|own| (me.key(), own.clone())).into_iter().collect();
         Facts {
             store: Mutex::new(store),
-            known: watch::Sender::new(Arc::new(known)),
+            known: watch::Sender::new(Arc::new(KnownFacts { members, zones: OnceLock::new() })),
             answers: RwLock::default(),
             last_distance: 0.into(),
+            has_zones: false.into(),
+            given_zones,
         }
+    }
+
+    /// Returns what the members have stated of their zones, or `None` if none has one. It is the same pointer until that changes.
+    pub(crate) fn zones(&self) -> Option<Arc<Zones>> {
+        if !self.has_zones.load(Ordering::Relaxed) {
+            return self.given_zones.clone();
+        }
+        let known = self.known.borrow();
+        let stating = known.members.iter().filter(|(_, member)| member.entries.contains_key(ZONE));
+        let zones = known.zones.get_or_init(|| Arc::new(stating.map(|(nid, member)| (*nid, zone(member))).collect()));
+        (!zones.is_empty()).then(|| zones.clone())
     }
 
     /// The facts as they are now.
@@ -125,11 +150,18 @@ impl Facts {
         let (result, changed) = work(&mut store);
         if !changed.is_empty() {
             self.known.send_modify(|known| {
-                let members = &mut Arc::make_mut(known).members;
+                let KnownFacts { members, zones } = Arc::make_mut(known);
                 for nid in changed {
-                    match store.facts_of(&nid).filter(|facts| !facts.entries.is_empty() || members.contains_key(&nid)) {
-                        Some(facts) => drop(members.insert(nid, facts.clone())),
-                        None => drop(members.remove(&nid)),
+                    let facts =
+                        store.facts_of(&nid).filter(|facts| !facts.entries.is_empty() || members.contains_key(&nid));
+                    let former = match facts {
+                        Some(facts) => members.insert(nid, facts.clone()),
+                        None => members.remove(&nid),
+                    };
+                    let [stated, former] = [facts, former.as_ref()].map(|facts| facts?.entries.get(ZONE));
+                    if stated != former {
+                        zones.take();
+                        self.has_zones.fetch_or(stated.and_then(Zone::of_fact).is_some(), Ordering::Relaxed);
                     }
                 }
             });
@@ -198,13 +230,18 @@ impl Facts {
         answers.get(member)?.round_trip.map(|micros| Duration::from_micros(micros.into()))
     }
 
-    /// Returns how much the distance adds to the first call on a node, which needs a name, a connection, TLS, a link and an answer. A node
-    /// that has not been probed counts as the farthest member, or else as the one that was probed last.
-    pub(crate) fn time_to_reach(&self, node: Option<&Nid>) -> Duration {
+    /// Returns the least round trip to a node. One that has not been probed counts as the farthest member, or else as the one that was
+    /// probed last.
+    pub(crate) fn distance_to(&self, node: Option<&Nid>) -> Duration {
         let answers = self.answers.read().unwrap_or_else(PoisonError::into_inner);
         let farthest = || answers.values().filter_map(|answer| answer.least_round_trip).max();
         let micros = node.and_then(|node| answers.get(node)?.least_round_trip).or_else(farthest);
-        5 * Duration::from_micros(micros.unwrap_or_else(|| self.last_distance.load(Ordering::Relaxed)).into())
+        Duration::from_micros(micros.unwrap_or_else(|| self.last_distance.load(Ordering::Relaxed)).into())
+    }
+
+    /// Returns how much the distance adds to the first call on a node, which needs a name, a connection, TLS, a link and an answer.
+    pub(crate) fn time_to_reach(&self, node: Option<&Nid>) -> Duration {
+        5 * self.distance_to(node)
     }
 
     /// Takes note of how long a member took to answer a probe.

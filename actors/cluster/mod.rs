@@ -1,5 +1,6 @@
 //! What a node knows of the members: their events, their facts, and the actors that they offer.
 
+pub(crate) mod calls;
 pub(crate) mod events;
 pub(crate) mod facts;
 pub(crate) mod hub;

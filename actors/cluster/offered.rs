@@ -1,4 +1,4 @@
-//! The actors that this node offers, by name, and the calls that it makes on those of other members.
+//! The actors that this node offers, by name.
 //!
 //! Every thread of the program reads the registry, so that a message to an actor of the same node needs no message to the node.
 
@@ -7,14 +7,13 @@ use std::{
     collections::BTreeMap,
     fmt,
     sync::{
-        Arc, Mutex, PoisonError, RwLock,
+        Arc, PoisonError, RwLock,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
 
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
-    identity::Nid,
     link::posts::Letter,
     packed::Packed,
     value::{Object, Text, Value},
@@ -38,8 +37,6 @@ pub(crate) const MAX_ABANDONED: usize = 4_096;
 #[derive(Default)]
 pub(crate) struct Offers {
     offered: RwLock<BTreeMap<Text, Arc<Offered>>>,
-    /// How many calls of this node each member has under way.
-    calls: Mutex<BTreeMap<(Nid, bool), Arc<AtomicUsize>>>,
 }
 
 impl Owner<Offers> {
@@ -87,19 +84,6 @@ impl Offers {
     /// Whether the node offers nothing.
     pub(crate) fn is_empty(&self) -> bool {
         self.offered.read().unwrap_or_else(PoisonError::into_inner).is_empty()
-    }
-
-    /// Returns the counter of the calls that this node has under way on a member.
-    /// Calls that go to a member although it `drains` count apart, so that its drain does not wait for them.
-    pub(crate) fn calls_on(&self, member: Nid, drains: bool) -> Arc<AtomicUsize> {
-        let member = (member, drains);
-        let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(calls) = calls.get(&member) {
-            return calls.clone();
-        }
-        // members come and go, and their counters with them
-        calls.retain(|_, calls| Arc::strong_count(calls) > 1);
-        calls.entry(member).or_default().clone()
     }
 }
 

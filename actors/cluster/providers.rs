@@ -20,9 +20,10 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr, Sid},
     routing::{DRAINING, Filters, is_tagged},
     value::{Text, Value},
+    zone::Zone,
 };
 
-use crate::cluster::facts::{KnownFacts, MemberFacts};
+use crate::cluster::facts::{KnownFacts, MemberFacts, zone};
 
 /// The key of the fact by which a node says that it performs [bundles](chinwag_protocol::peer::Bundle).
 pub(crate) const BUNDLES: &str = "bundles";
@@ -108,6 +109,8 @@ pub struct Provider {
     pub methods: Vec<String>,
     /// Whether the member is about to stop. It gets no message that another member could get.
     pub draining: bool,
+    /// The member's zone.
+    pub zone: Option<Zone>,
     /// The member's [`key`](NodeAddr::key).
     pub(crate) key: Nid,
     /// The name of the actor among the member's own services.
@@ -135,6 +138,7 @@ pub(crate) fn providers(
             node: member.node.clone(),
             methods: names(methods),
             draining: member.entries.contains_key(DRAINING),
+            zone: zone(member),
             key: *key,
             is_keyed: member.entries.contains_key(if service == own_name { &keyed[0] } else { &keyed[1] }),
             service,

@@ -25,9 +25,9 @@ use crate::{
 /// # use chinwag_actors::{environment::Environment, node};
 /// # actix::System::new().block_on(async {
 /// # let node = node::start(Environment::isolated("127.0.0.1:8080".parse()?));
-/// node.tags().set("zone", "b").await?;
+/// node.tags().set("rack", "b").await?;
 /// for member in node.members().await? {
-///     println!("{} at {} is in zone {:?}", member.sid, member.node, member.tags.get("zone"));
+///     println!("{} at {} is in rack {:?}", member.sid, member.node, member.tags.get("rack"));
 /// }
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
@@ -42,6 +42,8 @@ pub struct Member {
     pub node: NodeAddr,
     /// Whether the member is alive, as far as this node knows. A node that was removed is no member.
     pub status: Status,
+    /// The member's zone.
+    pub zone: Option<chinwag_protocol::zone::Zone>,
     /// The member's tags.
     pub tags: TagMap,
     /// How many calls the member had under way when it last said so to this node, or `None` if it has not.

@@ -307,7 +307,8 @@ impl NodeHandle {
         let member = |(sid, standing): (Sid, Standing)| {
             let key = standing.node.key();
             let (tags, load) = (TagMap::of(&known, &key), facts.load_of(&key));
-            Member { nid: standing.node.nid(), sid, node: standing.node, status: standing.status, tags, load }
+            let zone = known.members.get(&key).and_then(|facts| crate::cluster::facts::zone(facts));
+            Member { nid: standing.node.nid(), sid, node: standing.node, status: standing.status, zone, tags, load }
         };
         Ok(list.into_iter().filter(|(_, standing)| standing.status.is_present()).map(member).collect())
     }

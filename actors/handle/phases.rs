@@ -71,7 +71,7 @@ impl NodeHandle {
     /// How much is left of the time of a drain, or all of it if none has begun.
     #[doc(hidden)]
     pub fn time_to_drain(&self) -> Duration {
-        self.doors().stage.borrow().time_left(self.doors().clock.since(self.doors().started))
+        self.doors().stage.borrow().time_left(self.doors().now())
     }
 
     /// Declares the node ready although it has not caught up, because the seeds or members that it waits for are gone. Reads then take what

@@ -33,7 +33,7 @@ use super::{
     socket::{Dialled, Network, Peer},
 };
 use crate::{
-    platform::transport::{ListedLink, Replier, Typed},
+    platform::transport::{CountBytes, ListedLink, Replier, Typed},
     runtime::task::spawn,
 };
 
@@ -105,6 +105,7 @@ struct Pool<N: Network> {
     grace: Cell<Duration>,
     /// Until when each peer gets plain requests, and whether typed messages are among these.
     refusals: RefCell<BTreeMap<Key, (Instant, bool)>>,
+    count: RefCell<Option<CountBytes>>,
 }
 
 fn key(to: &NodeAddr) -> Key {
@@ -127,7 +128,7 @@ impl<N: Network> Links<N> {
     /// Begins without links. They read answers of at most `longest` bytes. No other thread that calls the same nodes has the same `id`.
     /// `kept` says how many links stay open without a call, and for how long.
     pub fn new(network: N, longest: usize, id: u64, kept: (usize, Duration)) -> Links<N> {
-        let (last, (links, recent, grace, refusals)) =
+        let (last, (links, recent, grace, refusals, count)) =
             (Cell::new(Succession { caller: id, number: 0 }), Default::default());
         let linked = RefCell::new(Rc::new(Ring::from_iter([])));
         Links(Rc::new(Pool {
@@ -141,12 +142,18 @@ impl<N: Network> Links<N> {
             last,
             grace,
             refusals,
+            count,
         }))
     }
 
     /// Returns the network.
     pub fn network(&self) -> &N {
         &self.0.network
+    }
+
+    /// Reports the bytes of the links that open from now on.
+    pub fn count_bytes(&self, count: CountBytes) {
+        self.0.count.replace(Some(count));
     }
 
     /// Returns whether a link to a peer is open or opens.
@@ -403,8 +410,10 @@ impl<N: Network> Running<N> {
                 pool.change_linked(to, Ring::insert);
                 link.opened(peer, succession);
                 pool.grace.set(link.end.borrow().grace());
+                let counter = pool.count.borrow().clone().map(|count| (count, to.key()));
                 drop(pool);
-                link.run(socket, || self.retire()).await;
+                let count = |sent, received| counter.iter().for_each(|(count, peer)| count(peer, sent, received));
+                link.run(socket, || self.retire(), count).await;
                 self.retire();
             }
             Some(Dialled::Failed(why)) => {

@@ -149,10 +149,11 @@ impl<I> Link<I> {
         self.peer.replace(Some(peer));
     }
 
-    /// Uses a socket until the link ends. `retire` is called once later calls may take another link.
-    pub(super) async fn run(&self, mut socket: impl Socket, retire: impl Fn()) {
+    /// Uses a socket until the link ends. `retire` is called once later calls may take another link, and `count` with the bytes
+    /// that were sent and received.
+    pub(super) async fn run(&self, mut socket: impl Socket, retire: impl Fn(), count: impl Fn(usize, usize)) {
         let mut timer = None;
-        poll_fn(|task| self.poll(&mut socket, &mut timer, &retire, task)).await;
+        poll_fn(|task| self.poll(&mut socket, &mut timer, (&retire, &count), task)).await;
     }
 
     /// Receives answers and sends calls. A link at rest has no timer.
@@ -160,12 +161,13 @@ impl<I> Link<I> {
         &self,
         socket: &mut impl Socket,
         timer: &mut Option<Pin<Box<Sleep>>>,
-        retire: &impl Fn(),
+        (retire, count): (&impl Fn(), &impl Fn(usize, usize)),
         task: &mut Context<'_>,
     ) -> Poll<()> {
         self.task.register(task.waker());
         let now = self.began.elapsed();
         while let Poll::Ready(batch) = socket.poll_receive(task) {
+            count(0, batch.as_ref().map_or(0, |batch| batch.len()));
             if batch.is_none_or(|batch| self.end.borrow_mut().receive(now, batch, Replier::reply).is_err()) {
                 return Poll::Ready(());
             }
@@ -199,8 +201,12 @@ impl<I> Link<I> {
             return Poll::Pending;
         }
         let mut end = self.end.borrow_mut();
+        let unsent = end.frames.unsent();
         if !socket.hold(task, end.frames.unfinished()) || !socket.send(task, &mut end.frames) {
             return Poll::Ready(());
+        }
+        if end.frames.unsent() < unsent {
+            count(unsent - end.frames.unsent(), 0);
         }
         if end.is_at_rest() {
             end.frames.release();

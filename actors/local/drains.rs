@@ -1,9 +1,6 @@
 //! `comm.drain`: acknowledges that a member drains. `node/draining.rs` describes the exchange.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use chinwag_protocol::{call::Reply, envelope, lifecycle::Acknowledgement, routing::DRAINING, value::Value};
@@ -18,8 +15,8 @@ const LOOK: Duration = Duration::from_millis(5);
 pub(super) async fn acknowledge(doors: Arc<Doors>, request: Bytes) -> Reply {
     let (_, member, asked) = envelope::open::<Acknowledgement>(&request)?;
     if asked == Acknowledgement::Answered {
-        let calls = doors.offers.calls_on(member, false);
-        while calls.load(Ordering::Relaxed) > 0 {
+        let calls = doors.calls.on(doors.now(), member, false);
+        while calls.under_way() > 0 {
             doors.clock.sleep(LOOK).await;
         }
         return value(Value::Null);

@@ -55,6 +55,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         gossip: sources.gossip.heard().traffic(),
         requests: state.meters.requests(),
         message_failures: sources.doors.reports.failures(),
+        zone_bytes: sources.doors.zone_meter.read(),
         topics: sources.doors.hubs.topic_figures(),
         values: sources.doors.hubs.value_figures(),
         slow_subscribers: slow_subscribers(&sources.doors.hubs),

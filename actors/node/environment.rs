@@ -6,6 +6,7 @@ use chinwag_protocol::{
     group::{Group, GroupConfig, Sharing},
     identity::NodeAddr,
     value::{Object, Text},
+    zone::Zones,
 };
 use tokio::sync::watch;
 
@@ -89,6 +90,8 @@ pub struct Environment {
     pub durable: Option<Durable>,
     /// Shares the node's sets of members with other nodes, beyond those that it starts with.
     pub sharing: Option<Sharing>,
+    /// The zones of all nodes, in a simulation whose nodes take no part in membership.
+    pub zones: Option<Arc<Zones>>,
     /// Whether other nodes can reach the node, which joins through its seeds once they can. `None` if they can from the start.
     pub reachable: Option<watch::Receiver<bool>>,
     /// Has no effect.
@@ -155,6 +158,7 @@ impl Environment {
             acquainted: None,
             durable: None,
             sharing: None,
+            zones: None,
             reachable: None,
             offering: None,
             threads: true,

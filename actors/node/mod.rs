@@ -73,7 +73,7 @@ use crate::{
         thread_bound::ThreadBound,
     },
     service::Scope,
-    telemetry::reports::Reports,
+    telemetry::{reports::Reports, zone_meter::ZoneMeter},
     wiring::{
         caller::Caller,
         doors::{Doors, MembershipDoor, PostQueue, RoutesDoor, Threads},
@@ -110,7 +110,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let group_map = Rc::new(GroupMap::new(known, me.key(), group_changes.clone()));
     let has_joined = !settings.membership.on || settings.membership.seeds.is_empty();
     let standing = Owner::new(Standing::new(environment.incarnation, has_joined, group_changes.clone()));
-    let (facts, founded) = (Owner::new(Facts::new(&me)), Published::owned(founded));
+    let (facts, founded) = (Owner::new(Facts::new(&me, environment.zones)), Published::owned(founded));
     let (offers, stage) = (Owner::new(Offers::default()), Owner::new(Stage::new()));
 
     let given = Given {
@@ -130,11 +130,11 @@ pub fn start(environment: Environment) -> NodeHandle {
         reachable: environment.reachable,
         groups: group_map.publish(),
         founded: founded.publish(),
+        facts: facts.publish(),
         group_services: group_services.names,
     };
     let state = Rc::new(NodeState::new(me, settings, seed, clock, given));
     let table = Published::owned(Table::new(state.scripts.directory.clone(), (&state.settings).into()));
-    let known_facts = facts.publish();
     let membership_state = membership::create_state(&state, Owned { standing, facts, groups: group_map.clone() });
     let published_membership = membership_state.as_ref().map(|membership| membership.publish());
     let gossip_state = Rc::new(GossipState::new(former, epoch, &state.settings, founded));
@@ -170,13 +170,15 @@ pub fn start(environment: Environment) -> NodeHandle {
 
         membership: members.clone().map(|members| Arc::new(members) as Arc<dyn MembershipDoor>),
         lifecycle: Arc::new(lifecycle.clone()),
-        facts: known_facts,
+        facts: state.facts.clone(),
         group_changes,
         offers: offers.publish(),
         random: SharedRandom::new(&seed),
         hubs: Hubs::new(&state.settings, state.incarnation, state.saving.is_some()),
         budgets: state.budgets.clone(),
+        calls: Default::default(),
         reports: Reports::default(),
+        zone_meter: Arc::new(ZoneMeter::new(state.facts.clone())),
         has_threads: environment.threads,
         extensions: Extensions::default(),
         memory: state.settings.memory,
@@ -184,6 +186,12 @@ pub fn start(environment: Environment) -> NodeHandle {
         standing: state.standing.clone(),
         stage: stage.publish(),
     });
+    if state.settings.membership.on {
+        state.transport.count_bytes(doors.zone_meter.counter());
+        // the first fact always has room
+        let zone = state.settings.membership.zone.as_ref().map(|zone| zone.as_str().into());
+        drop(doors.facts.set(state.nid, chinwag_protocol::zone::ZONE, zone));
+    }
     for (name, value) in tags.iter().chain(&state.settings.membership.tags) {
         if let Err(why) = doors.facts.set(state.nid, &tag_key(name), Some(value.clone())) {
             log::error!(target: "chinwag::node", cause:% = why; "this node starts without the tag {name:?}: {why}");

@@ -1,19 +1,12 @@
 //! Chooses the member of a group that gets a message, and another one if that member refuses it.
 //!
 //! ```text
-//! PUT /shop/inventory/reserve [message, {with: {zone: 'b'}, key: 'ann'}]      any member of `shop`
-//! shop.actor("inventory", "reserve").with("zone", "b").by_key("ann")         a program
+//! PUT /shop/inventory/reserve [message, {with: {disk: 'ssd'}, key: 'ann'}]      any member of `shop`
+//! shop.actor("inventory", "reserve").with("disk", "ssd").by_key("ann")         a program
 //!   -> PUT /local/inventory/reserve [message] on one member that offers `inventory`
 //! ```
 
-use std::{
-    borrow::Borrow,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::{borrow::Borrow, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed, Remote, Reply},
@@ -28,9 +21,15 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::keyed;
+use super::{
+    keyed,
+    nearness::{Candidate, Nearness, load_of},
+};
 use crate::{
-    cluster::providers::{BUNDLES, Provider, check_for_many, providers},
+    cluster::{
+        calls::{CallsOn, UnderWay},
+        providers::{BUNDLES, Provider, check_for_many, providers},
+    },
     request::options::Options,
     runtime::errors::unknown_method,
     telemetry::reports::is_missing,
@@ -49,7 +48,7 @@ const FACTS_TIME: Duration = Duration::from_secs(2);
 /// How one of several members is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
-    /// A member with little load among those that have the method.
+    /// A member with little load among those that have the method, in the caller's zone if that is as quick.
     Any,
     /// The member that a key with this hash belongs to, whatever the method.
     Owner(u64),
@@ -92,6 +91,7 @@ pub(crate) struct Offering<A> {
     /// Whether all members that offer the actor perform bundles, and whether this node knows no facts of some member.
     takes_bundles: bool,
     has_silent_members: bool,
+    nearness: Option<Nearness>,
 }
 
 /// A member that offers an actor.
@@ -100,23 +100,17 @@ pub(crate) struct Offerer<A> {
     pub address: A,
     has_method: bool,
     /// The calls that this node has under way on the member.
-    calls: Arc<AtomicUsize>,
+    calls: Arc<CallsOn>,
 }
 
 impl<A> Offerer<A> {
     /// Counts a call among those that this node has under way on the member, until the result is dropped.
     pub(crate) fn count_call(&self) -> UnderWay {
-        self.calls.fetch_add(1, Ordering::Relaxed);
-        UnderWay(self.calls.clone())
+        self.calls.count()
     }
-}
 
-/// A call that is under way on a member.
-pub(crate) struct UnderWay(Arc<AtomicUsize>);
-
-impl Drop for UnderWay {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+    fn candidate(&self) -> Candidate<'_> {
+        (&self.provider, &self.calls)
     }
 }
 
@@ -133,7 +127,7 @@ impl<A> Offering<A> {
         let offerer = |provider: Provider| Offerer {
             address: address(&provider),
             has_method: provider.methods.iter().any(|offered| *offered == *method),
-            calls: doors.offers.calls_on(provider.key, provider.draining),
+            calls: doors.calls.on(doors.now(), provider.key, provider.draining),
             provider,
         };
         let known = doors.facts.known();
@@ -153,6 +147,7 @@ impl<A> Offering<A> {
         };
         Ok(Offering {
             is_keyed: members.iter().any(|member| member.provider.is_keyed),
+            nearness: Nearness::new(doors, || [name.clone(), method.clone()]),
             members,
             unknown,
             gid,
@@ -166,9 +161,7 @@ impl<A> Offering<A> {
 
     /// Whether every member that may offer the actor performs bundles. A node that has just started may lack the facts of some.
     pub(crate) fn takes_bundles(&self, doors: &Doors) -> bool {
-        self.takes_bundles
-            && self.unknown.is_empty()
-            && !(self.has_silent_members && doors.clock.since(doors.started) < FACTS_TIME)
+        self.takes_bundles && self.unknown.is_empty() && !(self.has_silent_members && doors.now() < FACTS_TIME)
     }
 
     /// Checks that a member offers the actor, and one of them the method.
@@ -229,8 +222,18 @@ impl<A> Offering<A> {
                 break;
             }
             let Some(sending) = send(member, (number > 1).then(|| doors.clock.until(deadline))) else { break };
-            let under_way = member.count_call();
-            let sending = sending.inspect(move |_| drop(under_way));
+            let nearness = self.nearness.as_ref().filter(|_| choice == Choice::Any);
+            let (timing, under_way) =
+                (nearness.map(|nearness| nearness.time(doors, member.candidate())), member.count_call());
+            let sending = sending.inspect(move |result| {
+                drop(under_way);
+                timing.into_iter().for_each(|timing| timing.end(result.as_ref().err()));
+            });
+            let is_full = |why: &CallError| {
+                why.kind == ErrorKind::Busy
+                    && why.performed() == Performed::No
+                    && nearness.is_some_and(|nearness| nearness.is_near(&member.provider))
+            };
             let result = match retry {
                 Retry::IfRefused => Some(sending.await),
                 Retry::Idempotent => {
@@ -240,7 +243,9 @@ impl<A> Offering<A> {
                 }
             };
             match result {
-                Some(Err(error)) if retry.passes_on(choice, &error) && Instant::now() < deadline => {
+                Some(Err(error))
+                    if (retry.passes_on(choice, &error) || is_full(&error)) && Instant::now() < deadline =>
+                {
                     failed = Some(error)
                 }
                 Some(result) => return result,
@@ -274,23 +279,27 @@ impl<A> Offering<A> {
             (member.has_method || choice != Choice::Any) && !tried.contains(&member.provider.key)
         };
         if self.members.iter().all(|member| fits(&member)) {
-            return choose_among::<A, _>(doors, choice, &self.members);
+            return self.choose_among(doors, choice, &self.members);
         }
-        choose_among::<A, _>(doors, choice, &self.members.iter().filter(fits).collect::<Vec<_>>()).copied()
+        self.choose_among(doors, choice, &self.members.iter().filter(fits).collect::<Vec<_>>()).copied()
     }
-}
 
-/// Chooses a member. Its load is what it last said, and the calls that this node has under way there.
-fn choose_among<'a, A, T: Borrow<Offerer<A>>>(doors: &Doors, choice: Choice, members: &'a [T]) -> Option<&'a T> {
-    let members = open(members, |member| member.borrow().provider.draining);
-    let load = |index: usize| {
-        let Offerer { provider, calls, .. } = members[index].borrow();
-        u64::from(doors.facts.load_of(&provider.key).unwrap_or_default()) + calls.load(Ordering::Relaxed) as u64
-    };
-    members.get(match choice {
-        Choice::Owner(hash) => of_key(hash, members.iter().map(|member| &member.borrow().provider.key)),
-        Choice::Any => least_loaded(members.len(), load, doors.random.draw()),
-    }?)
+    fn choose_among<'a, T: Borrow<Offerer<A>>>(
+        &self,
+        doors: &Doors,
+        choice: Choice,
+        members: &'a [T],
+    ) -> Option<&'a T> {
+        let members = open(members, |member| member.borrow().provider.draining);
+        let member = |index: usize| members[index].borrow().candidate();
+        members.get(match (choice, &self.nearness) {
+            (Choice::Owner(hash), _) => of_key(hash, members.iter().map(|member| &member.borrow().provider.key)),
+            (Choice::Any, Some(nearness)) => nearness.choose(doors, members.len(), member),
+            (Choice::Any, None) => {
+                least_loaded(members.len(), |index| load_of(doors, member(index)), doors.random.draw())
+            }
+        }?)
+    }
 }
 
 /// Waits until an instant for a result. A thread without a runtime has no timers, and waits for the result alone.

@@ -8,6 +8,7 @@ mod following;
 pub(crate) mod hubs;
 mod keyed;
 pub(crate) mod lanes;
+mod nearness;
 pub(crate) mod posting;
 pub(crate) mod threads;
 pub(crate) mod tree;

@@ -137,10 +137,6 @@ where
         self.with(|queue| queue.stream.as_ref().is_some_and(holds))
     }
 
-    fn now(&self) -> Duration {
-        self.doors.clock.since(self.doors.started)
-    }
-
     /// Keeps the window full until all is acknowledged, or a request has failed and the others have ended.
     async fn flow(&self, mut on_answer: impl FnMut()) -> Result<(), Setback> {
         self.open().await.map_err(|why| Setback { why, follows_taken: false })?;
@@ -185,7 +181,7 @@ where
         let Some(call) = self.with(first) else { return Ok(()) };
         let post = Post { stream: None, first: WINDOWED, actor: self.target.key.actor.clone(), letters: Vec::new() };
         let (id, update) = self.post(call, post.pack()).await?;
-        let window = SendWindow::with_credit(self.now(), self.usable(update).map_or(0, |update| update.credit));
+        let window = SendWindow::with_credit(self.doors.now(), self.usable(update).map_or(0, |update| update.credit));
         self.with(|queue| queue.stream = Some(Stream { id, is_windowed: update.is_some(), window }));
         Ok(())
     }
@@ -220,7 +216,7 @@ where
             (call.context.request, call.context.trace, call.context.trace_state) = (None, None, None);
             Next::Send(ticket, call, post.pack_with(&Causes::of(batch.iter().map(|outgoing| &outgoing.context))))
         };
-        let now = self.now();
+        let now = self.doors.now();
         let next = if let Some((ticket, batch)) = window.send(now, fill) {
             write(ticket, &batch.letters, &batch.letters[0].context)
         } else if let Some(follow) =
@@ -253,7 +249,7 @@ where
     }
 
     fn note_answer(&self, ticket: Ticket, update: Option<WindowUpdate>) {
-        let (now, update) = (self.now(), self.usable(update));
+        let (now, update) = (self.doors.now(), self.usable(update));
         // their permits are given back outside of the lock
         drop(self.with(|queue| queue.stream.as_mut().map(|stream| stream.window.answered(now, ticket, update))));
     }

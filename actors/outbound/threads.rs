@@ -80,6 +80,7 @@ impl CommHere {
         let comm = Comm::start_in_arbiter(&Arbiter::try_current()?, move |context| {
             context.set_mailbox_capacity(0);
             let (transport, runtime) = (transports(), Handle::try_current().ok());
+            transport.count_bytes(node.zone_meter.counter());
             HERE.with_borrow_mut(|here| {
                 let is_new =
                     |here: &&mut Here| Weak::as_ptr(&here.node) == Arc::as_ptr(&node) && here.running.is_none();

@@ -90,6 +90,9 @@ pub trait Transport {
     /// Opens a link that gossip needs, and keeps it in preference to others.
     fn keep_link(&self, _to: &NodeAddr) {}
 
+    /// Reports from now on what passes the links that the transport opens.
+    fn count_bytes(&self, _count: CountBytes) {}
+
     /// Describes the links that the transport has opened.
     fn links(&self) -> Vec<ListedLink> {
         Vec::new()
@@ -133,6 +136,9 @@ pub trait Transport {
         Box::pin(async move { Ok(vec![node]) })
     }
 }
+
+/// Takes the [key](NodeAddr::key) of a peer, the bytes that were sent to it, and those that were received.
+pub type CountBytes = Rc<dyn Fn(&Nid, usize, usize)>;
 
 /// A link to another node, as `status.get("links")` shows it.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]

@@ -8,13 +8,14 @@
 //! | `groups` | names, at most 256 | none |
 //! | `min_members` | members, from 1 | 1 |
 //! | `tags` | names and values, at most 64 KiB together | none |
+//! | `zone` | a name | none |
 //! | `cluster` | a name | empty |
 //! | `events` | events, 1 to 65,536 | 1,024 |
 //! | `heartbeat` | time, from 1 ms | 15 s |
 
 use std::{collections::BTreeMap, time::Duration};
 
-use chinwag_protocol::{identity::Gid, swim, value::Value};
+use chinwag_protocol::{identity::Gid, swim, value::Value, zone::Zone};
 
 use super::seed::Seed;
 
@@ -46,6 +47,9 @@ pub struct MembershipSettings {
     pub min_members: usize,
     /// The tags that the node has from the start. A node that does not take part keeps them to itself.
     pub tags: BTreeMap<String, Value>,
+    /// Where the node is. Rumors enter each zone once, and calls for any member prefer their caller's. A node that does not take part
+    /// has no zone. Default: none.
+    pub zone: Option<Zone>,
     /// The name of the cluster. Nodes of clusters with different names never become members of each other, even if an operator
     /// asks for it. Default: the empty name, which is a name like any other.
     pub cluster: String,
@@ -66,6 +70,7 @@ impl Default for MembershipSettings {
             groups: Vec::new(),
             min_members: 1,
             tags: BTreeMap::new(),
+            zone: None,
             cluster: String::new(),
             events: 1_024,
             heartbeat: Duration::from_secs(15),

@@ -45,6 +45,10 @@ pub struct Metrics {
     /// The rumors and one-way messages that this node could not perform or deliver, or whose handlers have failed.
     #[serde(default)]
     pub message_failures: Vec<MessageFailures>,
+    /// The bytes on the links that this node has opened, by the zone of the peer. The empty name stands for peers without one. There are
+    /// none in a cluster without zones.
+    #[serde(default)]
+    pub zone_bytes: BTreeMap<String, ZoneBytes>,
     /// The topics of each group in which a member uses them.
     #[serde(default)]
     pub topics: BTreeMap<String, TopicFigures>,
@@ -108,6 +112,16 @@ pub struct Traffic {
     pub pulled: u64,
     /// How long nodes had held the messages that were new here. Time in transit is not included.
     pub ages: Times,
+}
+
+/// The bytes that a node has exchanged with one zone, without those of TCP, TLS and WebSockets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ZoneBytes {
+    /// Those of its requests.
+    pub sent: u64,
+    /// Those of the answers.
+    pub received: u64,
 }
 
 /// How many messages that nobody waits for have failed in one way.

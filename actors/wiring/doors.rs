@@ -5,6 +5,7 @@
 use std::{
     rc::Rc,
     sync::{Arc, Mutex, OnceLock},
+    time::Duration,
 };
 
 use actix::{Message, Recipient};
@@ -21,7 +22,7 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::messages::Dispatch;
 use crate::{
-    cluster::{facts::Facts, hub::Hubs, offered::Offers},
+    cluster::{calls::Calls, facts::Facts, hub::Hubs, offered::Offers},
     limits::budgets::Budgets,
     platform::transport::Transport,
     request::{FromPeer, Request, Response, Source},
@@ -33,7 +34,7 @@ use crate::{
         supervise::{Deliver, Delivery},
         thread_bound::ThreadBound,
     },
-    telemetry::reports::Reports,
+    telemetry::{reports::Reports, zone_meter::ZoneMeter},
     wiring::{
         group_changes::GroupChanges,
         messages::{
@@ -150,7 +151,9 @@ pub(crate) struct Doors {
     /// The topics and the shared values of the groups.
     pub hubs: Hubs,
     pub budgets: Arc<Budgets>,
+    pub calls: Calls,
     pub reports: Reports,
+    pub zone_meter: Arc<ZoneMeter>,
     /// Whether actors can have threads of their own. They cannot in a simulation.
     pub has_threads: bool,
     /// Messages that the program sends without waiting for their results.
@@ -163,6 +166,11 @@ pub(crate) struct Doors {
 }
 
 impl Doors {
+    /// Returns the time since the node's start.
+    pub(crate) fn now(&self) -> Duration {
+        self.clock.since(self.started)
+    }
+
     /// Puts a call into the pipeline, from any thread.
     pub(crate) async fn dispatch(&self, source: Source, call: Call) -> Reply {
         self.check_admits(source, &call)?;

@@ -11,6 +11,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    time::Duration,
 };
 
 use chinwag_protocol::{
@@ -391,6 +392,14 @@ impl Outboxes {
     /// Returns whether a message to an actor waits or has no answer yet.
     pub(crate) fn is_busy(&self, key: &Key) -> bool {
         self.lock().0.get(key).is_some_and(|outbox| !outbox.is_idle())
+    }
+
+    /// Returns for how long the oldest batch of one-way messages to an actor has waited for its acknowledgement.
+    pub(crate) fn lag(&self, key: &Key, now: Duration) -> Duration {
+        let lag = |outbox: &Arc<Outbox>| {
+            outbox.lock().iter().filter_map(|queue| Some(queue.stream.as_ref()?.window.lag(now))).max()
+        };
+        self.lock().0.get(key).and_then(lag).unwrap_or_default()
     }
 
     /// Returns what ends as the one-way messages arrive that wait for the actors of a node.

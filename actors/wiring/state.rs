@@ -17,6 +17,7 @@ use tokio::{sync::watch, time::Instant};
 use uuid::Uuid;
 
 use crate::{
+    cluster::facts::Facts,
     limits::{admission::Admission, budgets::Budgets, load::ReadLoad},
     persistence::saving::Saving,
     platform::{
@@ -59,6 +60,7 @@ pub(crate) struct NodeState {
     pub standing: Arc<Standing>,
     /// The groups that the node has been in since their beginning. Gossip owns them.
     pub founded: Arc<Published<Vec<Gid>>>,
+    pub facts: Arc<Facts>,
     pub clock: Clock,
     pub wall_clock: WallClock,
     /// The time of day at the start, in milliseconds since 1970. The life can be later, if a former process had a fast clock.
@@ -107,6 +109,7 @@ impl NodeState {
             returning,
             saving,
             founded,
+            facts: given.facts,
             clock,
             wall_clock,
             time_of_start,
@@ -233,5 +236,6 @@ pub(crate) struct Given {
     pub reachable: Option<watch::Receiver<bool>>,
     pub groups: Arc<Published<Groups>>,
     pub founded: Arc<Published<Vec<Gid>>>,
+    pub facts: Arc<Facts>,
     pub group_services: Arc<[(String, Vec<String>)]>,
 }

@@ -30,7 +30,7 @@ enum GossipVerb {
     /// Spread a message, which makes each member call its own service once
     #[command(after_help = "Examples:
   chinwag gossip send town math double 21
-  chinwag gossip send shop inventory reserve '{item: \"nut\", count: 2}' --with zone=b --replay")]
+  chinwag gossip send shop inventory reserve '{item: \"nut\", count: 2}' --with rack=b --replay")]
     Send {
         /// Group
         gid: Gid,

@@ -22,7 +22,7 @@ const STATUSES: [&str; 7] = ["alive", "suspect", "failed", "left", "pending", "u
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag members
-  chinwag members --tag zone=b --status alive
+  chinwag members --tag rack=b --status alive
   chinwag members --versions
   chinwag members --watch --json --connect 10.0.0.1:8080
 
@@ -118,7 +118,7 @@ async fn print_versions(client: &Client, members: &[Member], json: bool) -> Resu
 
 /// Whether a member has changed in more than its load.
 fn differ(old: &Member, new: &Member) -> bool {
-    (&old.status, old.life, &old.tags) != (&new.status, new.life, &new.tags)
+    (&old.status, old.life, &old.zone, &old.tags) != (&new.status, new.life, &new.zone, &new.tags)
 }
 
 /// A member as `--json` prints it.
@@ -134,13 +134,23 @@ fn object(member: &Member) -> Object {
             object.insert(key, value);
         }
     }
+    object.extend(member.zone.as_deref().map(|zone| ("zone", zone)));
     object.insert("tags", member.tags.clone());
     object
 }
 
 fn table(members: &[Member]) -> Listing {
-    let columns =
-        [("SID", 0), ("ADDRESS", 0), ("STATUS", 0), ("SINCE", 2), ("LIFE", 3), ("RTT", 4), ("LOAD", 5), ("TAGS", 1)];
+    let columns = [
+        ("SID", 0),
+        ("ADDRESS", 0),
+        ("STATUS", 0),
+        ("ZONE", 1),
+        ("SINCE", 2),
+        ("LIFE", 3),
+        ("RTT", 4),
+        ("LOAD", 5),
+        ("TAGS", 1),
+    ];
     let mut listing = Listing::new(&columns);
     let now = cluster::now();
     for member in members {
@@ -152,6 +162,7 @@ fn table(members: &[Member]) -> Listing {
                 member.sid.clone(),
                 member.node.to_string(),
                 member.status.clone(),
+                text(member.zone.clone()),
                 text(member.since.map(|since| age(now - since))),
                 text(runs.then(|| age(now - member.life))),
                 text(member.rtt.map(millis)),
@@ -159,6 +170,9 @@ fn table(members: &[Member]) -> Listing {
                 tags(&member.tags),
             ],
         );
+    }
+    if members.iter().all(|member| member.zone.is_none()) {
+        listing.remove("ZONE");
     }
     listing
 }

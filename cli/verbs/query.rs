@@ -11,7 +11,7 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  chinwag query status get port --tag zone=b
+  chinwag query status get port --tag rack=b
   chinwag query status get load --group town --relay 2
 
 Each member that has the tags calls its own service. The answers are printed as they arrive.")]

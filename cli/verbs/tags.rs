@@ -12,7 +12,7 @@ use crate::{
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag tags
-  chinwag tags --set zone=b --rem canary
+  chinwag tags --set rack=b --rem canary
 
 `chinwag members` shows the tags of all members.")]
 pub(crate) struct TagsArgs {

@@ -8,13 +8,22 @@
 //!
 //! An arc is a range of ids, so it takes a few bytes, and the receiver serves the members that it knows there. The parts of an arc leave
 //! no id out, so they also cover members that the sender does not know.
+//!
+//! ```text
+//! with zones         O·a·b·c·d | e·f·g·h | i·j·k·l   the ring begins with the origin's zone
+//! with fan-out 4      [A·b][c·D] [e·f·G·h] [I·j·k·l]   other zones stay whole, so the rumor enters each once
+//! ```
 
 use std::{collections::BTreeSet, fmt};
 
 use rand::RngExt as _;
 use serde::{Deserialize, Serialize};
 
-use crate::{Chance, peer_id::PeerId, ring::Ring};
+use crate::{
+    Chance,
+    peer_id::PeerId,
+    ring::{Ring, zone_around},
+};
 
 /// The most members that an arc leaves out. Further ones get a duplicate.
 const MOST_SKIPPED: usize = 16;
@@ -33,7 +42,7 @@ pub struct RingView<'a, P> {
 /// An arc of the ring that goes with a push or an offer. Its receiver brings the rumor to the members in it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
-    /// The lowest and the highest [bits](PeerId::bits) in the arc. If `last` is the lower one, the arc passes the end of the ring.
+    /// The lowest and the highest position in the arc. If `last` is the lower one, the arc passes the end of the ring.
     pub(super) first: u64,
     pub(super) last: u64,
     /// The members in the arc that need nothing: those through which the rumor has come, and those that have refused it.
@@ -65,19 +74,22 @@ impl Handover {
         Some(Handover { first: first?, last: last?, skipped, view: view?, repeats })
     }
 
-    /// Returns the whole ring, which must not be empty, from a random member on.
-    pub(super) fn whole<P: PeerId>(ring: &Ring<P>, chance: &mut Chance) -> Handover {
-        let first = ring.at(chance.random_range(0..ring.len() as u64) as usize).bits();
+    /// Returns the whole ring, which must not be empty, from a random member on or from the zone of `me`.
+    pub(super) fn whole<P: PeerId>(ring: &Ring<P>, me: P, chance: &mut Chance) -> Handover {
+        let first = match ring.has_zones() {
+            true => zone_around(ring.position_of(me)).0,
+            false => ring.at(chance.random_range(0..ring.len() as u64) as usize).bits(),
+        };
         Handover { first, last: first.wrapping_sub(1), skipped: Vec::new(), view: ring.digest(), repeats: 0 }
     }
 
-    pub(super) const fn contains(&self, bits: u64) -> bool {
-        bits.wrapping_sub(self.first) <= self.last.wrapping_sub(self.first)
+    pub(super) const fn contains(&self, position: u64) -> bool {
+        position.wrapping_sub(self.first) <= self.last.wrapping_sub(self.first)
     }
 
-    /// Returns whether the receiver of the arc brings its rumor to this member.
-    pub(super) fn serves(&self, member: impl PeerId) -> bool {
-        self.contains(member.bits()) && !self.skipped.contains(&member.bits())
+    /// Returns whether the receiver of the arc brings its rumor to the member at this position.
+    pub(super) fn serves(&self, position: u64) -> bool {
+        self.contains(position) && !self.skipped.contains(&position)
     }
 
     /// Returns whether this arc is a part of the one from `first` to `last`.
@@ -91,21 +103,20 @@ impl Handover {
         self.skipped.len() <= MOST_SKIPPED
     }
 
-    /// Leaves a member out.
-    pub(super) fn skip(&mut self, member: impl PeerId) {
-        let bits = member.bits();
-        if self.contains(bits) && !self.skipped.contains(&bits) {
+    /// Leaves out the member at a position.
+    pub(super) fn skip(&mut self, position: u64) {
+        if self.serves(position) {
             if self.skipped.len() >= MOST_SKIPPED {
                 self.skipped.remove(0);
             }
-            self.skipped.push(bits);
+            self.skipped.push(position);
         }
     }
 
     /// Iterates over the members in the arc.
     pub(super) fn members<P: PeerId>(&self, ring: &Ring<P>) -> impl Iterator<Item = P> {
         let members = ring.places(self.first, self.last).map(|place| ring.at(place));
-        members.filter(|member| !self.skipped.contains(&member.bits()))
+        members.filter(|member| !self.skipped.contains(&ring.position_of(*member)))
     }
 
     /// Returns the part from `first` to `last`.
@@ -119,7 +130,59 @@ impl Handover {
     /// are not drawn, and so are served by others. Returns nothing if there are no others.
     ///
     /// With `joins`, a part without a link goes with a neighbouring one that has one, because opening a link costs as much as several hops.
+    ///
+    /// With zones, one part is reserved for the zone of `me`. The other zones share the remaining parts, whole. Parts that are still left
+    /// divide the zone of `me`, and never another one.
     pub(super) fn split<P: PeerId>(
+        &self,
+        (view, me): (&RingView<'_, P>, P),
+        (fanout, joins): (usize, bool),
+        unfit: &[P],
+        chance: &mut Chance,
+    ) -> Vec<Part<P>> {
+        let ring = view.members;
+        let linked = view.linked.map(|linked| linked.ordered_like(ring));
+        let view = &RingView { linked: linked.as_deref(), ..*view };
+        if !ring.has_zones() {
+            return self.divide(view, (fanout, joins), unfit, chance);
+        }
+        let zones = self.zones(ring, me, unfit);
+        let others = zones.iter().filter(|(_, is_own)| !is_own).count();
+        let far_parts = others.min(fanout.saturating_sub(zones.len() - others)).max(others.min(1));
+        // consecutive zones with the same number share a part
+        let mut numbers = (0..others).map(|index| index * far_parts / others);
+        let zones =
+            Vec::from_iter(zones.into_iter().map(|(zone, is_own)| (zone, if is_own { None } else { numbers.next() })));
+        let mut parts = Vec::new();
+        for sharing in zones.chunk_by(|(_, one), (_, next)| one.is_some() && one == next) {
+            let ((first, number), (last, _)) = (&sharing[0], &sharing[sharing.len() - 1]);
+            if number.is_none() {
+                parts.extend(first.divide(view, (fanout.saturating_sub(far_parts).max(1), joins), unfit, chance));
+                continue;
+            }
+            // for a member of the first zone, the further ones are then one range
+            let drawn = first.divide(view, (1, false), unfit, chance);
+            parts.extend(drawn.into_iter().map(|(peer, _)| (peer, self.part(first.first, last.last))));
+        }
+        parts
+    }
+
+    /// Cuts the arc in front of each zone that has a fit member, and says of each piece whether that is the zone of `me`.
+    fn zones<P: PeerId>(&self, ring: &Ring<P>, me: P, unfit: &[P]) -> Vec<(Handover, bool)> {
+        let is_fit = |peer: &P| !unfit.contains(peer) && self.serves(ring.position_of(*peer));
+        let places = ring.zones_in(ring.places(self.first, self.last));
+        let mut fit = places.filter_map(|zone| zone.map(|place| ring.at(place)).find(is_fit)).peekable();
+        let (mut zones, mut first) = (Vec::new(), self.first);
+        while let Some(member) = fit.next() {
+            let next = fit.peek().map_or(self.last.wrapping_add(1), |next| zone_around(ring.position_of(*next)).0);
+            zones.push((self.part(first, next.wrapping_sub(1)), !ring.separates(me, member)));
+            first = next;
+        }
+        zones
+    }
+
+    /// Does what [`split`](Self::split) does without regard to zones.
+    fn divide<P: PeerId>(
         &self,
         view: &RingView<'_, P>,
         (fanout, joins): (usize, bool),
@@ -127,8 +190,9 @@ impl Handover {
         chance: &mut Chance,
     ) -> Vec<Part<P>> {
         let (ring, places) = (view.members, view.members.places(self.first, self.last));
-        let passed_over = self.skipped.iter().copied().chain(unfit.iter().map(PeerId::bits));
-        let holes = passed_over.filter(|bits| self.contains(*bits)).filter_map(|bits| ring.place_of(bits));
+        let passed_over = self.skipped.iter().copied().chain(unfit.iter().map(|peer| ring.position_of(*peer)));
+        let holes =
+            passed_over.filter(|position| self.contains(*position)).filter_map(|position| ring.place_of(position));
         let mut holes =
             Vec::from_iter(holes.map(|place| if place < places.start { place + ring.len() } else { place }));
         holes.sort_unstable();
@@ -136,14 +200,15 @@ impl Handover {
         let fit = |index: usize| {
             ring.at(holes.iter().fold(places.start + index, |place, hole| place + usize::from(*hole <= place)))
         };
-        let is_fit = |peer: P| !unfit.contains(&peer) && !self.skipped.contains(&peer.bits()) && ring.contains(peer);
+        let is_fit =
+            |peer: P| !unfit.contains(&peer) && !self.skipped.contains(&ring.position_of(peer)) && ring.contains(peer);
         let count = places.len() - holes.len();
         let (wanted, joins) = (fanout.min(count), joins && count > fanout);
         let mut parts: Vec<(Part<P>, bool)> = Vec::with_capacity(wanted);
         for number in 0..wanted {
             let (start, end) = (number * count / wanted, (number + 1) * count / wanted);
-            let first = if start == 0 { self.first } else { fit(start).bits() };
-            let last = if end == count { self.last } else { fit(end).bits().wrapping_sub(1) };
+            let first = if start == 0 { self.first } else { ring.position_of(fit(start)) };
+            let last = if end == count { self.last } else { ring.position_of(fit(end)).wrapping_sub(1) };
             let linked = view.linked.and_then(|linked| linked.draw(linked.places(first, last), chance, is_fit));
             let peer = linked.unwrap_or_else(|| fit(chance.random_range(start as u64..end as u64) as usize));
             parts.push(((peer, self.part(first, last)), linked.is_some()));
@@ -177,9 +242,9 @@ mod tests {
         ) {
             let (ring, linked, unfit) = (Ring::from_iter(members), linked.map(Ring::from_iter), Vec::from_iter(unfit));
             let mut arc = Handover { first: ends.0, last: ends.1, skipped: Vec::new(), view: 0, repeats: 0 };
-            skipped.into_iter().for_each(|member| arc.skip(member));
+            skipped.into_iter().for_each(|member| arc.skip(member.bits()));
             let view = RingView { members: &ring, linked: linked.as_ref(), silent: &BTreeSet::new() };
-            let parts = arc.split(&view, (fanout, joins), &unfit, &mut Chance::new(seed));
+            let parts = arc.split((&view, 0), (fanout, joins), &unfit, &mut Chance::new(seed));
             let fit = arc.members(&ring).filter(|member| !unfit.contains(member)).count();
             prop_assert!(parts.len() == fanout.min(fit) || joins && (1..fanout).contains(&parts.len()));
             for (peer, part) in &parts {
@@ -192,6 +257,48 @@ mod tests {
             let everybody = Ring::from_iter(0_u32..200);
             let served = Vec::from_iter(parts.iter().flat_map(|(_, part)| part.members(&everybody)));
             prop_assert!(fit == 0 || served.into_iter().eq(arc.members(&everybody)));
+        }
+
+        #[test]
+        fn the_parts_of_any_arc_have_each_id_once_with_zones(
+            members in btree_set(0_u32..60, 1..60), unfit in btree_set(0_u32..60, 0..30), linked in btree_set(0_u32..60, 0..30),
+            ends: (u64, u64), zones in 1_u32..20, fanout in 2_usize..9, me in 0_u32..60, seed: u64,
+        ) {
+            let (ring, unfit) = (Ring::from_iter(members).dealt_to(zones), Vec::from_iter(unfit));
+            let arc = Handover { first: ends.0, last: ends.1, skipped: Vec::new(), view: 0, repeats: 0 };
+            let view = RingView { members: &ring, linked: Some(&Ring::from_iter(linked)), silent: &BTreeSet::new() };
+            let parts = arc.split((&view, me), (fanout, true), &unfit, &mut Chance::new(seed));
+            for (peer, part) in &parts {
+                prop_assert!(part.serves(ring.position_of(*peer)) && !unfit.contains(peer));
+            }
+            let everybody = Ring::from_iter(0_u32..200).dealt_to(zones);
+            let served = Vec::from_iter(parts.iter().flat_map(|(_, part)| part.members(&everybody)));
+            let has_fit = arc.members(&ring).any(|member| !unfit.contains(&member));
+            prop_assert!(!has_fit || served.into_iter().eq(arc.members(&everybody)));
+        }
+
+        #[test]
+        fn a_rumor_reaches_each_member_once_and_enters_each_zone_once(
+            members in btree_set(0_u32..200, 1..120), linked in btree_set(0_u32..200, 0..60),
+            zones in 1_u32..40, fanout in 2_usize..9, origin in 0_u32..200, seed: u64,
+        ) {
+            let (ring, mut chance) = (Ring::from_iter(members.clone()).dealt_to(zones), Chance::new(seed));
+            let view = RingView { members: &ring, linked: Some(&Ring::from_iter(linked)), silent: &BTreeSet::new() };
+            let mut waiting = vec![(origin, Handover::whole(&ring, origin, &mut chance))];
+            let (mut reached, mut entered) = (vec![origin], vec![origin % zones]);
+            while let Some((me, mut arc)) = waiting.pop() {
+                arc.skip(ring.position_of(me));
+                let parts = arc.split((&view, me), (fanout, me != origin), &[], &mut chance);
+                prop_assert!(parts.len() <= fanout);
+                reached.extend(parts.iter().map(|(peer, _)| *peer));
+                entered.extend(parts.iter().map(|(peer, _)| peer % zones).filter(|zone| *zone != me % zones));
+                waiting.extend(parts);
+            }
+            reached.sort_unstable();
+            entered.sort_unstable();
+            let all = BTreeSet::from_iter(members.into_iter().chain([origin]));
+            prop_assert!(entered.into_iter().eq(BTreeSet::from_iter(all.iter().map(|member| member % zones))));
+            prop_assert!(reached.into_iter().eq(all));
         }
     }
 }

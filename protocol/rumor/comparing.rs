@@ -136,7 +136,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             Answer::Same => {
                 let took = micros(turn.now).saturating_sub(self.schedule.compared).max(0);
-                self.round_trips.note(Duration::from_micros(took.unsigned_abs()));
+                self.note_round_trip(self.is_far(turn, from), Duration::from_micros(took.unsigned_abs()));
                 self.resume = None;
                 self.schedule.same();
             }
@@ -185,11 +185,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if lacking.iter().any(|id| self.store.get(id).is_some_and(|held| !held.urgency.is_calm())) {
             self.schedule.quicken();
         }
+        let sources = self.sources(turn, from);
         for stretch in held {
             match stretch {
-                Stretch::Opaque(text) => {
-                    self.note(turn, &Id::Opaque(text), from, true);
-                }
+                Stretch::Opaque(text) => self.note_all(turn, &Id::Opaque(text), &sources, true),
                 Stretch::Numbered { origin, incarnation, first, last } => {
                     for sequence in first..=last {
                         // A stretch of any length takes a few bytes, so handling it is bounded separately.
@@ -197,7 +196,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                             break;
                         }
                         room -= 1;
-                        self.note(turn, &Id::Numbered { origin, incarnation, sequence }, from, true);
+                        self.note_all(turn, &Id::Numbered { origin, incarnation, sequence }, &sources, true);
                     }
                 }
             }

@@ -57,6 +57,8 @@ pub struct Gossip<P, M> {
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
     pub(super) round_trips: RoundTrips,
+    /// The same for the peers in other zones.
+    pub(super) far_trips: RoundTrips,
     /// Whether the driver has as much to perform as it takes.
     pub(super) is_full: bool,
 }
@@ -108,6 +110,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
             round_trips: RoundTrips::default(),
+            far_trips: RoundTrips::default(),
             is_full: false,
         }
     }

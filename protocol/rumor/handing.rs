@@ -30,13 +30,13 @@ use crate::{peer_id::PeerId, ring::Ring};
 
 /// The least time for a receipt on a link, and the time until a round trip has been measured. It is the least retransmission timeout of
 /// Linux. A link loses nothing, so a shorter time would only mistake a busy machine for a silent peer.
-const PATIENCE: Duration = Duration::from_millis(200);
+pub(super) const PATIENCE: Duration = Duration::from_millis(200);
 
 /// The least time for a receipt without links. A guess.
 const LEAST_PATIENCE: Duration = Duration::from_millis(20);
 
 /// The size from which on a push takes several frames, so that a small request can overtake it.
-const LONG_PUSH: usize = crate::link::BATCH / 2;
+pub(super) const LONG_PUSH: usize = crate::link::BATCH / 2;
 
 /// How long the link of such a push may make no progress. A guess: TCP stands still for several round trips after a loss on a full line.
 const LONG_STALL: Duration = Duration::from_secs(1);
@@ -96,7 +96,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns how long a rumor that is under way on its arcs may take until it counts as missing. It grows with the load.
     pub fn lateness(&self) -> Duration {
-        self.round_trips.longest().unwrap_or_default()
+        self.round_trips.longest().max(self.far_trips.longest()).unwrap_or_default()
     }
 
     /// Returns what arcs need, if the group uses them. `hopLimit` and `round` describe an epidemic, and a fan-out of 1 would make a chain.
@@ -105,9 +105,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         is_suited.then(|| turn.view.ring()).flatten().filter(|ring| !ring.members.is_empty())
     }
 
+    /// Does the same in the order that an arc has. A sender that knows no zones has the order of the ids.
+    fn ring_of<'a>(&self, turn: &Turn<'a, P, M>, arc: &Handover) -> Option<RingView<'a, P>> {
+        let ring = self.ring(turn)?;
+        let plain = ring.members.plain();
+        Some(if plain.digest() == arc.view { RingView { members: plain, ..ring } } else { ring })
+    }
+
     /// Returns whether the sender of an arc has the view of this node, so that the arcs of its rumor leave out no member.
     pub(super) fn covers(&self, turn: &Turn<'_, P, M>, arc: &Handover) -> bool {
-        self.ring(turn).is_some_and(|ring| ring.members.digest() == arc.view)
+        self.ring_of(turn, arc).is_some_and(|ring| ring.members.digest() == arc.view)
     }
 
     /// Returns whether rumors have come by arcs a moment ago, so that nodes differ without any loss.
@@ -120,13 +127,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         micros(now) - micros(self.arrival_time())
     }
 
-    fn arrival_time(&self) -> Duration {
+    pub(super) fn arrival_time(&self) -> Duration {
         self.tick_length().max(2 * self.lateness())
     }
 
     /// Takes an arc for a rumor that is held or has been requested. Returns whether it has.
     pub(super) fn take_arc(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, mut arc: Handover) -> bool {
-        let Some(ring) = self.ring(turn) else { return false };
+        let Some(ring) = self.ring_of(turn, &arc) else { return false };
         let Some(&Held { size, served, .. }) = self.store.get(id) else {
             return self.traffic.as_deref_mut().is_some_and(|traffic| traffic.wants.add_arc(id, arc));
         };
@@ -134,17 +141,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // the epidemic brings the rumor to these members, too
             (arc.view, arc.repeats) = (ring.members.digest(), arc.repeats.max(1));
         }
-        let (is_own, is_first) = (arc.contains(self.me.bits()), arc.repeats == 0);
+        let position = ring.members.position_of(self.me);
+        let (is_own, is_first) = (arc.contains(position), arc.repeats == 0);
         // A first arc has come here through the relay whose receipt is missing. That relay therefore has the rumor, and serves the others.
         if is_own && served.is_some_and(|served| arc.is_within(served.arc) || served.is_first && !is_first) {
             return true;
         }
-        arc.skip(self.me);
+        arc.skip(position);
         let is_leaf = arc.members(ring.members).next().is_none();
         if !is_leaf && !self.has_room(size) {
             return false;
         }
-        self.note_served(turn.now, id, is_own.then_some(&arc), is_first);
+        self.note_served(turn, id, is_own.then_some(&arc), is_first);
         if !is_leaf {
             self.enqueue_arc(id, size, arc, None);
         }
@@ -152,10 +160,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that this node has taken an arc. `own` is that arc if it includes this node.
-    fn note_served(&mut self, now: Duration, id: &Id<P>, own: Option<&Handover>, is_first: bool) {
+    fn note_served(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, own: Option<&Handover>, is_first: bool) {
+        let now = turn.now;
         self.schedule.note_arc(now);
+        let crossing = self.crossing_time(turn, id);
         let Some((held, arc)) = self.store.get_mut(id).zip(own) else { return };
-        held.served = Some(Served { arc: (arc.first, arc.last), is_first, slow_until: Birth::MIN });
+        let slow_until = crossing.map_or(Birth::MIN, |time| micros(now + time));
+        held.served = Some(Served { arc: (arc.first, arc.last), is_first, slow_until });
         let age = held.age(micros(now));
         self.note_hop(now, id, age);
     }
@@ -177,15 +188,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Sends an own rumor to its first peers, and returns their number. The answer to such a push is the result of the rumor's call, which
     /// can take any time. If it is not there soon, an offer of the same arc [asks for a receipt](Self::follow_up).
     pub(super) fn start_arcs(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>) -> usize {
-        let mut whole = Handover::whole(ring.members, turn.chance);
-        whole.skip(self.me);
-        self.note_served(turn.now, id, Some(&whole), true);
+        let mut whole = Handover::whole(ring.members, self.me, turn.chance);
+        whole.skip(ring.members.position_of(self.me));
+        self.note_served(turn, id, Some(&whole), true);
         let unfit = self.unfit(ring);
         // a node outside the group keeps no links to it, and would always draw those of its first rumor
         let drawn_from = RingView { linked: ring.linked.filter(|_| ring.members.contains(self.me)), ..*ring };
-        let mut parts = whole.split(&drawn_from, (turn.fanout, false), &unfit, turn.chance);
+        let mut parts = whole.split((&drawn_from, self.me), (turn.fanout, false), &unfit, turn.chance);
         if parts.is_empty() {
-            parts = whole.split(&drawn_from, (turn.fanout, false), &[], turn.chance);
+            parts = whole.split((&drawn_from, self.me), (turn.fanout, false), &[], turn.chance);
         } else {
             self.probe_silent(turn, ring, id, &whole);
         }
@@ -217,11 +228,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Brings a rumor to the members in an arc. The request to `failed` has just ended in a way that another one would, too.
     pub(super) fn serve(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, mut arc: Handover, failed: Option<P>) {
-        let Some((ring, size)) = self.ring(turn).zip(self.store.get(id).map(|held| held.size)) else { return };
+        let Some((ring, size)) = self.ring_of(turn, &arc).zip(self.store.get(id).map(|held| held.size)) else { return };
         let mut unfit = self.unfit(&ring);
         unfit.extend(failed);
         let is_large = size.wire > self.config.eager_bytes;
-        let parts = arc.split(&ring, (turn.fanout, true), &unfit, turn.chance);
+        let parts = arc.split((&ring, self.me), (turn.fanout, true), &unfit, turn.chance);
         if !parts.is_empty() {
             if arc.repeats == 0 {
                 self.probe_silent(turn, &ring, id, &arc);
@@ -258,7 +269,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 false => self.traffic.as_deref().map_or(0, Traffic::stuck) < STUCK_SHARE * self.config.requests.max(1),
             };
             if !is_under_way && has_room {
-                let sent = self.give(turn, &ring, id, (member, arc.part(member.bits(), member.bits())), is_large);
+                let position = ring.members.position_of(member);
+                let sent = self.give(turn, &ring, id, (member, arc.part(position, position)), is_large);
                 sent.into_iter().for_each(|sent| sent.is_behind = true);
             }
         }
@@ -266,7 +278,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Offers a rumor to one of the silent members in an arc, because only an answer shows that such a member is back.
     fn probe_silent(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>, arc: &Handover) {
-        let is_served = |peer: &&P| arc.contains(peer.bits()) && ring.members.contains(**peer);
+        let is_served = |peer: &&P| arc.contains(ring.members.position_of(**peer)) && ring.members.contains(**peer);
         let silent = Ring::from_iter(ring.silent.iter().filter(is_served).copied());
         if let Some(peer) = silent.draw(0..silent.len(), turn.chance, |_| true) {
             self.offer(turn, peer, &[id.clone()].into(), 0);
@@ -283,7 +295,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         offers: bool,
     ) -> Option<&mut Sent<P>> {
         self.store.get(id)?;
-        let backoff = self.patience(ring, true) * ((1 << (arc.repeats.min(TRIES) / 6)) - 1);
+        let backoff = self.patience(ring, self.is_far(turn, to))[1] * ((1 << (arc.repeats.min(TRIES) / 6)) - 1);
         let extra = self.extra_time(turn, ring, id, to) + backoff;
         let sent = match offers {
             true => self.send(turn, to, Sending::Offer { ids: [id.clone()].into(), replacements: 0 }),
@@ -299,13 +311,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let bytes = self.store.get(id).map_or(0, |held| u32::try_from(held.size.wire).unwrap_or(u32::MAX));
         let lacks_link = ring.linked.is_some_and(|linked| !linked.contains(to));
         let is_unobserved = lacks_link || turn.view.stalled_for(to).is_none();
-        PER_BYTE * bytes * is_unobserved.into() + self.patience(ring, true) * lacks_link.into()
+        PER_BYTE * bytes * is_unobserved.into() + self.patience(ring, self.is_far(turn, to))[1] * lacks_link.into()
     }
 
     /// Returns whether a long push is under way that brings a rumor to this peer, or to the relay of its arc.
     pub(super) fn is_on_its_way(&self, turn: &Turn<'_, P, M>, id: &Id<P>, size: Size, peer: P) -> bool {
         let brings = |sent: &Sent<P>| {
-            let is_relayed = !sent.is_late && sent.arc.as_ref().is_some_and(|arc| arc.serves(peer));
+            let serves =
+                |arc: &Handover| self.ring_of(turn, arc).is_some_and(|ring| arc.serves(ring.members.position_of(peer)));
+            let is_relayed = !sent.is_late && sent.arc.as_ref().is_some_and(serves);
             (sent.to == peer || is_relayed)
                 && turn.view.stalled_for(sent.to).is_some_and(|stalled| stalled < LONG_STALL)
         };
@@ -315,18 +329,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Makes the last request count as late after the usual time, and this much more.
     pub(super) fn watch_last(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, extra: Duration) {
-        let patience = [false, true].map(|for_receipt| self.patience(ring, for_receipt));
+        let patience = [false, true].map(|is_far| self.patience(ring, is_far));
         let traffic = self.traffic_mut();
         let Some((_, sent)) = traffic.sent.last_mut() else { return };
         sent.waits_from = Some(micros(turn.now + extra));
-        let due = micros(turn.now + extra + patience[usize::from(sent.awaits_receipt())]);
+        let due = micros(turn.now + extra + patience[usize::from(sent.is_far)][usize::from(sent.awaits_receipt())]);
         traffic.wake_at(micros(turn.now), due, turn.out);
     }
 
-    /// Returns the usual time for an answer. A late result only costs an offer, so the time for it is shorter than that for a receipt.
-    fn patience(&self, ring: &RingView<'_, P>, for_receipt: bool) -> Duration {
-        let least = if for_receipt && ring.linked.is_some() { PATIENCE } else { LEAST_PATIENCE };
-        self.round_trips.longest().map_or(PATIENCE, |longest| longest.max(least))
+    /// Returns the usual time for a result and for a receipt. A late result only costs an offer, so the time for it is shorter.
+    fn patience(&self, ring: &RingView<'_, P>, is_far: bool) -> [Duration; 2] {
+        let longest = if is_far { self.far_trips } else { self.round_trips }.longest();
+        let for_receipt = if ring.linked.is_some() { PATIENCE } else { LEAST_PATIENCE };
+        [LEAST_PATIENCE, for_receipt].map(|least| longest.map_or(PATIENCE, |longest| longest.max(least)))
     }
 
     /// Learns from an answer how long peers take. On a link, it also shows that the later requests to the same peer make progress, and that
@@ -341,15 +356,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         match answered.what.id().filter(|_| answered.bytes >= LONG_PUSH) {
             _ if answered.is_behind => {}
             Some(id) => self.note_hop(turn.now, id, took),
-            None => self.round_trips.note(took),
+            None => self.note_round_trip(answered.is_far, took),
         }
-        if self.ring(turn).is_some_and(|ring| ring.linked.is_some()) {
+        if let Some(ring) = self.ring(turn).filter(|ring| ring.linked.is_some()) {
+            // the way into another zone may simply be longer
+            let leads = [2 * self.lateness(), self.long_crossing_time()];
             let comparable = answered.bytes.max(self.config.eager_bytes).saturating_mul(2);
             for (_, sent) in &mut self.traffic_mut().sent {
                 if sent.to == answered.to {
                     sent.moved = micros(turn.now);
                 } else if sent.at <= answered.at && sent.bytes <= comparable {
-                    sent.outpaced = sent.outpaced.min(micros(turn.now + 2 * took));
+                    let is_apart = sent.is_far && ring.members.separates(sent.to, answered.to);
+                    let lead = leads[usize::from(sent.bytes >= LONG_PUSH)] * is_apart.into();
+                    sent.outpaced = sent.outpaced.min(micros(turn.now + 2 * took + lead));
                 }
             }
         }
@@ -358,12 +377,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Goes on with the requests that are late, and sets the timer for the next one.
     pub(super) fn check_receipts(&mut self, turn: &mut Turn<'_, P, M>) {
         let Some(ring) = self.ring(turn) else { return };
-        let (now, patience) = (micros(turn.now), [false, true].map(|of_arc| micros(self.patience(&ring, of_arc))));
+        let (now, patience) = (micros(turn.now), [false, true].map(|is_far| self.patience(&ring, is_far).map(micros)));
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
         let (mut late, mut slow, mut next) = (Vec::new(), Vec::new(), Birth::MAX);
         for (number, sent) in traffic.sent.iter_mut().filter(|(_, sent)| !sent.is_late) {
             let Some(from) = sent.waits_from else { continue };
-            match wait_for(sent, from, now, patience, || turn.view.stalled_for(sent.to)) {
+            match wait_for(sent, from, now, patience[usize::from(sent.is_far)], || turn.view.stalled_for(sent.to)) {
                 Wait::Until(due) => {
                     next = next.min(due);
                     slow.extend((sent.bytes >= LONG_PUSH && sent.at + PATIENCE <= turn.now).then(|| sent.clone()));
@@ -399,11 +418,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Serves an arc again whose peer has given no receipt.
     fn serve_again(&mut self, turn: &Turn<'_, P, M>, Sent { to, what, arc, .. }: Sent<P>, why: Missing) {
-        let (Some(ring), Some(id), Some(mut arc)) = (self.ring(turn), what.id(), arc) else { return };
+        let (Some(id), Some(mut arc)) = (what.id(), arc) else { return };
+        let Some(ring) = self.ring_of(turn, &arc) else { return };
         let Some(size) = self.store.get(id).map(|held| held.size) else { return };
         arc.repeats = arc.repeats.saturating_add(1);
         if why == Missing::Declined {
-            arc.skip(to);
+            arc.skip(ring.members.position_of(to));
         }
         // comparisons make up for what finds no room
         if arc.repeats < TRIES && self.has_room(size) {
@@ -438,11 +458,12 @@ fn wait_for<P>(
     }
     let is_long = sent.bytes >= LONG_PUSH;
     // the result of a short push is asked for by an offer, which costs little
-    let stalls = match (is_long || sent.awaits_receipt()).then(stalled_for).flatten() {
-        Some(stalled) if is_long => now - micros(stalled) + for_receipt.max(micros(LONG_STALL)),
-        Some(stalled) => sent.moved.max(now - micros(stalled)) + usual,
-        None => sent.moved + usual,
-    };
+    let stalls =
+        match (is_long || sent.awaits_receipt() || matches!(sent.what, Sending::Pull(_))).then(stalled_for).flatten() {
+            Some(stalled) if is_long => now - micros(stalled) + for_receipt.max(micros(LONG_STALL)),
+            Some(stalled) => sent.moved.max(now - micros(stalled)) + usual,
+            None => sent.moved + usual,
+        };
     let outpaced = sent.outpaced.max(from + 2 * for_receipt);
     match stalls.min(outpaced) {
         // another peer may answer meanwhile

@@ -12,6 +12,7 @@
 //!
 //! 1. *A push hands over an arc* (`arcs.rs`). The members stand on a [`Ring`]. The origin splits it into as many parts as the fan-out, and
 //!    pushes to a random member of each, which does the same with its part. Every rumor thus draws a new tree, and each member gets it once.
+//!    With [zones](crate::zone), the parts end at their borders, so the rumor enters each zone once (see also `borders.rs`).
 //! 2. *An arc without a receipt is served again* (`handing.rs`). The time for a receipt follows the round trips, so load is not taken for
 //!    loss. [Silent](View::is_silent) members get the rumor from others, and are no relays.
 //! 3. *A rumor without an arc spreads as an epidemic* (`spreading.rs`). Each node passes it to its two neighbours, so that nobody is left
@@ -88,6 +89,7 @@ use std::time::Duration;
 use crate::{Chance, life::LifeLimits};
 
 mod arcs;
+mod borders;
 mod choice;
 mod comparing;
 mod config;

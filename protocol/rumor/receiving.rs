@@ -166,6 +166,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         lacking
     }
 
+    /// Does the same for several peers, which are asked in this order.
+    pub(super) fn note_all(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, peers: &[P], compared: bool) {
+        for peer in peers {
+            if !self.note(turn, id, *peer, compared) {
+                break;
+            }
+        }
+    }
+
     /// Handles an id that a peer knows, if this node is its origin. See [`note_own`](Self::note_own).
     fn note_if_own(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
         if let Id::Numbered { origin, incarnation, sequence } = *id
@@ -177,9 +186,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     pub(super) fn offered(&mut self, turn: &Turn<'_, P, M>, from: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
         let Some(from) = from else { return Answer::Noted };
-        let mut stale = None;
+        let (mut stale, mut sources) = (None, None);
         for id in ids {
-            self.note(turn, id, from, false);
+            // the members of this node's zone have what is older than this node, and may not have what is new
+            if self.is_far(turn, from)
+                && (self.lacks_again(id) || self.histories().any(|history| history.covers(id, None)))
+            {
+                let sources = sources.get_or_insert_with(|| self.sources(turn, from));
+                self.note_all(turn, id, sources, false);
+            } else {
+                self.note(turn, id, from, false);
+            }
             if id.origin() == Some(from) {
                 stale = stale.max(self.superseding(id));
             }

@@ -3,9 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    Output, Token,
+    Output, RingView, Token,
     choice::{choose, choose_around},
     gossip::Gossip,
+    handing::PATIENCE,
     message::{Content, Id, Request, Rumor, Size},
     micros,
     seen::Birth,
@@ -52,6 +53,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 let second = traffic.wants.second_offerer(&ids[0]).filter(|_| has_room).map(|to| (to, ids[0].clone()));
                 let has_arc = ids.iter().any(|id| traffic.wants.has_arc(id));
                 self.send(turn, to, Sending::Pull(ids.into()));
+                // a member of the own zone is often asked on a guess, and must not hold up the one that has the rumor
+                let is_near = |ring: &RingView<'_, P>| ring.members.has_zones() && !ring.members.separates(self.me, to);
+                if let Some(ring) = self.ring(turn).filter(is_near) {
+                    self.watch_last(turn, &ring, PATIENCE);
+                }
                 // without links, requests get lost
                 if let Some(ring) = self.ring(turn).filter(|ring| ring.linked.is_none()) {
                     if has_arc {
@@ -143,7 +149,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // a point on the ring keeps its member while others come and go
             let period = now / micros(self.config.calm_interval * CALM_TURNS).max(1);
             let point = mix(self.me.bits().wrapping_add_signed(period));
-            let peer = ring.members.at(ring.members.places(point, point).start);
+            let members = ring.members.plain();
+            let peer = members.at(members.places(point, point).start);
             if peer != self.me && from != Some(peer) && !peers.contains(&peer) && !ring.silent.contains(&peer) {
                 peers.pop();
                 peers.push(peer);
@@ -163,6 +170,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.round_trips.note_delay(Duration::from_micros((micros(turn.now) - due).max(0).unsigned_abs()));
         }
         self.check_receipts(turn);
+        self.offer_far(turn);
     }
 
     pub(super) fn spread(&mut self, turn: &mut Turn<'_, P, M>, QueuedRumor { id, size, from, arc }: QueuedRumor<P>) {
@@ -221,8 +229,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             for peer in self.pass_over_silent(turn, &ids[0], peers, false) {
                 self.push(turn, peer, &ids[0], false);
             }
-        } else {
+        } else if calm {
             peers.into_iter().for_each(|peer| self.offer(turn, peer, &ids, REPLACEMENTS));
+        } else {
+            peers.into_iter().for_each(|peer| self.offer_in_time(turn, peer, &ids));
         }
     }
 
@@ -311,8 +321,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let (number, at) = (self.number, turn.now);
         let bytes = if let Request::Push(rumor) = &request { rumor.size.wire } else { 0 };
         turn.out.push(Output::Send { token: Token { number }, to, request });
+        let is_far = self.is_far(turn, to);
         let sent = &mut self.traffic_mut().sent;
-        sent.push((number, Sent::new(to, what, at, bytes)));
+        sent.push((number, Sent { is_far, ..Sent::new(to, what, at, bytes) }));
         sent.last_mut().map(|(_, sent)| sent)
     }
 }

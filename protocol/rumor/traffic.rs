@@ -38,6 +38,8 @@ pub(super) struct Traffic<P> {
     /// The small rumors of the next round, each with the number of rounds that it has left, and when that round may begin.
     pub(super) young: Vec<(Id<P>, u8)>,
     pub(super) next_round: Birth,
+    /// The offers into other zones that wait, each with its time.
+    pub(super) far_offers: Vec<(Birth, P, Arc<[Id<P>]>)>,
     /// The memory that the messages in both queues take.
     pub(super) queue_bytes: usize,
     /// When the timer for the rumors and receipts that are awaited expires, if it is running.
@@ -92,6 +94,8 @@ pub(super) struct Sent<P> {
     pub(super) outpaced: Birth,
     /// Whether its peer was [behind](Traffic::behind) already, so that the time of the answer says nothing about other peers.
     pub(super) is_behind: bool,
+    /// Whether its peer is in another zone.
+    pub(super) is_far: bool,
 }
 
 impl<P> Sent<P> {
@@ -108,6 +112,7 @@ impl<P> Sent<P> {
             moved: Birth::MIN,
             outpaced: Birth::MAX,
             is_behind: false,
+            is_far: false,
         }
     }
 
@@ -159,6 +164,7 @@ impl<P> Default for Traffic<P> {
             calm: VecDeque::new(),
             young: Vec::new(),
             next_round: Birth::MIN,
+            far_offers: Vec::new(),
             queue_bytes: 0,
             timer: None,
             calm_turn: None,
@@ -173,6 +179,7 @@ impl<P: Copy + Ord> Traffic<P> {
         self.wants.is_empty()
             && self.queued() == 0
             && self.young.is_empty()
+            && self.far_offers.is_empty()
             && self.sent.is_empty()
             && self.own.is_empty()
             && self.doubts.as_deref().is_none_or(Doubts::is_empty)

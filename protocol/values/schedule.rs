@@ -26,6 +26,8 @@ pub struct Schedule {
     pause: Duration,
     preferred: Option<Nid>,
     last: Option<Nid>,
+    /// The member that a new replica asks before all others.
+    near: Option<Nid>,
     /// The next member on the ring.
     successor: Option<Nid>,
     /// The peers of the comparisons under way, and the one that brings entries while the replica catches up.
@@ -54,6 +56,7 @@ impl Default for Schedule {
             pause,
             preferred,
             last,
+            near: None,
             successor,
             asking,
             source,
@@ -149,6 +152,11 @@ impl Schedule {
         self.hurry();
     }
 
+    /// Names a member of this node's zone. A new replica asks it first, so that the entries need not cross a border.
+    pub fn set_near(&mut self, member: Option<Nid>) {
+        self.near = member;
+    }
+
     /// Notes that a member was restarted.
     pub fn restarted(&mut self, member: Nid) {
         if self.successor == Some(member) {
@@ -198,10 +206,13 @@ impl Schedule {
                     self.pause = (2 * self.pause).clamp(SOON, PAUSE[0]);
                     self.due = now + self.pause;
                 }
-                let preferred = self.preferred.take().filter(|member| members.contains(member) && is_free(member));
+                let is_first = self.last.is_none() && !search.has_begun();
+                let near = self.near.filter(|member| is_first && members.contains(member));
+                let preferred =
+                    near.or_else(|| self.preferred.take()).filter(|member| members.contains(member) && is_free(member));
                 match self.source.is_some() || self.asking.len() >= AT_ONCE {
                     true => None,
-                    false if self.last.is_none() && !search.has_begun() => preferred.or(random),
+                    false if is_first => preferred.or(random),
                     false => preferred.or_else(|| search.next((me, members), &self.asking, is_due, draw)),
                 }
             }

@@ -111,6 +111,9 @@ impl Builder {
         if let Some(name) = &self.cluster {
             config.cluster(name)?;
         }
+        if let Some(name) = &self.zone {
+            config.zone(name)?;
+        }
         for (name, value) in tags {
             config.tag(&name, value)?;
         }

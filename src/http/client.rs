@@ -418,6 +418,10 @@ impl Transport for HttpTransport {
         self.is_eager.then(|| self.links().linked())
     }
 
+    fn count_bytes(&self, count: chinwag_actors::transport::CountBytes) {
+        self.links().count_bytes(count);
+    }
+
     fn keep_link(&self, to: &NodeAddr) {
         self.links().keep(to);
     }

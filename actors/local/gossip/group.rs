@@ -30,6 +30,7 @@ use super::{
     options::{FanoutOption, Options},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
     timers::Deadlines,
+    zones::GroupZones,
 };
 use crate::{limits::load::Fill, settings::Settings, wiring::state::NodeState};
 
@@ -75,6 +76,7 @@ pub(crate) struct GroupGossip {
     broadcasts: BTreeMap<(u64, u64), PendingBroadcast>,
     pub(super) flow: Flow,
     pub(super) links: LinkPlan,
+    pub(super) zones: GroupZones,
     /// Resolved when this node has entered the group.
     entry_waiters: Vec<oneshot::Sender<()>>,
     /// Distinguishes this state machine from all others that the node has created.
@@ -92,8 +94,10 @@ struct GroupView<'a> {
     reference_nodes: &'a BTreeSet<Nid>,
     silent: &'a BTreeSet<Nid>,
     has_arcs: bool,
-    /// Read when the machine first needs it.
+    zones: &'a GroupZones,
+    /// Both are read when the machine first needs them.
     linked: OnceCell<Option<Rc<Ring<Nid>>>>,
+    zoned: OnceCell<Option<Arc<Ring<Nid>>>>,
     lives: &'a KnownLives,
     limits: LifeLimits,
     state: &'a NodeState,
@@ -127,7 +131,12 @@ impl View<Nid> for GroupView<'_> {
 
     fn ring(&self) -> Option<RingView<'_, Nid>> {
         let linked = || self.linked.get_or_init(|| self.state.transport.linked()).as_deref();
-        self.has_arcs.then(|| RingView { members: self.group.ring(), linked: linked(), silent: self.silent })
+        let zoned = || self.zoned.get_or_init(|| self.zones.ring(self.state, self.group)).as_deref();
+        self.has_arcs.then(|| RingView {
+            members: zoned().unwrap_or_else(|| self.group.ring()),
+            linked: linked(),
+            silent: self.silent,
+        })
     }
 
     fn is_reference(&self, peer: Nid) -> bool {
@@ -191,6 +200,7 @@ impl GroupGossip {
             broadcasts: BTreeMap::new(),
             flow: Flow::default(),
             links: LinkPlan::default(),
+            zones: GroupZones::default(),
             entry_waiters: Vec::new(),
             instance,
             deadlines: Deadlines::default(),
@@ -464,7 +474,9 @@ impl GroupGossip {
             reference_nodes,
             silent: &self.silent,
             has_arcs: self.has_arcs(&entry.members),
+            zones: &self.zones,
             linked: OnceCell::new(),
+            zoned: OnceCell::new(),
             lives,
             limits,
             state,

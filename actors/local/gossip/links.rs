@@ -21,7 +21,9 @@ impl Gossip {
         let (groups, mut room, mut has_more) = (self.state.groups.borrow(), if is_busy { 0 } else { AT_ONCE }, false);
         for (gid, group) in &mut *self.shared.groups.borrow_mut() {
             let Some(members) = groups.get(gid).ok().filter(|members| group.has_arcs(members)) else { continue };
-            let (ring, fanout, plan) = (members.ring(), group.fanout(members.len()), &mut group.links);
+            let zoned = group.zones.ring(&self.state, &members);
+            let (ring, fanout, plan) =
+                (zoned.as_deref().unwrap_or_else(|| members.ring()), group.fanout(members.len()), &mut group.links);
             if plan.view != ring.digest() {
                 let looks = 1 + (members.len().saturating_sub(KEPT_LINKS) / MEMBERS_PER_LOOK).min(MOST_LOOKS);
                 *plan = LinkPlan { view: ring.digest(), looks, rest: None };

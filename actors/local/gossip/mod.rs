@@ -57,6 +57,7 @@ mod state;
 mod timers;
 mod window;
 mod writer;
+mod zones;
 
 pub(crate) use self::actor::Gossip;
 pub(crate) use self::{

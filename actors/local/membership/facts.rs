@@ -17,6 +17,7 @@ use chinwag_protocol::{
     peer::{self, Body, Outgoing, Stated},
     swim::Status,
     value::Value,
+    zone::ZONE,
 };
 use futures_util::future::LocalBoxFuture;
 
@@ -57,6 +58,10 @@ impl Membership {
         let is_known =
             membership.join.is_welcomed() || self.state.returning.is_some() || self.state.acquainted.is_some();
         let is_arriving = membership.swim.is_forming() || !self.state.standing.has_joined();
+        if self.state.settings.membership.zone.is_none() && self.state.facts.zones().is_some() {
+            // This shows that the node knows zones. If its facts are full, the groups ignore them and say so.
+            drop(self.state.facts.set(self.state.nid, ZONE, Some("".into())));
+        }
         let (due, changes) = self.update_facts(membership, |store, members| {
             store.live(life, latest);
             store.expire(now);

@@ -7,7 +7,10 @@ use chinwag_protocol::{
 };
 
 use super::actor::{Membership, time_of_day};
-use crate::cluster::{facts::tags, listing::status_name};
+use crate::cluster::{
+    facts::{tags, zone},
+    listing::status_name,
+};
 
 /// The most bytes of tags in one list, so that the list of a large cluster can be written. Further members are listed without
 /// theirs. A guess: a quarter of the longest message.
@@ -42,6 +45,9 @@ impl Membership {
                 }
                 if membership.swim.answers_only_indirectly(&nid) {
                     entry.insert("indirect", true);
+                }
+                if let Some(zone) = known.members.get(&nid).and_then(|facts| zone(facts)) {
+                    entry.insert("zone", zone.as_str());
                 }
                 let tags: Object =
                     known.members.get(&nid).into_iter().flat_map(|facts| tags(facts)).map(cloned).collect();

@@ -3,7 +3,7 @@
 //!
 //! | method | answers |
 //! |---|---|
-//! | `list()` | all known nodes, SID to `{ip, port, status, life, turn[, since][, load][, rtt][, indirect][, tags]}`, including this node and removed ones; `rtt` is how long the last probe took, in ms, and `indirect` is true if it was answered only through other members |
+//! | `list()` | all known nodes, SID to `{ip, port, status, life, turn[, since][, load][, rtt][, indirect][, zone][, tags]}`, including this node and removed ones; `rtt` is how long the last probe took, in ms, and `indirect` is true if it was answered only through other members |
 //! | `tag(name[, value])` | null; sets a tag of this node, or removes it if there is no value |
 //! | `subscribe(function)` | an id; the function is then called with each [`Event`], one at a time, in order |
 //! | `unsubscribe(id)` | the id |

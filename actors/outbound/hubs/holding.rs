@@ -1,4 +1,5 @@
 //! Makes sure that another member holds writes of this node: all of them when the node goes, or one whose writer asks for it.
+//! That one also has to outlive the node's zone.
 //!
 //! ```text
 //! this node                         a member that is not draining
@@ -13,8 +14,11 @@ use chinwag_protocol::{
     envelope,
     group::Group,
     identity::{Gid, Nid},
+    routing::DRAINING,
     values::{Answer, MOST_VALUE_BYTES, Purpose, Question, Seen},
+    zone::Distance,
 };
+use futures_util::future::join_all;
 
 use super::{
     detours::{Request, send},
@@ -51,23 +55,68 @@ pub(super) async fn ask(
     Ok((answer, has_caught_up, stays.unwrap_or(true)))
 }
 
+/// Which member has to hold writes.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Holder {
+    Any,
+    /// One of another zone, if there is one that is not draining.
+    InAnotherZone,
+}
+
 /// Waits until another member that is not draining has these writes. Silent members are asked until the membership removes them.
 ///
 /// # Errors
 /// [`ErrorKind::Unreachable`] if no member is left that could take them.
-pub(crate) async fn until_held(doors: &Arc<Doors>, gid: &Gid, writes: &Seen) -> Result<(), CallError> {
+pub(super) async fn until_held(doors: &Arc<Doors>, gid: &Gid, writes: &Seen, holder: Holder) -> Result<(), CallError> {
     let (caller, me) = (Caller::new(doors.clone()), doors.me.key());
     loop {
         let (members, unheard) = (caller.members(gid).await?, caller.unreachable().await);
-        let asked = ring(&members, me).filter(|member| !unheard.contains(member));
-        let targets: Vec<_> = asked.filter_map(|member| Some(members.by_nid(&member)?.node.clone())).collect();
-        let attempts = targets.into_iter().map(|node| confirm(doors, (gid, target(&node, "compare", gid)), writes));
-        match first_success(doors.clock, HEDGE, attempts).await {
-            Ok(()) => return Ok(()),
-            Err(failures) if failures.contains(&Failure::Silent) => doors.clock.sleep(PAUSE[1]).await,
-            Err(_) => return Err(CallError::new(ErrorKind::Unreachable, format!("no other member stays in {gid}"))),
+        let others = Vec::from_iter(ring(&members, me).filter(|member| !unheard.contains(member)));
+        let attempts = |asked: Vec<Nid>| {
+            let nodes = Vec::from_iter(asked.iter().filter_map(|member| Some(members.by_nid(member)?.node.clone())));
+            nodes.into_iter().map(|node| confirm(doors, (gid, target(&node, "compare", gid)), writes))
+        };
+        let [far, unknown] = [Distance::Far, Distance::Unknown].map(|distance| match holder {
+            Holder::Any => Vec::new(),
+            Holder::InAnotherZone => staying_at(doors, distance, &others),
+        });
+        let is_held = if !far.is_empty() {
+            // one that cannot take them stays in the way until it leaves the view or drains
+            first_success(doors.clock, far_hedge(doors, &far[0]), attempts(far)).await.is_ok()
+        } else {
+            // any of these may be the only member of another zone
+            let outcomes = join_all(attempts(unknown)).await;
+            !outcomes.contains(&Err(Failure::Silent))
+                && (outcomes.contains(&Ok(()))
+                    || match first_success(doors.clock, HEDGE, attempts(others)).await {
+                        Ok(()) => true,
+                        Err(failures) if failures.contains(&Failure::Silent) => false,
+                        Err(_) => {
+                            return Err(CallError::new(
+                                ErrorKind::Unreachable,
+                                format!("no other member stays in {gid}"),
+                            ));
+                        }
+                    })
+        };
+        if is_held {
+            return Ok(());
         }
+        doors.clock.sleep(PAUSE[1]).await;
     }
+}
+
+/// Returns those of some members that are at a distance and not draining. There are none in a cluster without zones.
+fn staying_at(doors: &Doors, distance: Distance, members: &[Nid]) -> Vec<Nid> {
+    let Some(zones) = doors.facts.zones() else { return Vec::new() };
+    let (known, me) = (doors.facts.known(), doors.me.key());
+    let stays = |member: &Nid| known.members.get(member).is_none_or(|facts| !facts.entries.contains_key(DRAINING));
+    members.iter().copied().filter(|member| zones.distance(&me, member) == distance && stays(member)).collect()
+}
+
+/// Gives a far member the time of its way before another one is asked.
+fn far_hedge(doors: &Doors, first: &Nid) -> (Duration, usize) {
+    (HEDGE.0 + 2 * doors.facts.distance_to(Some(first)), HEDGE.1)
 }
 
 /// Iterates over the other members, beginning with the next on the ring, which rumors reach first.

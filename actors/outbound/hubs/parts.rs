@@ -10,7 +10,10 @@ use chinwag_protocol::{
 };
 use futures_util::{StreamExt as _, future::join_all, stream};
 
-use super::{holding::until_held, values};
+use super::{
+    holding::{Holder, until_held},
+    values,
+};
 use crate::{
     cluster::hub::{Hub, Values},
     lifecycle::{Part, Phase, Progress},
@@ -51,7 +54,7 @@ impl Part for ValuesPart {
         let handing =
             stream::iter(self.doors.hubs.values.all().into_iter().filter_map(held)).map(async |(gid, seen)| {
                 progress.waits_for(format!("another member to take the values of {gid}"));
-                while until_held(&self.doors, &gid, &seen).await.is_err() {
+                while until_held(&self.doors, &gid, &seen, Holder::Any).await.is_err() {
                     if self.is_saved() || !self.has_seed_on_its_way(&gid).await {
                         return Some(gid.to_string());
                     }

@@ -20,7 +20,7 @@ use tokio::{sync::oneshot, time::timeout_at};
 
 use super::{
     detours::has_witness,
-    holding::{ask, until_held},
+    holding::{Holder, ask, until_held},
     view::{Notice, View, require_member},
 };
 use crate::{
@@ -87,9 +87,18 @@ pub(crate) async fn write(
         doors.post(Box::pin(async move {
             let held = async {
                 spreading.await;
-                until_held(&node, &gid, &Seen::of(written.1.dot)).await
+                until_held(&node, &gid, &Seen::of(written.1.dot), Holder::InAnotherZone).await
             };
-            let silent = || CallError::new(ErrorKind::DeadlineExceeded, "no other member has answered in time");
+            let silent = || {
+                CallError::new(
+                    ErrorKind::DeadlineExceeded,
+                    if node.facts.zones().is_some() {
+                        "no member of another zone has answered in time"
+                    } else {
+                        "no other member has answered in time"
+                    },
+                )
+            };
             drop(tell.send(timeout_at(deadline, held).await.unwrap_or_else(|_| Err(silent()))));
         }))?;
         told.await.unwrap_or_else(|_| Err(stopping(&"this write")))
@@ -133,6 +142,10 @@ async fn run(mut view: View<Values>) {
             swept = now;
         }
         if let Some(members) = view.members.clone().filter(|_| hub.with(|values| values.member_since.is_some())) {
+            if !hub.with(|values| values.schedule.has_caught_up()) {
+                let near = view.near_member();
+                hub.with(|values| values.schedule.set_near(near));
+            }
             while let Some(peer) =
                 hub.with(|values| values.schedule.next(now, &view.me, &members, view.doors.random.draw()))
             {

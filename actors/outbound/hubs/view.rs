@@ -8,6 +8,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     lifecycle::{Lifecycle, Phase},
     topics::PATIENCE,
+    zone::Distance,
 };
 use tokio::time::timeout;
 
@@ -146,6 +147,15 @@ impl<M: Machine> View<M> {
     pub(super) fn keys(&self) -> impl Iterator<Item = Nid> {
         let members = self.members.iter().filter(|_| !self.standing.1);
         members.flat_map(|members| members.iter()).map(|(_, member)| member.nid)
+    }
+
+    /// Draws another member of this node's zone.
+    pub(super) fn near_member(&self) -> Option<Nid> {
+        let zones = self.doors.facts.zones()?;
+        let near = Vec::from_iter(
+            self.keys().filter(|key| *key != self.me && zones.distance(&self.me, key) == Distance::Near),
+        );
+        near.get(self.doors.random.draw().checked_rem(near.len() as u64)? as usize).copied()
     }
 
     /// Returns where the requests for a member go, or `None` if it has left the group.

@@ -51,6 +51,7 @@ impl Collector for Families {
         self.gossip(to)?;
         self.members(to)?;
         self.message_failures(to)?;
+        self.zones(to)?;
         self.sharing(to)?;
         self.parts(to)?;
         self.load(to)
@@ -175,6 +176,16 @@ impl Families {
         });
         let help = "Rumors and one-way messages that this node could not perform or deliver, or whose handlers failed.";
         counter(to, "chinwag_message_failures", help, None, failures)
+    }
+
+    fn zones(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let bytes = self.metrics.zone_bytes.iter().flat_map(|(zone, bytes)| {
+            [("sent", bytes.sent), ("received", bytes.received)].map(|(direction, bytes)| {
+                (vec![("peer_zone", zone.clone()), ("direction", direction.to_owned())], bytes)
+            })
+        });
+        let help = "Bytes on the links that this node has opened, by the zone of the peer.";
+        counter(to, "chinwag_zone", help, Some(Unit::Bytes), bytes)
     }
 
     fn parts(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {

@@ -1,0 +1,81 @@
+//! The calls that this node makes on the actors of other members: how many are under way, and what their times have shown.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use chinwag_protocol::{
+    identity::Nid,
+    spilling::{Silence, Spilling},
+    value::Text,
+};
+
+/// The most methods whose times are kept while nobody has their address. A guess: more than a program calls.
+const MAX_METHODS: usize = 1_024;
+
+pub(crate) fn locked<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The calls of a node on one member.
+#[derive(Default)]
+pub(crate) struct CallsOn {
+    count: AtomicUsize,
+    /// Only calls that prefer their zone note their times.
+    pub silence: Mutex<Silence>,
+}
+
+impl CallsOn {
+    pub(crate) fn under_way(&self) -> usize {
+        self.count.load(Ordering::Relaxed)
+    }
+
+    /// Counts a call until the result is dropped.
+    pub(crate) fn count(self: &Arc<CallsOn>) -> UnderWay {
+        self.count.fetch_add(1, Ordering::Relaxed);
+        UnderWay(self.clone())
+    }
+}
+
+/// A call that is under way on a member.
+pub(crate) struct UnderWay(Arc<CallsOn>);
+
+impl Drop for UnderWay {
+    fn drop(&mut self) {
+        self.0.count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// The calls of a node on all members.
+#[derive(Default)]
+pub(crate) struct Calls {
+    members: Mutex<BTreeMap<(Nid, bool), Arc<CallsOn>>>,
+    methods: Mutex<BTreeMap<[Text; 2], Arc<Mutex<Spilling>>>>,
+}
+
+impl Calls {
+    /// Returns the calls on a member. Those that go to it although it `drains` count apart, so that its drain does not wait for them.
+    pub(crate) fn on(&self, now: Duration, member: Nid, drains: bool) -> Arc<CallsOn> {
+        let mut members = locked(&self.members);
+        if let Some(calls) = members.get(&(member, drains)) {
+            return calls.clone();
+        }
+        // members come and go, and their counters with them
+        members.retain(|_, calls| Arc::strong_count(calls) > 1 || locked(&calls.silence).is_shunned(now));
+        members.entry((member, drains)).or_default().clone()
+    }
+
+    /// Returns what is known of the times of an actor's method.
+    pub(crate) fn of_method(&self, names: [Text; 2]) -> Arc<Mutex<Spilling>> {
+        let mut methods = locked(&self.methods);
+        if methods.len() >= MAX_METHODS && !methods.contains_key(&names) {
+            methods.retain(|_, times| Arc::strong_count(times) > 1);
+        }
+        methods.entry(names).or_default().clone()
+    }
+}

@@ -1,0 +1,50 @@
+//! Counts the bytes that a node exchanges with each zone, on the links that it has opened.
+
+use std::{
+    collections::BTreeMap,
+    rc::Rc,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use chinwag_protocol::{identity::Nid, zone::Zone};
+
+use super::metrics::ZoneBytes;
+use crate::{cluster::facts::Facts, platform::transport::CountBytes};
+
+/// The most zones that count apart. Further ones count with the nodes that have none. A guess: no cloud has more.
+const MAX_ZONES: usize = 128;
+
+pub(crate) struct ZoneMeter {
+    facts: Arc<Facts>,
+    bytes: Mutex<BTreeMap<Option<Zone>, ZoneBytes>>,
+}
+
+impl ZoneMeter {
+    pub(crate) fn new(facts: Arc<Facts>) -> ZoneMeter {
+        ZoneMeter { facts, bytes: Mutex::default() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Option<Zone>, ZoneBytes>> {
+        self.bytes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns what a transport counts with.
+    pub(crate) fn counter(self: &Arc<ZoneMeter>) -> CountBytes {
+        let meter = self.clone();
+        Rc::new(move |peer, sent, received| meter.count(peer, sent, received))
+    }
+
+    fn count(&self, peer: &Nid, sent: usize, received: usize) {
+        let Some(zones) = self.facts.zones() else { return };
+        let (zone, mut bytes) = (zones.of(peer).cloned(), self.lock());
+        let has_room = bytes.len() < MAX_ZONES || bytes.contains_key(&zone);
+        let bytes = bytes.entry(zone.filter(|_| has_room)).or_default();
+        bytes.sent += sent as u64;
+        bytes.received += received as u64;
+    }
+
+    /// Returns the bytes by the name of the zone, which is empty for nodes without one.
+    pub(crate) fn read(&self) -> BTreeMap<String, ZoneBytes> {
+        self.lock().iter().map(|(zone, bytes)| (zone.as_ref().map_or("", Zone::as_str).to_owned(), *bytes)).collect()
+    }
+}

@@ -1,0 +1,90 @@
+//! Keeps the payloads of epidemics and comparisons from crossing the borders of [zones](crate::zone) more often than those of arcs.
+//!
+//! - An offer into another zone waits until the arcs have had their time. It would otherwise arrive with them, and be pulled.
+//! - A node that finds a rumor at a member of another zone asks two members of its own zone first.
+//! - Round trips into other zones are estimated apart, so that a far peer is not late beside a near one.
+
+use std::{sync::Arc, time::Duration};
+
+use super::{
+    gossip::Gossip,
+    handing::LONG_PUSH,
+    message::{Content, Id},
+    micros,
+    spreading::REPLACEMENTS,
+    traffic::Traffic,
+    turn::Turn,
+};
+use crate::peer_id::{PeerId, mix};
+
+/// How long a long push may take into another zone: the round trips in which an idle TCP connection carries the largest rumor, and
+/// at least some time. Both are guesses.
+const CROSSING_TRIPS: u32 = 12;
+const LEAST_CROSSING_TIME: Duration = Duration::from_secs(2);
+
+/// How many members of its own zone a node asks first. A guess: one of them may be as new as the node.
+const NEAR_SOURCES: usize = 2;
+
+impl<P: PeerId, M: Content> Gossip<P, M> {
+    /// Returns whether a peer is in another zone. A group without arcs ignores zones.
+    pub(super) fn is_far(&self, turn: &Turn<'_, P, M>, peer: P) -> bool {
+        self.ring(turn).is_some_and(|ring| ring.members.separates(self.me, peer))
+    }
+
+    pub(super) fn note_round_trip(&mut self, is_far: bool, took: Duration) {
+        if is_far { &mut self.far_trips } else { &mut self.round_trips }.note(took);
+    }
+
+    pub(super) fn long_crossing_time(&self) -> Duration {
+        (self.lateness() * CROSSING_TRIPS).max(LEAST_CROSSING_TIME)
+    }
+
+    /// Returns how much longer a rumor takes into other zones than a short one, if it is long and there are zones.
+    pub(super) fn crossing_time(&self, turn: &Turn<'_, P, M>, id: &Id<P>) -> Option<Duration> {
+        let is_long = self.ring(turn)?.members.has_zones() && self.store.get(id)?.size.wire >= LONG_PUSH;
+        is_long.then(|| self.long_crossing_time())
+    }
+
+    /// Offers rumors as a step of their epidemic. Comparisons make up for an offer that finds no room to wait.
+    pub(super) fn offer_in_time(&mut self, turn: &mut Turn<'_, P, M>, to: P, ids: &Arc<[Id<P>]>) {
+        if !self.is_far(turn, to) {
+            return self.offer(turn, to, ids, REPLACEMENTS);
+        }
+        let longest = ids.iter().filter_map(|id| self.crossing_time(turn, id)).max().unwrap_or_default();
+        let (due, most) = (micros(turn.now + self.arrival_time() + longest), self.config.queue_count);
+        let traffic = self.traffic_mut();
+        if traffic.far_offers.len() < most {
+            traffic.far_offers.push((due, to, ids.clone()));
+            traffic.wake_at(micros(turn.now), due, turn.out);
+        }
+    }
+
+    /// Makes the offers into other zones that are due, and sets the timer for the next one.
+    pub(super) fn offer_far(&mut self, turn: &mut Turn<'_, P, M>) {
+        let Some(traffic) = self.traffic.as_deref_mut() else { return };
+        let now = micros(turn.now);
+        let due = Vec::from_iter(traffic.far_offers.extract_if(.., |(due, ..)| *due <= now));
+        if let Some(next) = traffic.far_offers.iter().map(|(due, ..)| *due).min() {
+            traffic.wake_at(now, next, turn.out);
+        }
+        for (_, to, ids) in due {
+            let limit = self.config.requests.max(1);
+            if !self.traffic_mut().is_at_limit(limit) {
+                self.offer(turn, to, &ids, REPLACEMENTS);
+            }
+        }
+    }
+
+    /// Returns the members to ask for what a peer holds, in this order. They stay the same for a second, so that pulls are full.
+    pub(super) fn sources(&self, turn: &Turn<'_, P, M>, holder: P) -> Vec<P> {
+        let Some(ring) = self.ring(turn).filter(|ring| ring.members.separates(self.me, holder)) else {
+            return vec![holder];
+        };
+        let (zone, behind) =
+            (ring.members.zone_of(self.me), self.traffic.as_deref().map(Traffic::behind).unwrap_or_default());
+        let first = mix(self.me.bits().wrapping_add(turn.now.as_secs())) % zone.len().max(1) as u64;
+        let near = zone.clone().cycle().skip(first as usize).take(zone.len()).map(|place| ring.members.at(place));
+        let near = near.filter(|peer| *peer != self.me && !ring.silent.contains(peer) && !behind.contains(peer));
+        near.take(NEAR_SOURCES).chain([holder]).collect()
+    }
+}
