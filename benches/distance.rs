@@ -2,7 +2,7 @@
 //!
 //! One task sends messages of 100 characters in a plain loop for 3 s, and awaits each call. The time runs until the last message has reached
 //! its last actor. `tell` goes to an actor at another site, and the rest to all hosts. Erlang sends with `!`, to one process or to each.
-//! `support/line.rs` makes the delay.
+//! `support/line.rs` makes the delay. A second table has single rumors among 30 hosts, with zones and without.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod support;
@@ -53,8 +53,28 @@ fn main() -> ExitCode {
             }
         }
         report.table("rates", &["messages/s", "round trip, ms", "chinwag", "Erlang", "ratio"], &table);
+        #[cfg(target_os = "linux")]
+        zones(&mut report, options.quick);
         report
     })
+}
+
+#[cfg(target_os = "linux")]
+fn zones(report: &mut Report, is_quick: bool) {
+    use support::{line::Line, work::zones};
+
+    let (hosts, samples) = if is_quick { (9, 1) } else { (30, 5) };
+    let line = Line::new(hosts, Duration::from_millis(40)).unwrap();
+    let measure = |has_zones| actix_web::rt::System::new().block_on(zones::measure(&line, hosts, has_zones, samples));
+    let [without, with] = [false, true].map(measure);
+    let row = |index: usize| vec![words(zones::ROWS[index]), figure(without[index], 1), figure(with[index], 1)];
+    let mut table = Vec::from_iter((0..zones::ROWS.len()).map(row));
+    table.push(vec![
+        words("1 MB on one idle TCP connection, ms"),
+        figure(zones::tcp_megabyte(&line), 1),
+        support::none(),
+    ]);
+    report.table("zones", &[&format!("{hosts} hosts, 40 ms between sites"), "without zones", "with zones"], &table);
 }
 
 /// Makes the hosts, and returns the function that moves this thread to one of them and returns its address.

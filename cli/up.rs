@@ -9,6 +9,8 @@
 //!
 //! The nodes end with this program, however it ends. It reports a node that ends before.
 
+mod zones;
+
 use std::{
     fmt::Display,
     num::NonZeroU16,
@@ -62,10 +64,11 @@ const LISTED: usize = 10;
 #[command(after_help = "Examples:
   chinwag up 5 --port 8080 --ui
   chinwag up 100 --once --fanout 3
+  chinwag up 30 --zones 3 --ui
   chinwag up 3 --json
 
 With --json, there is one object for each node that is up, with sid and address, and then one with nodes, heard, launch_ms, rumor_ms, \
-fanout, peers and tick_ms.")]
+fanout, peers and tick_ms. With --zones, that one also has crossings.")]
 pub(super) struct UpArgs {
     /// Number of nodes to start
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -82,6 +85,9 @@ pub(super) struct UpArgs {
     /// Peers to which a new rumor is sent: a number, log, log+N, sqrt or all
     #[arg(long, value_name = "FANOUT", default_value_t, value_parser = values::word::<Fanout>)]
     fanout: Fanout,
+    /// Number of zones, to which the nodes are dealt in turn; the first node then starts the rumor
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    zones: Option<u16>,
     /// Show the dashboard of the first node in a browser
     #[arg(long)]
     ui: bool,
@@ -189,8 +195,9 @@ fn numbered(args: &UpArgs) -> Result<Vec<NodeAddr>, CallError> {
         let port = port.ok_or_else(|| {
             CallError::other(format!("{} nodes need more ports than there are from the first one on", args.nodes))
         })?;
-        let tags = Object::from_iter([(NUMBER, number)]);
-        Ok(NodeAddr::new("127.0.0.1", port).with_extra(Object::from_iter([("tags", tags)])))
+        let mut config = Object::from_iter([("tags", Object::from_iter([(NUMBER, number)]))]);
+        config.extend(args.zones.map(|zones| ("inZone", format!("z{}", number % zones))));
+        Ok(NodeAddr::new("127.0.0.1", port).with_extra(config))
     };
     (0..args.nodes).map(configuration).collect()
 }
@@ -228,11 +235,16 @@ async fn run_group(
         out.line(json!({"sid": node.sid().as_str(), "address": node.to_string()}));
     }
 
+    if args.zones.is_some() {
+        timeout(args.timeout, zones::until_known(&patient, &spawned))
+            .await
+            .map_err(|_| CallError::other("the nodes did not learn their zones in time"))??;
+    }
     let began = Instant::now();
     let counter = Remote::new("counter", "count").on(asking.addr().clone());
     // This process has one share of the processors among all its nodes, and can take long to answer while they meet each other.
     let patience = Value::Object(Object::from_iter([("deadline", RUMOR.as_secs_f64() * 1e3)]));
-    let message = (Vec::<Value>::new(), counter.to_value(), patience);
+    let message = vec![Value::from(Vec::<Value>::new()), counter.to_value(), patience];
     let everyone = u64::from(nodes);
     let counting = async {
         // the count below says how far the rumor got
@@ -240,7 +252,17 @@ async fn run_group(
         Ok(began.elapsed().as_millis())
     };
     let (group, send) = (patient.group(gid), Remote::new("comm", "send"));
-    let (_, rumor) = tokio::try_join!(async { group.gossip().send(message, &send).await }, counting)?;
+    let sending = async {
+        match spawned.first().filter(|_| args.zones.is_some()) {
+            // this node is no member, and knows no zones
+            Some(first) => {
+                let arguments = vec![message.into(), send.to_value()];
+                patient.call_on(first, Call::new(args.group.clone(), "gossip", "send", arguments)).await.map(drop)
+            }
+            None => group.gossip().send(message, &send).await.map(drop),
+        }
+    };
+    let ((), rumor) = tokio::try_join!(sending, counting)?;
     let heard = *counted.borrow();
     let (fanout, peers) = (args.fanout, args.fanout.count(nodes.into()).max(1));
     say(&format_args!("{heard} of {everyone} have heard the rumor ({rumor} ms)"));
@@ -250,14 +272,23 @@ async fn run_group(
     say(&format_args!(
         "gossip: fan-out {fanout} ({peers} of {nodes} nodes), a comparison with one peer at most every {TICK} ms"
     ));
+    let mut crossings = None;
+    if let Some(count) = args.zones {
+        let borders = zones::crossings(&patient, &spawned, count.into()).await?;
+        say(&format_args!("crossings between the {} zones: {}", count.min(nodes), borders.len()));
+        borders.iter().take(LISTED).for_each(|border| say(&format_args!("  {border}")));
+        crossings = Some(borders.len());
+    }
     if let Some(interval) = probe_interval(nodes, cores()) {
         say(&format_args!("failures are detected slowly: so many unoptimized nodes probe only every {interval:.1?}"));
     }
     if args.json {
-        out.line(json!({
+        let mut figures = json!({
             "nodes": everyone, "heard": heard, "launch_ms": launch, "rumor_ms": rumor,
             "fanout": fanout.to_string(), "peers": peers, "tick_ms": TICK,
-        }));
+        });
+        crossings.into_iter().for_each(|crossings| figures["crossings"] = crossings.into());
+        out.line(figures);
     } else {
         out.line(views(asking, gid, &spawned).await);
     }

@@ -37,6 +37,12 @@ spec:
       # SIGTERM drains the node, which takes 10 s at the most after the delay.
       terminationGracePeriodSeconds: 25
       automountServiceAccountToken: false
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: chinwag}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -68,6 +74,10 @@ spec:
             - name: NAMESPACE
               valueFrom:
                 fieldRef: {fieldPath: metadata.namespace}
+            # Kubernetes 1.35 copies this label from the machine to the pod. Without the label, the node has no zone.
+            - name: CHINWAG_ZONE
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
           ports:
             - {name: http, containerPort: 8080}
             - {name: health, containerPort: 8081}

@@ -11,6 +11,14 @@ const GAIN: f64 = 0.125;
 /// The least cost of the way into another zone. Shorter waits are noise.
 const LEAST_WAY: Duration = Duration::from_millis(1);
 
+/// How many more calls and batches a near member may have under way than a far one. A guess: more than a quick actor leaves waiting.
+const BACKLOG: u64 = 6;
+
+/// Returns whether a one-way message should go to the far member, by their loads. Such messages have no answers whose times would show a wait.
+pub const fn is_backed_up(near_load: u64, far_load: u64) -> bool {
+    near_load > far_load.saturating_add(BACKLOG)
+}
+
 /// What a caller has measured of one method, on the members of its zone. Times are in seconds.
 ///
 /// ```
@@ -35,6 +43,8 @@ pub struct Spilling {
     /// The means of the calls ahead of a call, and of the time that it has taken beyond that on an idle member.
     ahead: f64,
     waited: f64,
+    /// When the caller's own actor last had no backlog.
+    kept_up: Duration,
 }
 
 impl Spilling {
@@ -49,6 +59,14 @@ impl Spilling {
             self.waited = towards(self.waited, took - self.alone());
             self.ahead = towards(self.ahead, ahead as f64);
         }
+    }
+
+    /// Returns for how long the caller's own actor has been behind, which has so many of its one-way messages to perform now.
+    pub const fn own_lag(&mut self, now: Duration, backlog: u64) -> Duration {
+        if !is_backed_up(backlog, 0) {
+            self.kept_up = now;
+        }
+        now.saturating_sub(self.kept_up)
     }
 
     fn alone(&self) -> f64 {

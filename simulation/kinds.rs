@@ -14,7 +14,7 @@ use rand::{
 };
 
 use super::{
-    Disk, Latency, SCENARIO, SimulationError, Skew,
+    Disk, Latency, SCENARIO, SimulationError, Skew, Zones,
     day::{Day, Episode},
     handlers::{Handler, Sending},
     net::seed_of,
@@ -95,6 +95,8 @@ pub enum Kind {
     Splits,
     /// Nodes on an overloaded machine, which stay slow after the network has healed.
     Slow,
+    /// Zones, also during an operator's day. One of them is lost, and a node restarts in another.
+    Zones,
 }
 
 /// Every kind up to [`Kind::Secrets`].
@@ -138,6 +140,7 @@ impl Kind {
         Kind::Cuts,
         Kind::Splits,
         Kind::Slow,
+        Kind::Zones,
     ];
 
     fn name(self) -> &'static str {
@@ -168,6 +171,7 @@ impl Kind {
             Kind::Cuts => "cuts",
             Kind::Splits => "splits",
             Kind::Slow => "slow",
+            Kind::Zones => "zones",
         }
     }
 
@@ -191,7 +195,7 @@ impl Kind {
             // a hundred times as much work as any other kind
             Kind::LargeJoins => 100,
             Kind::Silent | Kind::Restarts | Kind::Clocks | Kind::Puts | Kind::LatePuts | Kind::Early => 3,
-            Kind::Lies | Kind::Disks | Kind::Sharing => 3,
+            Kind::Lies | Kind::Disks | Kind::Sharing | Kind::Zones => 3,
             Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds | Kind::Slow => 4,
             Kind::Takeovers | Kind::Merges => 2,
             _ => 1,
@@ -231,6 +235,7 @@ impl Kind {
             Kind::Disks => disks(scenario, &mut rng),
             Kind::Secrets => secrets(scenario, &mut rng),
             Kind::Slow => slow(scenario, &mut rng),
+            Kind::Zones => zones(scenario, &mut rng),
             // a day is a scenario of its own
             _ => {}
         }
@@ -308,6 +313,33 @@ fn slow(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     scenario
         .events
         .push(ScenarioEvent { at: moment(rng), what: Action::Slow { nodes, each: rng.random_range(1..=4) } });
+}
+
+/// In a quarter of the networks, the nodes of some zones state none. The way between zones is one that the protocol period can follow.
+fn zones(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    let (count, is_day) = (rng.random_range(2..=6), !scenario.seeds.is_empty());
+    let farthest = if is_day { 150 } else { scenario.watch.map_or(40, |period| period as u32 / 20) };
+    let stated = rng.random_ratio(1, 4).then(|| rng.random_range(1..count));
+    scenario.zones = Some(Zones { count, latency: Latency::Constant(rng.random_range(1..=farthest)), stated });
+    // the zone of a day is lost while its last clients still work
+    let last = scenario.events.last().map_or(0, |event| event.at);
+    let at = if is_day { last + rng.random_range(0..WITHIN) } else { moment(rng) };
+    let lost = Vec::from_iter((rng.random_range(0..count)..scenario.nodes).step_by(count));
+    let mut events = Vec::new();
+    match rng.random_range(0..3) {
+        0 if !lost.is_empty() => events.push((at, Action::Partition { sides: vec![lost] })),
+        1 => events.extend(lost.into_iter().map(|node| (at, Action::Vanish { node }))),
+        _ => {}
+    }
+    if scenario.watch.is_some() && rng.random() {
+        let (node, at) = (rng.random_range(0..scenario.nodes), if is_day { WITHIN } else { moment(rng) });
+        events.push((at, Action::Move { node, zone: rng.random_range(0..count) }));
+        events.push((
+            at,
+            if is_day { Action::Roll { nodes: vec![node], down: 0, rest: 0 } } else { Action::Restart { node } },
+        ));
+    }
+    scenario.events.extend(events.into_iter().map(|(at, what)| ScenarioEvent { at, what }));
 }
 
 fn restarts(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
@@ -390,26 +422,9 @@ fn joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 /// The cluster exceeds the limits of a node: 256 addresses beyond twice the known members, 128 news items in a message,
 /// and 64 strangers.
 fn large_joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
-    *scenario = Scenario {
-        seed: scenario.seed,
-        nodes: rng.random_range(257..320),
-        overlay: Overlay::Clique,
-        beside: Vec::new(),
-        latency: Latency::Constant(rng.random_range(1..=20)),
-        loss: 0.0,
-        duplication: 0.0,
-        bandwidth: None,
-        realistic: scenario.realistic,
-        seeds: Vec::new(),
-        watch: Some(1_000),
-        early: true,
-        demands: BTreeSet::new(),
-        retained: None,
-        links: Vec::new(),
-        clocks: Vec::new(),
-        disks: Vec::new(),
-        events: Vec::new(),
-    };
+    let large = Scenario::new(scenario.seed, rng.random_range(257..320));
+    let latency = Latency::Constant(rng.random_range(1..=20));
+    *scenario = Scenario { latency, realistic: scenario.realistic, watch: Some(1_000), early: true, ..large };
     // without a group, because its members would be listed to the newcomer
     newcomers(scenario, rng.random_range(1..=3), true, rng);
 }

@@ -93,6 +93,7 @@ pub mod theory;
 mod timeline;
 mod trace;
 mod transport;
+mod zones;
 
 use std::{cell::RefCell, collections::BTreeMap, fmt, future::Future, rc::Rc, sync::Arc, time::Duration};
 
@@ -119,6 +120,7 @@ pub use skew::Skew;
 pub use swarm::Swarm;
 pub use testbed::Testbed;
 pub use trace::Tracing;
+pub use zones::Zones;
 
 use address::address;
 use error::check_share;
@@ -173,6 +175,7 @@ pub struct Simulation {
     beside: Vec<usize>,
     overlay: Overlay,
     conditions: Conditions,
+    zones: Option<Zones>,
     group: Arc<GroupConfig>,
     settings: Settings,
     services: Vec<AnyService>,
@@ -217,6 +220,7 @@ impl Simulation {
                 bandwidth: None,
                 is_realistic: false,
             },
+            zones: None,
             group: Arc::new(GroupConfig::new(gid(GROUP))),
             // off by default, because every node would keep the status of every other node
             settings: Membership::off().into(),
@@ -315,6 +319,13 @@ impl Simulation {
     #[must_use]
     pub fn latency(mut self, latency: Latency) -> Simulation {
         self.conditions.latency = latency;
+        self
+    }
+
+    /// Deals the nodes to zones. The [latency](Simulation::latency) is then that within a zone. Default: none.
+    #[must_use]
+    pub fn zones(mut self, zones: Zones) -> Simulation {
+        self.zones = Some(zones);
         self
     }
 
@@ -549,6 +560,7 @@ impl Simulation {
         check_share("loss", self.conditions.loss)?;
         check_share("duplication", self.conditions.duplication)?;
         self.conditions.latency.checked()?;
+        self.zones.iter().try_for_each(Zones::check)?;
         self.clocks.values().try_for_each(|skew| skew.checked(total).map(drop))?;
         self.disks.values().try_for_each(|disk| disk.checked(total).map(drop))?;
         let mut chance = Chance::from_seed(seed_of(self.seed, OVERLAY, 0));
@@ -590,8 +602,12 @@ impl Simulation {
         Box::pin(async move {
             let recorder = Arc::new(Recorder::new(neighbours.len()));
             let rng = ChaCha8Rng::from_seed(seed_of(self.seed, NETWORK, 0));
-            let network = Network::new(recorder.clone(), self.conditions, rng, self.tracing, runtime.tasks());
+            let network =
+                Network::new(recorder.clone(), (self.conditions, self.zones), rng, self.tracing, runtime.tasks());
+            let zones =
+                self.zones.filter(|_| !settings.membership.on).map(|zones| Arc::new(zones.table(neighbours.len())));
             let net = Net::start(Inner {
+                zones,
                 network: Rc::new(network),
                 recorder: recorder.clone(),
                 neighbours,

@@ -82,7 +82,9 @@ impl End {
         pipe.free_at = Some(free_at);
         self.network.recorder.count(|counts| {
             counts.frames += u64::from(batch.is_some());
-            counts.bytes += batch.as_ref().map_or(0, Bytes::len) as u64;
+            let bytes = batch.as_ref().map_or(0, Bytes::len) as u64;
+            counts.bytes += bytes;
+            counts.crossing_bytes += self.network.places.across(self.me, self.peer).map_or(0, |_| bytes);
         });
         for part in (1..).map(|count| first + PART * count).take_while(|part| *part < free_at) {
             pipe.push(part + transit, Some(Bytes::new()));

@@ -91,6 +91,8 @@ pub(super) struct Inner {
     pub has_handlers: bool,
     /// What the views share after they change.
     pub sharing: Sharing,
+    /// The zones of nodes that take no part in membership.
+    pub zones: Option<Arc<chinwag_protocol::zone::Zones>>,
     pub settings: Settings,
     pub services: Vec<AnyService>,
     /// The services of every group. All nodes share one definition.
@@ -149,6 +151,7 @@ impl Net {
             Views::Own(views) => views.get(index),
         };
         let mut settings = self.0.settings.clone();
+        settings.membership.zone = self.0.network.places.start(index).or(settings.membership.zone);
         if !through.is_empty() {
             settings.membership.seeds = through.iter().map(|seed| Seed::from(&address(*seed))).collect();
             settings.membership.groups = groups.to_vec();
@@ -184,6 +187,7 @@ impl Net {
         environment.founding = life == 0 && !is_seeded;
         environment.clock = skew.clock();
         environment.threads = false;
+        environment.zones.clone_from(&self.0.zones);
         environment.settings = settings;
         environment.services = self.0.services.iter().cloned().chain([record]).collect();
         environment.group_services = self.0.group_services.clone();

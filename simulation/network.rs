@@ -69,7 +69,7 @@ use super::{
     connections::Connections,
     keys::Keys,
     latency::Latency,
-    outbound::{Outbound, answer_of_call, answer_payloads, contains, is_same},
+    outbound::{Outbound, answer_of_call, answer_payloads, contains, is_same, rumors_in},
     payloads::Payloads,
     pending_calls::{CallInfo, Key, PendingCalls},
     pipe::Pipes,
@@ -78,6 +78,7 @@ use super::{
     schedule::{EventKind, NetworkEvent, Schedule},
     slot::{NodeSlot, NodeState},
     trace::{Direction, Outcome, Trace, Tracing},
+    zones::{Places, Zones},
 };
 
 /// What the network does to every message.
@@ -100,6 +101,7 @@ pub(super) struct Network {
     pub trace: Trace,
     pub recording: Option<RefCell<Recording>>,
     pub conditions: Cell<Conditions>,
+    pub places: Places,
     pub slots: RefCell<Vec<NodeSlot>>,
     /// The links that differ from the others, by sender and receiver.
     pub links: RefCell<BTreeMap<(usize, usize), Link>>,
@@ -148,7 +150,7 @@ pub(super) struct Watched {
 impl Network {
     pub(super) fn new(
         recorder: Arc<Recorder>,
-        conditions: Conditions,
+        (conditions, zones): (Conditions, Option<Zones>),
         rng: ChaCha8Rng,
         tracing: Tracing,
         tasks: Weak<LocalSet>,
@@ -159,6 +161,7 @@ impl Network {
             trace: Trace::new(tracing == Tracing::Lines),
             recording: (tracing == Tracing::Recording).then(RefCell::default),
             conditions: Cell::new(conditions),
+            places: Places::new(zones),
             slots: RefCell::default(),
             links: RefCell::default(),
             sides: RefCell::default(),
@@ -239,6 +242,17 @@ impl Network {
         if links.is_empty() { Link::default() } else { links.get(&(from, to)).copied().unwrap_or_default() }
     }
 
+    fn latency(&self, from: usize, to: usize) -> Latency {
+        self.link(from, to).latency.or_else(|| self.places.across(from, to)).unwrap_or(self.conditions.get().latency)
+    }
+
+    /// Counts the rumors of a message between two nodes, if they are in different zones.
+    pub(super) fn count_crossings(&self, (one, other): (usize, usize), rumors: impl FnOnce() -> u64) {
+        if self.places.across(one, other).is_some() {
+            self.recorder.count(|counts| counts.crossings += rumors());
+        }
+    }
+
     /// Whether a message can pass now.
     pub(super) fn connected(&self, from: usize, to: usize) -> bool {
         let sides = self.sides.borrow();
@@ -251,7 +265,7 @@ impl Network {
         let loss = link.loss.unwrap_or(conditions.loss);
         let mut rng = self.rng.borrow_mut();
         let lost = loss > 0.0 && rng.random::<f64>() < loss;
-        let latency = link.latency.unwrap_or(conditions.latency).draw(&mut rng);
+        let latency = self.latency(from, to).draw(&mut rng);
         drop(rng);
         match self.connected(from, to) {
             false => Err(Outcome::Cut),
@@ -350,7 +364,7 @@ impl Noted {
     /// Writes down a notice. A link does not say when one has arrived, so this takes the usual latency.
     pub(super) fn sent(self) {
         let Some((network, CallInfo { from, to, recorded: Some(number), .. }, _, sent)) = self.0 else { return };
-        let latency = network.link(from, to).latency.unwrap_or(network.conditions.get().latency).mean();
+        let latency = network.latency(from, to).mean();
         if let Some(recording) = network.recording.as_ref().filter(|_| network.connected(from, to)) {
             let arrival = sent + Duration::from_secs_f64(latency / 1_000.0);
             recording.borrow_mut().outcome(arrival, number, Direction::Request, &Outcome::Arrived);
@@ -464,6 +478,7 @@ impl Network {
         if outbound.keeps_connection() && self.connected(from, to) {
             self.kept.keep(from, to);
         }
+        self.count_crossings((from, to), || outbound.rumors());
         let name = self.trace.wanted().then(|| outbound.name().into());
         let (is_comparison, has_payload) = (outbound.is_comparison(), self.holds(outbound.payloads()));
         self.recorder.count(|counts| {
@@ -627,6 +642,7 @@ impl Network {
     /// The answer leaves the node.
     fn reply(&self, key: Key, reply: peer::Reply) {
         let Some(info) = self.calls.info(key) else { return };
+        self.count_crossings((info.to, info.from), || reply.as_ref().map_or(0, rumors_in));
         let has_payload = self.holds(reply.iter().flat_map(answer_payloads));
         if info.is_comparison && reply.as_ref().is_ok_and(|answer| !is_same(answer)) {
             self.recorder.count(|counts| counts.differences += 1);
@@ -680,7 +696,7 @@ impl Network {
         let peers = self.closed_connections(victim);
         self.kept.remove(victim);
         for peer in peers {
-            let latency = self.link(victim, peer).latency.unwrap_or(self.conditions.get().latency);
+            let latency = self.latency(victim, peer);
             let latency = latency.draw(&mut self.rng.borrow_mut());
             // a simulation has fewer nodes than `u32::MAX`
             let by = u32::try_from(victim).unwrap_or(u32::MAX);

@@ -77,6 +77,15 @@ impl Outbound {
         arguments.iter().chain(message)
     }
 
+    /// Returns how many rumors of the application it carries.
+    pub(super) fn rumors(&self) -> u64 {
+        let Outbound::Request(request, _) = self else { return 0 };
+        match &request.request().body {
+            Body::Gossip(Gossip { request: rumor::Request::Push(rumor), .. }) => (!rumor.message.is_news()).into(),
+            _ => 0,
+        }
+    }
+
     /// Makes a node answer the message, which is not encoded.
     pub(super) async fn performed(self, node: &NodeHandle) -> Reply {
         match self {
@@ -120,6 +129,12 @@ pub(super) fn answer_payloads(answer: &Answer) -> impl Iterator<Item = &Value> {
         _ => (None, &[][..]),
     };
     value.into_iter().chain(rumors.iter().map(|rumor| &rumor.message.arguments))
+}
+
+/// Returns how many rumors of the application an answer carries.
+pub(super) fn rumors_in(answer: &Answer) -> u64 {
+    let Answer::Gossip(rumor::Answer::Rumors { rumors, .. }) = answer else { return 0 };
+    rumors.iter().filter(|rumor| !rumor.message.is_news()).count() as u64
 }
 
 /// Whether a comparison found no difference.

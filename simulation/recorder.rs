@@ -34,6 +34,10 @@ pub struct Counts {
     pub payloads: u64,
     /// Messages that were lost.
     pub lost: u64,
+    /// The copies of rumors that were sent from one [zone](crate::Zones) to another, without the news of membership.
+    pub crossings: u64,
+    /// All bytes on the links between zones.
+    pub crossing_bytes: u64,
 }
 
 impl Counts {
@@ -67,6 +71,8 @@ impl Counts {
             differences: self.differences - before.differences,
             payloads: self.payloads - before.payloads,
             lost: self.lost - before.lost,
+            crossings: self.crossings - before.crossings,
+            crossing_bytes: self.crossing_bytes - before.crossing_bytes,
         }
     }
 }

@@ -67,6 +67,9 @@ pub struct Outcome {
     pub told: u64,
     /// The number of messages that were not started, because their node was not up.
     pub untold: u64,
+    /// The copies of rumors that were sent from one zone to another, or `None` in a network without zones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crossings: Option<u64>,
     /// The virtual time from healing until all checks held, or `None` if they did not. It is serialized in
     /// milliseconds.
     #[serde(serialize_with = "milliseconds", rename = "healed_after_ms")]
@@ -207,7 +210,16 @@ impl Scenario {
         let of_clients = history.journal.borrow().entries.iter().filter(|entry| entry.what.is_rumor()).count();
         let told = (history.told.len() + of_clients) as u64;
         let healed_after = violations.is_empty().then(|| net.now() - healed);
-        Outcome { violations, checked, told, untold: history.untold, healed_after, trace: net.written().await }
+        let crossings = self.zones.map(|_| net.counts().crossings);
+        Outcome {
+            violations,
+            checked,
+            told,
+            untold: history.untold,
+            crossings,
+            healed_after,
+            trace: net.written().await,
+        }
     }
 
     /// The time for nodes with membership to hear from each other.
@@ -345,6 +357,8 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             sharing::perform(net, &history.ledger, *node, *what, name)
         }
         Action::Share { .. } => {}
+        // the zone was checked
+        Action::Move { node, zone } => drop(net.set_zone(*node, *zone)),
         Action::Rotate {} => net.rotate_secret(),
         Action::Disconnect { node } => net.break_links(*node),
         Action::Drain { node } => net.drain(*node),

@@ -27,7 +27,8 @@ use chinwag_protocol::{group::GroupConfig, identity::Gid, overlay::Overlay};
 use serde::{Deserialize, Serialize, de::Error as _};
 
 use super::{
-    Disk, GROUP, Latency, Simulation, SimulationError, Skew, Tracing, check_share, gid, latency, spread::MAX_PAYLOAD,
+    Disk, GROUP, Latency, Simulation, SimulationError, Skew, Tracing, Zones, check_share, gid, latency,
+    spread::MAX_PAYLOAD,
 };
 
 pub use super::{
@@ -66,6 +67,9 @@ pub struct Scenario {
     pub beside: Vec<usize>,
     /// The latency of messages.
     pub latency: Latency,
+    /// The zones, between which messages have another latency.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zones: Option<Zones>,
     /// The share of one-way messages that are lost until the network heals.
     #[serde(default)]
     pub loss: f64,
@@ -348,6 +352,13 @@ pub enum Action {
         /// The milliseconds that each message takes them, up to 1,000. With 0 they are fast again.
         each: u64,
     },
+    /// The zone of a node changes for its next life. It needs zones and membership.
+    Move {
+        /// The node.
+        node: usize,
+        /// The number of the zone, from 0.
+        zone: usize,
+    },
 }
 
 fn is_false(value: &bool) -> bool {
@@ -378,6 +389,7 @@ impl Action {
             | Action::Leave { node }
             | Action::Rejoin { node }
             | Action::Jump { node, .. }
+            | Action::Move { node, .. }
             | Action::Client { node, .. } => vec![*node],
             Action::Roll { nodes, .. } | Action::Slow { nodes, .. } => nodes.clone(),
             Action::Join { node, through, .. } => [&[*node], &through[..]].concat(),
@@ -476,6 +488,7 @@ impl Scenario {
             overlay: Overlay::Clique,
             beside: Vec::new(),
             latency: Latency::Constant(1),
+            zones: None,
             loss: 0.0,
             duplication: 0.0,
             bandwidth: None,
@@ -554,6 +567,7 @@ impl Scenario {
             .group(group);
         let simulation = self.clocks.iter().fold(simulation, |simulation, skew| simulation.clock(*skew));
         let simulation = self.disks.iter().fold(simulation, |simulation, disk| simulation.disk(*disk));
+        let simulation = self.zones.into_iter().fold(simulation, Simulation::zones);
         let simulation = self.bandwidth.into_iter().fold(simulation, Simulation::bandwidth);
         let simulation = if self.realistic { simulation.with_real_messages() } else { simulation };
         let has_handlers = self.works() > 0 || self.has_client(|what| what.handler().is_some());
@@ -572,6 +586,13 @@ impl Scenario {
             }
             what.check(self.total())
                 .map_err(|why| SimulationError::Argument(format!("the event at {at} ms: {why}")))?;
+            if let Action::Move { zone, .. } = what
+                && (self.watch.is_none() || self.zones.is_none_or(|zones| *zone >= zones.count))
+            {
+                return impossible(format!(
+                    "the event at {at} ms: a move needs \"watch\", and \"zones\" with the zone {zone}"
+                ));
+            }
             if matches!(what, Action::Join { .. }) && self.watch.is_none() {
                 return impossible(format!(
                     "the event at {at} ms: a join needs \"watch\", the protocol period of membership"
@@ -616,7 +637,11 @@ impl Scenario {
     pub(super) fn slowest(&self) -> f64 {
         let links = self.links.iter().filter_map(|link| link.latency);
         let later = self.events.iter().filter_map(|event| event.what.latency());
-        links.chain(later).map(Latency::mean).fold(self.latency.mean(), f64::max)
+        links
+            .chain(later)
+            .chain(self.zones.map(|zones| zones.latency))
+            .map(Latency::mean)
+            .fold(self.latency.mean(), f64::max)
     }
 
     /// The mean time of a write on the slowest disk, in milliseconds.

@@ -4,7 +4,7 @@
 //! random moment of a tick. The run ends when all nodes have the message, or counts as incomplete after 50 ticks. A
 //! tick is 200 mean latencies, and a request is repeated if it is not answered within 4. A request and its answer count
 //! once, even if they are lost. Idle comparisons do not count: those that found no difference or were lost. Run `r`
-//! with seed `s` is run 0 with seed `s + r`.
+//! with seed `s` is run 0 with seed `s + r`. With zones, all times are counted in the longer one of the two latencies.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use serde::Serialize;
 
 pub use super::percentiles::Percentiles;
 
-use super::{GROUP, Latency, SCENARIO, Simulation, SimulationError, Tracing, gid, net::seed_of};
+use super::{GROUP, Latency, SCENARIO, Simulation, SimulationError, Tracing, Zones, gid, net::seed_of};
 
 /// The length of a gossip tick in latencies.
 pub const TICK: f64 = 200.0;
@@ -51,6 +51,8 @@ pub struct Spread {
     pub loss: f64,
     /// The latency of messages.
     pub latency: Latency,
+    /// The zones, between which messages have another latency.
+    pub zones: Option<Zones>,
     /// The seed of the first run.
     pub seed: u64,
 }
@@ -67,6 +69,8 @@ pub struct Run {
     pub requests: u64,
     /// The number of messages with the payload in that time.
     pub payloads: u64,
+    /// How many of these went from one zone to another.
+    pub crossings: u64,
     /// The largest number of hops to a node.
     pub last_hop: u32,
     /// The number of nodes that had received the message by each time after the send.
@@ -105,8 +109,14 @@ impl Spread {
             payload_bytes: 4_096,
             loss: 0.0,
             latency: Latency::Constant(1),
+            zones: None,
             seed: 1,
         }
+    }
+
+    /// Returns the unit of the experiment's times in milliseconds: the mean latency, or that between zones if it is longer.
+    pub fn mean_latency(&self) -> f64 {
+        self.zones.iter().map(|zones| zones.latency.mean()).fold(self.latency.mean(), f64::max)
     }
 
     /// Checks the settings without running anything.
@@ -120,7 +130,7 @@ impl Spread {
                 self.payload_bytes
             )));
         }
-        let mean = self.latency.mean();
+        let mean = self.mean_latency();
         if mean > SLOWEST {
             let why = format!(
                 "a message takes at most {SLOWEST} ms on average where a rumor is measured, as figures are in latencies, \
@@ -132,7 +142,7 @@ impl Spread {
     }
 
     pub(crate) fn simulation(&self, seed: u64) -> Simulation {
-        let latency = self.latency.mean();
+        let latency = self.mean_latency();
         let group = GroupConfig::new(gid(GROUP))
             .with("subset", self.fanout.to_string())
             .with("epidemic", self.epidemic)
@@ -141,7 +151,9 @@ impl Spread {
             // no run ends because nodes have dropped the message
             .with("retainedAge", 2.0 * TICKS * TICK * latency);
         // no code is shipped, and nodes need less memory without scripts
-        Simulation::new(seed)
+        self.zones
+            .into_iter()
+            .fold(Simulation::new(seed), Simulation::zones)
             .nodes(self.nodes)
             .without_scripts()
             .overlay(self.overlay)
@@ -176,7 +188,7 @@ impl Spread {
         self.check()?;
         let seed = self.seed.wrapping_add(run);
         let simulation = self.simulation(seed).tracing(tracing);
-        let tick = Duration::from_millis((TICK * self.latency.mean()).round() as u64);
+        let tick = Duration::from_millis((TICK * self.mean_latency()).round() as u64);
         // no name in a call contains this character
         let payload = "~".repeat(self.payload_bytes);
         let nodes = self.nodes;
@@ -199,6 +211,7 @@ impl Spread {
                 convergence: reach.complete.and(curve.last().map(|(at, _)| *at)),
                 requests: sent.at_work(),
                 payloads: sent.payloads,
+                crossings: sent.crossings,
                 last_hop: net.last_hop(),
                 curve,
                 trace: net.written().await,
@@ -210,7 +223,7 @@ impl Spread {
     pub fn report(&self, runs: &[Run], wall: Duration) -> Report {
         let nodes = self.nodes as f64;
         let mean = |of: &dyn Fn(&Run) -> f64| runs.iter().map(of).sum::<f64>() / runs.len().max(1) as f64;
-        let latency = self.latency.mean();
+        let latency = self.mean_latency();
         let mut latencies: Vec<f64> =
             runs.iter().filter_map(|run| Some(run.convergence?.as_secs_f64() * 1_000.0 / latency)).collect();
         latencies.sort_by(f64::total_cmp);
@@ -222,6 +235,8 @@ impl Spread {
             seed: self.seed,
             loss: self.loss,
             latency: self.latency.to_string(),
+            zones: self.zones,
+            crossings: self.zones.map(|_| mean(&|run| run.crossings as f64)),
             overlay: self.overlay.to_string(),
             fanout: self.fanout.to_string(),
             payload_bytes: self.payload_bytes,
@@ -253,6 +268,12 @@ pub struct Report {
     pub loss: f64,
     /// The latency of messages.
     pub latency: String,
+    /// The zones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zones: Option<Zones>,
+    /// The number of messages with the payload that went from one zone to another, if there are zones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crossings: Option<f64>,
     /// The overlay.
     pub overlay: String,
     /// The fan-out: the number of peers that the rumor was first sent to.

@@ -113,7 +113,8 @@ impl Testbed {
                 is_realistic: false,
             };
             let rng = ChaCha8Rng::from_seed(seed_of(seed, NETWORK, 0));
-            let network = Rc::new(Network::new(Arc::new(Recorder::new(0)), conditions, rng, Tracing::Off, tasks));
+            let network =
+                Rc::new(Network::new(Arc::new(Recorder::new(0)), (conditions, None), rng, Tracing::Off, tasks));
             runtime::spawn(network.clone().run());
             let testbed = Testbed { seed, network: network.clone(), state: Rc::default(), under_way: Rc::default() };
             let result = test(testbed).await;

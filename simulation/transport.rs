@@ -18,9 +18,10 @@ use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
 use super::{
+    address::index,
     encoding::{read_reply, write_call},
     network::NodeTransport,
-    outbound::{Outbound, answer_of_call},
+    outbound::{Outbound, answer_of_call, rumors_in},
 };
 
 /// The transport of one life of a node. The network of its links makes the plain requests.
@@ -44,8 +45,9 @@ impl RealisticTransport {
         how: (Instant, Manner),
     ) -> Option<Option<peer::Reply>> {
         let (mut noted, mut is_packed) = (None, false);
-        let began = Instant::now();
+        let (began, ends) = (Instant::now(), (self.plain().index, index(to).unwrap_or(usize::MAX)));
         let write = |version| {
+            self.plain().network.count_crossings(ends, || outbound.rumors());
             noted = Some(self.plain().note_on_link(to, || outbound.clone()));
             if outbound.keeps_connection() {
                 self.plain().note_kept(to);
@@ -79,6 +81,7 @@ impl RealisticTransport {
             }
             Outbound::Call(_) => answer.and_then(|answer| read_reply(&answer)).map(peer::Answer::Performed),
         };
+        self.plain().network.count_crossings(ends, || reply.as_ref().map_or(0, rumors_in));
         if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &mut reply {
             rumors.iter_mut().for_each(|rumor| self.plain().network.payloads.share(rumor));
         }

@@ -114,6 +114,11 @@ impl Limiter {
         pool.most().saturating_sub(pool.held() + pool.held_by(client)).div_ceil(2)
     }
 
+    /// Returns how much one client has in use.
+    pub(crate) fn held_by(&self, client: Client) -> usize {
+        self.lock().pool().held_by(client)
+    }
+
     /// Returns how much is in use.
     pub(crate) fn held(&self) -> usize {
         self.lock().running()

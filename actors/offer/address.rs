@@ -17,7 +17,7 @@ use std::{
 
 use actix::{Message, prelude::RecipientRequest};
 use chinwag_protocol::{
-    call::{Call, CallError, Client, ErrorKind, Performed, Remote},
+    call::{Call, CallError, ErrorKind, Performed, Remote},
     identity::{Gid, NodeAddr},
     packed::{Packed, read_result},
     value::{Text, Value},
@@ -29,7 +29,6 @@ use super::receiver::{LocalAddress, RemoteMessage, Scoped, Sent};
 use crate::{
     cluster::offered::Offered,
     handle::NodeHandle,
-    limits::limiter::client_of,
     outbound::typed,
     runtime::{
         errors::{crashed, deadline_exceeded},
@@ -375,11 +374,6 @@ impl Destination {
 
     pub(super) fn service(&self) -> &Text {
         &self.target.key.actor
-    }
-
-    /// The node as a client of the budget of one-way messages.
-    pub(super) fn client(&self) -> Client {
-        client_of(Client::origin(self.node().port().into()), self.node().ip())
     }
 
     pub(super) fn pack<M: Serialize>(&self, message: &M) -> Result<Packed, CallError> {

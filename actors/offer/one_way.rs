@@ -18,9 +18,9 @@ use super::{
 };
 use crate::{
     handle::NodeHandle,
-    limits::limiter::{Permit, client_of},
+    limits::limiter::Permit,
     outbound::{
-        posting::{reserve, wait_for_room},
+        posting::{destination, reserve, wait_for_room},
         typed::post,
     },
     request::Origin,
@@ -112,7 +112,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         if self.has_stopped_here(caller) {
             return Err(has_stopped(to));
         }
-        let (context, destination) = (caller.one_way_context()?, client_of(to.client(), to.service()));
+        let (context, destination) = (caller.one_way_context()?, destination(to.node(), to.service()));
         match self.local(caller) {
             Some(local) if local.offered.is_withdrawn() => self.anew().prepare(message),
             // the message is not serialized, so what it points to is not counted

@@ -212,7 +212,7 @@ impl<A> Offering<A> {
         let deadline = caller.time_limit().counted_from(began);
         let (mut tried, mut failed, mut slow) = (Vec::new(), None, None::<FuturesUnordered<_>>);
         for number in 1..=if (choice, retry) == (Choice::Any, Retry::IfRefused) { MAX_REFUSALS } else { MAX_TRIES } {
-            let Some(member) = self.choose(doors, choice, &tried) else { break };
+            let Some(member) = self.choose(doors, (choice, false), &tried) else { break };
             if !member.has_method {
                 let message = format!(
                     "{} owns the key, and its {} has no method {}",
@@ -265,36 +265,36 @@ impl<A> Offering<A> {
         Err(failed.unwrap_or_else(|| self.no_offer()))
     }
 
-    /// Chooses the member for a message that is sent once.
+    /// Chooses the member for a one-way message, which is sent once.
     pub(crate) fn one(&self, doors: &Doors, choice: Choice) -> Result<&Offerer<A>, CallError> {
         if choice != Choice::Any && !self.unknown.is_empty() {
             return Err(without_membership());
         }
-        self.choose(doors, choice, &[]).ok_or_else(|| self.no_offer())
+        self.choose(doors, (choice, true), &[]).ok_or_else(|| self.no_offer())
     }
 
-    /// Chooses among the members that have not been tried.
-    fn choose(&self, doors: &Doors, choice: Choice, tried: &[Nid]) -> Option<&Offerer<A>> {
+    /// Chooses among the members that have not been tried. The flag says whether the message is one-way.
+    fn choose(&self, doors: &Doors, how @ (choice, _): (Choice, bool), tried: &[Nid]) -> Option<&Offerer<A>> {
         let fits = |member: &&Offerer<A>| {
             (member.has_method || choice != Choice::Any) && !tried.contains(&member.provider.key)
         };
         if self.members.iter().all(|member| fits(&member)) {
-            return self.choose_among(doors, choice, &self.members);
+            return self.choose_among(doors, how, &self.members);
         }
-        self.choose_among(doors, choice, &self.members.iter().filter(fits).collect::<Vec<_>>()).copied()
+        self.choose_among(doors, how, &self.members.iter().filter(fits).collect::<Vec<_>>()).copied()
     }
 
     fn choose_among<'a, T: Borrow<Offerer<A>>>(
         &self,
         doors: &Doors,
-        choice: Choice,
+        (choice, is_one_way): (Choice, bool),
         members: &'a [T],
     ) -> Option<&'a T> {
         let members = open(members, |member| member.borrow().provider.draining);
         let member = |index: usize| members[index].borrow().candidate();
         members.get(match (choice, &self.nearness) {
             (Choice::Owner(hash), _) => of_key(hash, members.iter().map(|member| &member.borrow().provider.key)),
-            (Choice::Any, Some(nearness)) => nearness.choose(doors, members.len(), member),
+            (Choice::Any, Some(nearness)) => nearness.choose(doors, (members.len(), is_one_way), member),
             (Choice::Any, None) => {
                 least_loaded(members.len(), |index| load_of(doors, member(index)), doors.random.draw())
             }

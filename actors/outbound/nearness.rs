@@ -8,16 +8,18 @@ use std::{
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     routing::least_loaded,
-    spilling::Spilling,
+    spilling::{Spilling, is_backed_up},
     value::Text,
     zone::Zone,
 };
 
+use super::posting::destination;
 use crate::{
     cluster::{
         calls::{CallsOn, locked},
         providers::Provider,
     },
+    settings::defaults::TASK_BYTES,
     wiring::{doors::Doors, outboxes::Key},
 };
 
@@ -27,6 +29,12 @@ pub(super) type Candidate<'a> = (&'a Provider, &'a Arc<CallsOn>);
 /// Returns the load of a member: what it last said, and the calls that this node has under way there.
 pub(super) fn load_of(doors: &Doors, (provider, calls): Candidate<'_>) -> u64 {
     u64::from(doors.facts.load_of(&provider.key).unwrap_or_default()) + calls.under_way() as u64
+}
+
+/// Returns how many one-way messages of this node wait for its own actor, if that is the member's. They pass no queue.
+fn own_backlog(doors: &Doors, member: &Provider) -> Option<u64> {
+    let bytes = || doors.budgets.posted.held_by(destination(&member.node, &member.service));
+    member.node.is_same_node(&doors.me).then(|| (bytes() / TASK_BYTES) as u64)
 }
 
 /// The zone of a caller, and the times of the method that it calls.
@@ -50,31 +58,39 @@ impl Nearness {
     pub(super) fn choose<'a>(
         &self,
         doors: &Doors,
-        count: usize,
+        (count, is_one_way): (usize, bool),
         member: impl Fn(usize) -> Candidate<'a>,
     ) -> Option<usize> {
         let now = doors.now();
         let is_shunned = |index: usize| locked(&member(index).1.silence).is_shunned(now);
         let best = |is_near: bool| {
             let among = Vec::from_iter((0..count).filter(|index| self.is_near(member(*index).0) == is_near));
-            let load =
-                |place: usize| if is_shunned(among[place]) { u64::MAX } else { load_of(doors, member(among[place])) };
+            let load = |place: usize| match member(among[place]) {
+                _ if is_shunned(among[place]) => u64::MAX,
+                member => load_of(doors, member) + own_backlog(doors, member.0).unwrap_or_default(),
+            };
             Some(among[least_loaded(among.len(), load, doors.random.draw())?])
         };
         let Some(near) = best(true) else { return best(false) };
         let lag = |(provider, calls): Candidate<'_>| {
-            let posted = doors.outboxes.lag(&Key::of_node(&provider.node, provider.service.clone()), now);
+            let posted = match own_backlog(doors, provider) {
+                Some(backlog) => locked(&self.spilling).own_lag(now, backlog),
+                None => doors.outboxes.lag(&Key::of_node(&provider.node, provider.service.clone()), now),
+            };
             (locked(&calls.silence).length(now), posted)
         };
         let (near_load, (silence, posted)) = (load_of(doors, member(near)), lag(member(near)));
         let (here, spilling) = ((near_load, silence.max(posted)), *locked(&self.spilling));
-        // most calls would not even go to an idle member next door
-        if !is_shunned(near) && !spilling.spills(here, (0, Duration::ZERO)) {
+        let spills = |there: (u64, Duration)| {
+            is_shunned(near) || spilling.spills(here, there) || is_one_way && is_backed_up(near_load, there.0)
+        };
+        // most messages would not even go to an idle member next door
+        if !spills((0, Duration::ZERO)) {
             return Some(near);
         }
         let is_quicker = |far: &usize| {
             let way = doors.facts.distance_to(Some(&member(*far).0.key)).max(lag(member(*far)).1);
-            is_shunned(near) || spilling.spills(here, (load_of(doors, member(*far)), way))
+            spills((load_of(doors, member(*far)), way))
         };
         best(false).filter(|far| !is_shunned(*far)).filter(is_quicker).or(Some(near))
     }

@@ -10,7 +10,7 @@ use std::{sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, Client, DEFAULT_DEADLINE, ErrorKind, Performed},
-    identity::Gid,
+    identity::{Gid, NodeAddr},
     link::posts::{Causes, Letter, MOST_BYTES, Post, WINDOWED, read_post_answer},
     packed::{Packed, read_result},
     window::{Fate, SendWindow, Ticket, WindowUpdate},
@@ -21,7 +21,7 @@ use tokio::{sync::oneshot, time::Instant};
 use super::following::Following;
 use crate::{
     lifecycle::Phase,
-    limits::limiter::Permit,
+    limits::limiter::{Permit, client_of},
     runtime::{backoff::Backoff, errors::stopping, task::spawn},
     telemetry::reports::MessageKind,
     wiring::{
@@ -49,7 +49,12 @@ pub(crate) fn reserve(doors: &Doors, destination: Client, bytes: usize) -> Resul
     doors.budgets.posted.take(destination, size_of::<Item>() + bytes).map_err(full)
 }
 
-/// Does the same, and waits for the room.
+/// Returns whose share of that room the one-way messages to an actor take.
+pub(crate) fn destination(node: &NodeAddr, actor: &str) -> Client {
+    client_of(client_of(Client::origin(node.port().into()), node.ip()), actor)
+}
+
+/// Does what [`reserve`] does, and waits for the room.
 ///
 /// # Errors
 /// [`ErrorKind::Busy`] if the message is larger than all room, and [`ErrorKind::Stopping`].

@@ -12,14 +12,14 @@ use std::{
     process::Command,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     thread,
     time::{Duration, Instant},
 };
 
 /// The hosts are dealt to so many sites in turn.
-const SITES: usize = 3;
+pub const SITES: usize = 3;
 
 /// The delay within a site, one way.
 const NEAR: Duration = Duration::from_micros(50);
@@ -28,6 +28,7 @@ const NEAR: Duration = Duration::from_micros(50);
 pub struct Line {
     namespaces: Vec<File>,
     is_over: Arc<AtomicBool>,
+    crossed: Arc<AtomicU64>,
 }
 
 impl Drop for Line {
@@ -43,10 +44,15 @@ impl Line {
     /// Without the rights of root, `/dev/net/tun` or the command `ip`.
     pub fn new(hosts: usize, far: Duration) -> io::Result<Line> {
         let (namespaces, devices) = (1..=hosts).map(make_host).collect::<io::Result<(_, Vec<File>)>>()?;
-        let line = Line { namespaces, is_over: Arc::default() };
-        let is_over = line.is_over.clone();
-        thread::spawn(move || route(&devices, far, &is_over));
+        let line = Line { namespaces, is_over: Arc::default(), crossed: Arc::default() };
+        let (is_over, crossed) = (line.is_over.clone(), line.crossed.clone());
+        thread::spawn(move || route(&devices, far, &is_over, &crossed));
         Ok(line)
+    }
+
+    /// Returns the bytes of all packets that have gone from one site to another.
+    pub fn crossed(&self) -> u64 {
+        self.crossed.load(Ordering::Relaxed)
     }
 
     /// Moves this thread to a host, with the threads, sockets and processes that it makes from now on. Returns the host's address.
@@ -95,7 +101,7 @@ fn make_host(host: usize) -> io::Result<(File, File)> {
 }
 
 /// Carries packets until the line is dropped.
-fn route(devices: &[File], far: Duration, is_over: &AtomicBool) {
+fn route(devices: &[File], far: Duration, is_over: &AtomicBool, crossed: &AtomicU64) {
     let watch = |device: &File| libc::pollfd { fd: device.as_raw_fd(), events: libc::POLLIN, revents: 0 };
     let mut watched = Vec::from_iter(devices.iter().map(watch));
     // each queue has one delay, so its packets are due in order
@@ -117,6 +123,7 @@ fn route(devices: &[File], far: Duration, is_over: &AtomicBool) {
                 let to = usize::from(buffer[19]).wrapping_sub(1);
                 if buffer[0] >> 4 == 4 && to < devices.len() {
                     let is_far = from % SITES != to % SITES;
+                    crossed.fetch_add(if is_far { length as u64 } else { 0 }, Ordering::Relaxed);
                     let due = Instant::now() + if is_far { far } else { NEAR };
                     queues[usize::from(is_far)].push_back((due, to, buffer[..length].to_vec()));
                 }

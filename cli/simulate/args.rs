@@ -32,6 +32,7 @@ const FORMATS: [&str; 13] =
 #[command(after_help = "Examples:
   chinwag simulate --nodes 1000 --loss 0.1 --runs 20
   chinwag simulate --protocol chinwag,push --sweep fanout=1..10 --runs 20
+  chinwag simulate --protocol chinwag,no-zones --zones 3 --runs 20
   chinwag simulate --membership --nodes 100
   chinwag simulate --incident half --nodes 300 --plot half.svg
   chinwag simulate --swarm 100")]
@@ -52,6 +53,12 @@ pub(crate) struct SimulateArgs {
     #[arg(long, default_value = "constant:1", value_parser = values::word::<Latency>)]
     #[arg(default_value_if("incident", ArgPredicate::IsPresent, "uniform:1..5"))]
     pub(super) latency: Latency,
+    /// Number of zones, to which the nodes are dealt in turn; --latency is then that within a zone
+    #[arg(long, value_name = "COUNT", allow_negative_numbers = true, conflicts_with_all = ["membership", "incident", "swarm", "scenario"])]
+    pub(super) zones: Option<usize>,
+    /// Latency of a message from one zone to another
+    #[arg(long, value_name = "LATENCY", default_value = "constant:40", value_parser = values::word::<Latency>, requires = "zones")]
+    pub(super) zone_latency: Latency,
     /// Which nodes know each other: clique, ring, line, star, torus, hypercube, regular:K
     #[arg(long, default_value = "clique", value_parser = values::word::<Overlay>)]
     pub(super) overlay: Overlay,
@@ -61,7 +68,7 @@ pub(crate) struct SimulateArgs {
     /// First seed
     #[arg(long, default_value_t = 1, allow_negative_numbers = true)]
     pub(super) seed: u64,
-    /// Protocols to compare on the same seeds: a comma-separated list of chinwag, epidemic, push, push-pull, flood
+    /// Protocols to compare on the same seeds: a comma-separated list of chinwag, epidemic, no-zones, push, push-pull, flood
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = protocol, conflicts_with_all = SINGLE)]
     pub(super) protocol: Vec<Protocol>,
     /// Vary fanout, loss, nodes or payload-bytes: NAME=FIRST..LAST, with :STEP, or NAME=A,B,C
@@ -96,7 +103,7 @@ pub(crate) struct SimulateArgs {
     pub(crate) swarm: Option<u64>,
     /// Kinds of failures that a swarm draws besides losses, partitions and crashes: usual, all, none, or a
     /// comma-separated list of silent, restarts, clocks, puts, late-puts, early, returns, joins, large-joins, clusters,
-    /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing, and for an operator's day rolls, drains,
+    /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing, slow, zones, and for an operator's day rolls, drains,
     /// outages, leaves, jumps, cuts, splits
     #[arg(long, value_name = "KINDS", requires = "swarm", value_parser = kinds, default_value = "usual")]
     pub(super) kinds: Kinds,
@@ -142,7 +149,7 @@ impl SimulateArgs {
 
 fn protocol(text: &str) -> Result<Protocol, String> {
     clap::ValueEnum::from_str(&text.trim().replace('_', "-"), true)
-        .map_err(|_| "expected chinwag, epidemic, push, push-pull or flood".to_owned())
+        .map_err(|_| "expected chinwag, epidemic, no-zones, push, push-pull or flood".to_owned())
 }
 
 /// The kinds that a swarm draws.

@@ -17,6 +17,7 @@ fn style(protocol: Protocol) -> (RGBColor, u32) {
     match protocol {
         Protocol::Chinwag => (RGBColor(0, 114, 178), 2),
         Protocol::Epidemic => (RGBColor(230, 159, 0), 14),
+        Protocol::NoZones => (RGBColor(86, 180, 233), 4),
         Protocol::Push => (RGBColor(213, 94, 0), 5),
         Protocol::PushPull => (RGBColor(0, 158, 115), 8),
         Protocol::Flood => (RGBColor(204, 121, 167), 11),

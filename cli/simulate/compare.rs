@@ -28,7 +28,7 @@ struct Case {
 
 /// Returns the time until the last node that was reached, in mean latencies.
 fn latencies(spread: &Spread, run: &Run) -> f64 {
-    run.curve.last().map_or(0.0, |(at, _)| at.as_secs_f64() * 1_000.0 / spread.latency.mean())
+    run.curve.last().map_or(0.0, |(at, _)| at.as_secs_f64() * 1_000.0 / spread.mean_latency())
 }
 
 /// Runs every protocol with every value of the sweep.
@@ -87,39 +87,52 @@ impl Row {
 fn table(cases: &[Case], setting: Option<Setting>) -> String {
     let mut table = Table::new();
     let figures = ["protocol", "reached", "complete", "latencies", "requests", "payloads"];
+    let figures = figures.into_iter().chain(has_zones(cases).then_some("crossings"));
     table.load_style(UTF8_BORDERS_ONLY).set_header(setting.map(Setting::name).into_iter().chain(figures));
     for case in cases {
         let Row { protocol, report } = Row::of(case);
-        table.add_row(setting.map(|_| case.value.to_string()).into_iter().chain([
-            protocol,
-            format!("{:.2}%", report.coverage * 100.0),
-            format!("{} of {}", report.runs - report.incomplete_runs, report.runs),
-            report.convergence_latencies.map_or_else(|| "-".to_owned(), |times| format!("{:.1}", times.p50)),
-            format!("{:.2}", report.requests_per_node),
-            format!("{:.2}", report.payloads_per_node),
-        ]));
+        table.add_row(
+            setting
+                .map(|_| case.value.to_string())
+                .into_iter()
+                .chain([
+                    protocol,
+                    format!("{:.2}%", report.coverage * 100.0),
+                    format!("{} of {}", report.runs - report.incomplete_runs, report.runs),
+                    report.convergence_latencies.map_or_else(|| "-".to_owned(), |times| format!("{:.1}", times.p50)),
+                    format!("{:.2}", report.requests_per_node),
+                    format!("{:.2}", report.payloads_per_node),
+                ])
+                .chain(report.crossings.map(|crossings| format!("{crossings:.1}"))),
+        );
     }
     table.column_iter_mut().for_each(|column| column.set_cell_alignment(CellAlignment::Right));
+    let crossings = if has_zones(cases) { "\ncrossings: the payloads that went from one zone to another" } else { "" };
     format!(
-        "{table}\nlatencies: to the last node, the median of the complete runs; requests and payloads: for each node"
+        "{table}\nlatencies: to the last node, the median of the complete runs; requests and payloads: for each node{crossings}"
     )
+}
+
+fn has_zones(cases: &[Case]) -> bool {
+    cases.iter().any(|case| case.spread.zones.is_some())
 }
 
 /// Returns one row for each run. Only a latency can contain a comma.
 fn rows(cases: &[Case]) -> String {
-    let mut text = "protocol,nodes,overlay,fanout,payload_bytes,loss,latency,seed,reached,complete,last_ms,last_hop,requests,payloads\n"
-        .to_owned();
+    let mut text = "protocol,nodes,overlay,fanout,payload_bytes,loss,latency,seed,reached,complete,last_ms,last_hop,requests,payloads"
+        .to_owned() + if has_zones(cases) { ",crossings\n" } else { "\n" };
     for Case { protocol, spread, runs, .. } in cases {
         let Spread { nodes, overlay, fanout, payload_bytes, loss, latency, .. } = spread;
         for (number, run) in (0..).zip(runs) {
             let Run { reached, last_hop, requests, payloads, .. } = run;
             let (seed, complete) = (spread.seed.wrapping_add(number), run.convergence.is_some());
             let last = run.curve.last().map_or(0, |(at, _)| at.as_millis());
+            let crossings = spread.zones.map(|_| format!(",{}", run.crossings)).unwrap_or_default();
             // writing to a string cannot fail
             let _ = writeln!(
                 text,
                 "{protocol},{nodes},{overlay},{fanout},{payload_bytes},{loss},\"{latency}\",{seed},{reached},{complete},{last},\
-                 {last_hop},{requests},{payloads}"
+                 {last_hop},{requests},{payloads}{crossings}"
             );
         }
     }
@@ -137,14 +150,14 @@ fn title(spread: &Spread, varied: Option<Setting>, runs: u64) -> String {
     format!(
         "{}, {}, latency {}: the median of {runs} runs, and the band of 80% of them",
         fixed.join(", "),
-        spread.overlay,
-        spread.latency
+        spread.zones.map_or_else(|| spread.overlay.to_string(), |zones| format!("{} zones", zones.count)),
+        spread.zones.map_or(spread.latency, |zones| zones.latency)
     )
 }
 
 /// Returns whether the theory describes a case.
 fn has_theory(case: &Case) -> bool {
-    case.protocol == Protocol::Push && case.spread.overlay == Overlay::Clique
+    case.protocol == Protocol::Push && case.spread.overlay == Overlay::Clique && case.spread.zones.is_none()
 }
 
 fn fanout(spread: &Spread) -> f64 {
@@ -185,7 +198,11 @@ fn by_value(cases: &[Case], protocols: &[Protocol], setting: Setting) -> Vec<Pan
         bands: protocols.iter().map(band).collect(),
         theory: cases.iter().filter(|case| has_theory(case)).map(everybody).collect(),
     };
-    vec![reached, complete, panel("latencies to the last reached", true, latencies), payloads]
+    let crossings = has_zones(cases).then(|| panel("payloads between zones", false, |_, run| run.crossings as f64));
+    [reached, complete, panel("latencies to the last reached", true, latencies), payloads]
+        .into_iter()
+        .chain(crossings)
+        .collect()
 }
 
 /// Returns the plot of coverage over time, until nine in ten runs of every protocol have ended.
@@ -198,11 +215,13 @@ fn by_time(cases: &[Case]) -> Panel {
     let is_logarithmic = end > 60.0;
     let times: Vec<f64> = match is_logarithmic {
         true => (0..=200).map(|step| end.powf(f64::from(step) / 200.0)).collect(),
+        // the hops within a zone take a small part of a latency
+        false if has_zones(cases) => (0..=200).map(|step| end * f64::from(step) / 200.0).collect(),
         false => (0..=end as u32).map(f64::from).collect(),
     };
     let band = |Case { protocol, spread, runs, .. }: &Case| {
         let share = |time: f64, run: &Run| {
-            let until = Duration::from_secs_f64(time * spread.latency.mean() / 1_000.0) + Duration::from_micros(1);
+            let until = Duration::from_secs_f64(time * spread.mean_latency() / 1_000.0) + Duration::from_micros(1);
             let reached = run.curve.iter().take_while(|(at, _)| *at <= until).last().map_or(0, |(_, reached)| *reached);
             100.0 * f64::from(reached) / spread.nodes as f64
         };

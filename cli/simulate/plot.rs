@@ -90,7 +90,7 @@ pub(super) fn of_runs(spread: &Spread, runs: &[Run], report: &Report) -> Plot {
 fn steps(run: &Run, spread: &Spread) -> Line {
     let mut line: Line = Vec::new();
     for (at, count) in &run.curve {
-        let (at, share) = (at.as_secs_f64() * 1_000.0 / spread.latency.mean(), f64::from(*count) / spread.nodes as f64);
+        let (at, share) = (at.as_secs_f64() * 1_000.0 / spread.mean_latency(), f64::from(*count) / spread.nodes as f64);
         if let Some((_, before)) = line.last().copied() {
             line.push((at, before));
         }

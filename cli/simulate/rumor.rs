@@ -7,7 +7,7 @@ use std::{
 };
 
 use chinwag_simulation::{
-    SimulationError, Tracing,
+    SimulationError, Tracing, Zones,
     spread::{Progress, Run, Spread},
 };
 
@@ -31,6 +31,7 @@ pub(super) fn measure(args: &SimulateArgs) -> Result<ExitCode, SimulateError> {
     spread.payload_bytes = args.payload_bytes;
     spread.loss = args.loss;
     spread.latency = args.latency;
+    spread.zones = args.zones.map(|count| Zones::new(count, args.zone_latency));
     spread.seed = args.seed;
     if !args.protocol.is_empty() || args.sweep.is_some() || args.csv.is_some() {
         return compare::measure(args, &spread);

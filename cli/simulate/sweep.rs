@@ -20,6 +20,7 @@ const MOST_VALUES: usize = 1_000;
 pub(super) enum Protocol {
     Chinwag,
     Epidemic,
+    NoZones,
     Push,
     PushPull,
     Flood,
@@ -38,6 +39,11 @@ impl Protocol {
             Protocol::Epidemic => {
                 let mut spread = spread.clone();
                 spread.epidemic = true;
+                spread.run(run, false)
+            }
+            Protocol::NoZones => {
+                let mut spread = spread.clone();
+                spread.zones.iter_mut().for_each(|zones| zones.stated = Some(0));
                 spread.run(run, false)
             }
             Protocol::Push => spread.run_protocol(&Push, run),

@@ -36,6 +36,10 @@ pub(super) fn report(report: &Report) -> String {
         ("relative message redundancy".to_owned(), optional(report.rmr)),
         ("last delivery hop".to_owned(), format!("{:.1}", report.ldh)),
     ];
+    if let Some(zones) = report.zones {
+        rows.push(("zones, latency between them".to_owned(), zones.to_string()));
+        rows.push(("payloads that cross between zones".to_owned(), optional(report.crossings)));
+    }
     if let Some(times) = &report.convergence_latencies {
         let shown = [times.p50, times.p90, times.p99, times.max].map(|time| format!("{:.1}", time)).join(", ");
         rows.push(("latencies to all: p50, p90, p99, most".to_owned(), shown));
@@ -69,6 +73,9 @@ pub(super) fn holds(outcome: &Outcome) -> String {
     );
     if outcome.untold > 0 {
         text += &format!(", {} not told because the node was not up", number(outcome.untold, "message"));
+    }
+    if let Some(crossings) = outcome.crossings {
+        text += &format!(", {} between zones", number(crossings, "crossing"));
     }
     if let Some(after) = outcome.healed_after {
         text += &format!(", {:.1} s after the network healed", after.as_secs_f64());

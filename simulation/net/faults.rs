@@ -103,6 +103,25 @@ impl Net {
         self.attend(index);
     }
 
+    /// Returns the number of the zone that a node is in, if the network has [zones](crate::Zones).
+    pub fn zone(&self, index: usize) -> Option<usize> {
+        self.0.network.places.zone(index)
+    }
+
+    /// Sets a node's zone for its next life.
+    ///
+    /// # Errors
+    /// If there is no such zone, or the nodes have no membership by which they would learn of the move.
+    pub fn set_zone(&self, index: usize, zone: usize) -> Result<(), SimulationError> {
+        if !self.0.settings.membership.on || !self.0.network.places.set_next(index, zone) {
+            return Err(SimulationError::Argument(format!(
+                "a move needs membership, and a network with the zone {zone}"
+            )));
+        }
+        self.0.network.event(format_args!("move {index} to z{zone}"));
+        Ok(())
+    }
+
     /// Sets a node's clock for its next life. [`jump_clock`](Net::jump_clock) sets that of a node that runs.
     ///
     /// # Errors

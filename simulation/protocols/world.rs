@@ -6,7 +6,7 @@ use chinwag_protocol::overlay::Neighbours;
 use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng, seq::index};
 
 use crate::{
-    NETWORK, SCENARIO, SimulationError,
+    Latency, NETWORK, SCENARIO, SimulationError,
     net::seed_of,
     spread::{Run, Spread, TICK, TICKS},
 };
@@ -108,6 +108,7 @@ impl Peer<'_> {
     pub fn push(&mut self, to: u32) {
         if let Some(hops) = self.hops() {
             self.world.run.payloads += 1;
+            self.world.run.crossings += u64::from(self.across(to).is_some());
             self.send(to, Event::Rumor { from: self.number, hops: hops + 1 });
         }
     }
@@ -117,10 +118,17 @@ impl Peer<'_> {
         self.send(to, Event::Question { from: self.number });
     }
 
+    /// Returns the latency to a node of another zone.
+    fn across(&self, to: u32) -> Option<Latency> {
+        let zones = self.world.spread.zones?;
+        (zones.of(self.number as usize) != zones.of(to as usize)).then_some(zones.latency)
+    }
+
     fn send(&mut self, to: u32, event: Event) {
+        let latency = self.across(to).unwrap_or(self.world.spread.latency);
         let is_lost = self.chance(self.world.spread.loss);
         let world = &mut *self.world;
-        let arrives = world.now + world.spread.latency.draw(&mut world.rng).as_millis() as u64;
+        let arrives = world.now + latency.draw(&mut world.rng).as_millis() as u64;
         world.run.requests += 1;
         world.agenda.extend((!is_lost).then_some(Reverse((arrives, event, to))));
     }
@@ -129,7 +137,7 @@ impl Peer<'_> {
     /// the run.
     pub fn wait_for_round(&mut self) {
         let world = &mut *self.world;
-        let length = (2.0 * world.spread.latency.mean()).round() as u64;
+        let length = (2.0 * world.spread.mean_latency()).round() as u64;
         if let Some(next) = world.next_round.get_mut(self.number as usize) {
             let begins = world.now.next_multiple_of(length).max(*next);
             *next = begins + length;
@@ -173,13 +181,22 @@ impl Spread {
             agenda: [Reverse((0, Event::Rumor { from: origin, hops: 0 }, origin))].into(),
             hops: vec![None; nodes],
             next_round: vec![0; nodes],
-            run: Run { reached: 0, convergence: None, requests: 0, payloads: 0, last_hop: 0, curve, trace },
+            run: Run {
+                reached: 0,
+                convergence: None,
+                requests: 0,
+                payloads: 0,
+                crossings: 0,
+                last_hop: 0,
+                curve,
+                trace,
+            },
         };
         let mut protocols = vec![protocol.clone(); nodes];
         for (number, protocol) in (0..).zip(&mut protocols) {
             protocol.start(&mut Peer { number, world: &mut world });
         }
-        let end = (TICKS * TICK * self.latency.mean()) as u64;
+        let end = (TICKS * TICK * self.mean_latency()) as u64;
         while let Some((now, event, number)) = world.next_until(end) {
             let Some(protocol) = protocols.get_mut(number as usize) else { continue };
             world.now = now;

@@ -57,12 +57,11 @@ impl Scenario {
         let episodes: Vec<_> = kinds.iter().filter_map(|kind| kind.episode()).collect();
         let mut rng = ChaCha8Rng::from_seed(seed_of(seed, SCENARIO, 3));
         // the seed has the same day with and without other kinds
-        let is_day = rng.random::<bool>() || episodes.len() == kinds.len();
-        if is_day && !episodes.is_empty() {
-            return day::draw(seed, &episodes, rng);
-        }
-        let mut scenario = Scenario::plain(seed);
-        Kind::ALL.iter().copied().filter(|kind| kinds.contains(kind)).for_each(|kind| kind.draw(&mut scenario));
+        let is_day = rng.random::<bool>() || kinds.iter().all(|kind| kind.episode().is_some() || *kind == Kind::Zones);
+        let is_day = is_day && !episodes.is_empty();
+        let mut scenario = if is_day { day::draw(seed, &episodes, rng) } else { Scenario::plain(seed) };
+        let is_drawn = |kind: &Kind| kinds.contains(kind) && (!is_day || *kind == Kind::Zones);
+        Kind::ALL.iter().copied().filter(is_drawn).for_each(|kind| kind.draw(&mut scenario));
         scenario
     }
 
@@ -109,6 +108,7 @@ impl Scenario {
             overlay,
             beside,
             latency,
+            zones: None,
             loss,
             duplication,
             bandwidth: None,
@@ -263,7 +263,15 @@ fn run_with(scenario: &Scenario, application: &Application, tracing: Tracing) ->
     // the state that a panic left inconsistent is dropped with the simulation
     catch_unwind(AssertUnwindSafe(|| scenario.run_with(application, tracing))).unwrap_or_else(|panic| {
         let violations = vec![Violation { check: NO_PANICS, what: panics::text(&*panic).to_owned() }];
-        Ok(Outcome { violations, checked: 1, told: 0, untold: 0, healed_after: None, trace: String::new() })
+        Ok(Outcome {
+            violations,
+            checked: 1,
+            told: 0,
+            untold: 0,
+            crossings: None,
+            healed_after: None,
+            trace: String::new(),
+        })
     })
 }
 
@@ -369,6 +377,7 @@ mod tests {
                 ScenarioEvent { at: 400, what: Action::Restart { node: nodes - 1 } },
             ],
             latency: Latency::Uniform(1, 9),
+            zones: None,
             seed: 11,
             beside: Vec::new(),
             early: false,

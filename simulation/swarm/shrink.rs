@@ -98,6 +98,7 @@ fn smaller(scenario: &Scenario) -> Vec<Scenario> {
     with(&only_named);
     with(&|smaller| smaller.events.iter_mut().for_each(|event| event.at /= 2));
     with(&|smaller| smaller.links.clear());
+    with(&|smaller| smaller.zones = None);
     for at in 0..scenario.links.len() {
         with(&|smaller| {
             smaller.links.remove(at);
@@ -217,6 +218,7 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             | Action::Leave { node }
             | Action::Rejoin { node }
             | Action::Jump { node, .. }
+            | Action::Move { node, .. }
             | Action::Client { node, .. }
             | Action::Resume { node } => number(node),
             Action::Join { node, through, .. } => {

@@ -103,6 +103,8 @@ const tests = {
       return until(page, hasAll, [panel, words]);
     };
     await shows("#members", "zone=b");
+    await shows("#members.zoned", "north");
+    await shows("#ring .zones", "north", "no zone");
     // the page opens on the group of the latest message
     await shows("#group-name", "town");
     await shows("#rumors", "status.get");

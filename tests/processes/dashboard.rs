@@ -202,7 +202,7 @@ impl Handler<Reserve> for Inventory {
 #[actix::test]
 async fn a_page_shows_calls_queues_services_timers_offers_tags_and_disagreements() {
     let Some(browser) = browser() else { return };
-    let first = Process::start(&["--port", "0", "--tag", "zone=b"]);
+    let first = Process::start(&["--port", "0", "--tag", "zone=b", "--zone", "north"]);
     let at = first.node.to_string();
     let third = Process::start(&["--port", "0", "--join", &at]);
     let offering = Node::builder().port(0).join(at.clone()).start().await.unwrap();
@@ -227,7 +227,7 @@ async fn a_page_shows_calls_queues_services_timers_offers_tags_and_disagreements
 #[test]
 fn a_page_follows_the_colours_and_the_width_of_the_device_and_a_restart_of_its_node() {
     let Some(browser) = browser() else { return };
-    let first = Process::start(&["--port", "0", "--tag", "zone=b"]);
+    let first = Process::start(&["--port", "0", "--tag", "zone=b", "--zone", "north"]);
     let at = first.node.to_string();
     let other = Process::start(&["--port", "0", "--join", &at, "--tag", "a-tag-with-a-long-name=\"and a long value\""]);
     let port = first.node.port().to_string();

@@ -43,6 +43,18 @@ fn up_prints_json_for_programs_and_ends_at_its_timeout() {
 }
 
 #[test]
+fn up_with_zones_shows_where_the_rumor_has_crossed_between_them() {
+    let output = run(&["up", "6", "--once", "--zones", "3", "--fanout", "3"]);
+    let shown = text(&output.stdout);
+    assert!(shown.contains("6 of 6 have heard"), "{shown} {}", text(&output.stderr));
+    // a relay that a busy machine delays is replaced, and another node may then tell a zone
+    assert!(
+        ["z1", "z2"].iter().all(|zone| shown.lines().any(|line| line.contains(" to ") && line.ends_with(zone))),
+        "{shown}"
+    );
+}
+
+#[test]
 fn up_once_sends_a_rumor_and_stops_all_its_nodes() {
     let output = run(&["up", "5", "--once"]);
     let shown = text(&output.stdout);

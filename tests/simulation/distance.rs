@@ -28,7 +28,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const MANY: usize = 6_144;
 
 /// Runs a test on realistic nodes that all offer the actor `sink`.
-fn with_sinks(simulation: Simulation, nodes: usize, test: impl AsyncFnOnce(&Net, &[Sink])) {
+pub(crate) fn with_sinks(simulation: Simulation, nodes: usize, test: impl AsyncFnOnce(&Net, &[Sink])) {
     let sinks = Vec::from_iter((0..nodes).map(|_| Sink::default()));
     let run = simulation.nodes(nodes).run(async |net| {
         for (index, sink) in sinks.iter().enumerate() {

@@ -44,3 +44,4 @@ mod slow_links;
 mod support;
 mod testbed;
 mod tree;
+mod zones;

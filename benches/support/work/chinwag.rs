@@ -67,19 +67,19 @@ struct Item {
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
-struct Note {
+pub(super) struct Note {
     number: u64,
     text: String,
 }
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Sink")]
-struct Ask;
+pub(super) struct Ask;
 
 /// The actor of each node.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Sink {
-    notes: u64,
+    pub(super) notes: u64,
     out_of_order: u64,
     last: Option<SystemTime>,
 }
@@ -165,10 +165,19 @@ pub(super) fn node(protection: &str) -> Builder {
     }
 }
 
-/// Runs a member, whose arguments are its protection, its seed and its address.
+/// Gives a node its address and its zone. On a host of its own, it keeps its port over restarts.
+fn placed(node: Builder, ip: &str, zone: &str) -> Builder {
+    node.ip(ip).zone(zone).port(if ip == "127.0.0.1" { 0 } else { 8080 })
+}
+
+/// Runs a member, whose arguments are its protection, its seed, its address and its zone.
 pub fn member(arguments: &[String]) {
     actix_web::rt::System::new().block_on(async {
-        let node = node(&arguments[0]).ip(arguments[2].as_str()).join(arguments[1].as_str()).start().await.unwrap();
+        let node = placed(node(&arguments[0]), &arguments[2], &arguments[3])
+            .join(arguments[1].as_str())
+            .start()
+            .await
+            .unwrap();
         announce(node.server().address());
         node.stopped().await;
     });
@@ -250,7 +259,7 @@ impl Sending {
 /// A node in this process, and the processes of the others.
 pub struct Cluster {
     pub(super) driver: Node,
-    members: Vec<Role>,
+    pub(super) members: Vec<Role>,
     sent: Cell<u64>,
 }
 
@@ -261,13 +270,24 @@ impl Cluster {
 
     /// Does the same on hosts with the numbers from 1 on. `enter` moves this thread to one of them, and returns its address.
     pub async fn start_on(nodes: usize, protection: Protection, enter: &dyn Fn(usize) -> String) -> Cluster {
+        Cluster::start_in(nodes, protection, enter, &|_| String::new()).await
+    }
+
+    /// Does the same with the zone of each host.
+    pub(super) async fn start_in(
+        nodes: usize,
+        protection: Protection,
+        enter: &dyn Fn(usize) -> String,
+        zone: &dyn Fn(usize) -> String,
+    ) -> Cluster {
         let protection = match protection {
             Protection::None => "none".to_owned(),
             Protection::Secret => "secret".to_owned(),
             Protection::Tls => certificates().display().to_string(),
         };
-        let driver = node(&protection).ip(enter(1)).start().await.unwrap();
-        let start = |host| Role::start_with("member", &[&protection, &driver.addr().authority(), &enter(host)]);
+        let driver = placed(node(&protection), &enter(1), &zone(1)).start().await.unwrap();
+        let start =
+            |host| Role::start_with("member", &[&protection, &driver.addr().authority(), &enter(host), &zone(host)]);
         let members = (2..=nodes).map(start).collect();
         enter(1);
         let (cluster, began) = (Cluster { driver, members, sent: Cell::new(0) }, Instant::now());
@@ -293,7 +313,7 @@ impl Cluster {
         self.driver.stop().await;
     }
 
-    fn actor<M: RemoteMessage>(&self, method: &str) -> GroupActor<M> {
+    pub(super) fn actor<M: RemoteMessage>(&self, method: &str) -> GroupActor<M> {
         self.driver.group("work").actor("sink", method)
     }
 
@@ -339,7 +359,11 @@ impl Cluster {
     }
 
     fn note(&self) -> Note {
-        Note { number: self.sent.replace(self.sent.get() + 1), text: "x".repeat(100) }
+        self.note_of(100)
+    }
+
+    pub(super) fn note_of(&self, bytes: usize) -> Note {
+        Note { number: self.sent.replace(self.sent.get() + 1), text: "x".repeat(bytes) }
     }
 
     /// Gossips for a while. Returns the messages per second, and how often a member has received each.
@@ -377,7 +401,7 @@ impl Cluster {
     }
 
     /// Waits until all members have all messages, in order. Returns the time from `start` until the last had the last.
-    async fn until_all_have(&self, start: SystemTime) -> Duration {
+    pub(super) async fn until_all_have(&self, start: SystemTime) -> Duration {
         let (ask, began) = (self.actor::<Ask>("ask").all(), Instant::now());
         loop {
             tokio::time::sleep(BETWEEN).await;

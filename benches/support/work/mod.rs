@@ -21,6 +21,8 @@ pub mod floor;
 pub mod nats;
 pub mod sharing;
 mod subscriber;
+#[cfg(target_os = "linux")]
+pub mod zones;
 
 use std::{fmt, time::Duration};
 

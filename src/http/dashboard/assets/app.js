@@ -11,7 +11,7 @@ import { Rumor } from "./rumor.js";
 const MOST_EVENTS = 200;
 
 // `node` and `gid` are what the page shows, `own` is the node that serves it, and `first` is the group that the page opens on.
-const state = { own: "", node: "", gid: "all", first: "all", members: {}, groups: {} };
+const state = { own: "", node: "", gid: "all", first: "all", members: {}, groups: {}, zones: {} };
 const ring = new Ring($("#ring"), (sid) => choose({ node: sid }));
 const rumor = new Rumor($("#rumor"), ring, state);
 const matrix = new Matrix($("#views"));
@@ -63,9 +63,12 @@ async function members() {
   // a verdict removes a member from its groups, and the page still shows it
   state.groups[gid] = new Set([...Object.keys(group ?? known), ...(state.groups[gid] ?? [])].filter((sid) => known[sid]));
   const isShown = (sid) => !group || group[sid] || known[sid].status !== "alive";
-  const sids = [...state.groups[gid]].filter(isShown).sort();
-  const title = (sid) => `${sid} at ${address(known[sid])}: ${word(known[sid].status)}`;
-  ring.members(sids.map((sid) => ({ sid, state: known[sid].status, title: title(sid), here: sid === node })));
+  // a member that is gone states no zone any more, and keeps its place
+  const zoneOf = ([sid, { zone, status }]) => [sid, zone ?? (status === "alive" ? "" : (state.zones[sid] ?? ""))];
+  const zones = (state.zones = Object.fromEntries(Object.entries(known).map(zoneOf)));
+  const sids = [...state.groups[gid]].filter(isShown).sort().sort((a, b) => (zones[a] > zones[b]) - (zones[a] < zones[b]));
+  const title = (sid) => `${sid} at ${address(known[sid])}${zones[sid] && ` in ${zones[sid]}`}: ${word(known[sid].status)}`;
+  ring.members(sids.map((sid) => ({ sid, zone: zones[sid], state: known[sid].status, title: title(sid), here: sid === node })));
   await frame();
   if (node !== state.node || gid !== state.gid) return;
   matrix.nodes(sids);
@@ -84,17 +87,19 @@ const address = ({ ip, port }) => (ip.includes(":") ? `[${ip}]:${port}` : `${ip}
 function table(sids) {
   const make = (sid) => {
     const link = h("a", { class: "sid", href: `?node=${sid}` }, sid);
-    return h("tr", { "data-sid": sid }, h("td", {}, link), h("td"), h("td"), h("td", { class: "n" }), h("td", { class: "wide still" }));
+    return h("tr", { "data-sid": sid }, h("td", {}, link), h("td"), h("td", { class: "zone" }), h("td"), h("td", { class: "n" }), h("td", { class: "wide still" }));
   };
+  $("#members").classList.toggle("zoned", sids.some((sid) => state.zones[sid]));
   list($("#members tbody"), sids, (sid) => sid, make, (row, sid) => {
     const { ip, port, status, since, load, tags = {} } = state.members[sid];
     // most rows stay as they are, and looking at the page costs more than this
-    const now = JSON.stringify([ip, port, status, since, load, tags, sid === state.node]);
+    const now = JSON.stringify([ip, port, state.zones[sid], status, since, load, tags, sid === state.node]);
     if (row.shown === now) return;
     row.shown = now;
-    const [, place, standing, calls, tagged] = row.children;
+    const [, place, zone, standing, calls, tagged] = row.children;
     attribute(row, "class", sid === state.node ? "here" : "");
     text(place, address(state.members[sid]));
+    text(zone, state.zones[sid] ?? "");
     text(standing, since ? `${word(status)} since ${clock(since)}` : word(status));
     attribute(standing, "class", status === "alive" ? "still" : status === "suspect" ? "warn" : "bad");
     text(calls, load === undefined ? "" : String(load));

@@ -31,7 +31,8 @@ export class Ring {
     this.lines = s("g", { class: "lines" });
     this.dots = s("g", { class: "dots" });
     this.origin = s("g", { class: "origin", transform: `translate(${CENTRE} ${CENTRE})` });
-    svg.replaceChildren(this.guide, this.lines, this.origin, this.dots);
+    this.zones = s("g", { class: "zones" });
+    svg.replaceChildren(this.guide, this.zones, this.lines, this.origin, this.dots);
     svg.addEventListener("click", (event) => {
       const node = event.target.closest("[data-sid]");
       if (node) pick(node.dataset.sid);
@@ -40,7 +41,7 @@ export class Ring {
     this.drawn = [];
   }
 
-  // Draws the members: {sid, state, title, here}.
+  // Draws the members: {sid, zone, state, title, here}. Those of a zone follow each other, and get a band.
   members(members) {
     const now = JSON.stringify(members);
     if (this.shown === now) return;
@@ -50,10 +51,21 @@ export class Ring {
     attribute(this.guide, "r", radius);
     const turned = count > 28;
     this.svg.classList.toggle("few", !turned);
+    const zones = members.some(({ zone }) => zone) ? [...new Set(members.map(({ zone }) => zone))] : [];
+    const gap = Math.max(1, count / 50);
+    const point = (angle, radius) => ({ angle, x: CENTRE + radius * Math.cos(angle), y: CENTRE + radius * Math.sin(angle) });
     members.forEach((member, index) => {
-      const angle = (2 * Math.PI * index) / count - Math.PI / 2;
-      this.places.set(member.sid, { angle, x: CENTRE + radius * Math.cos(angle), y: CENTRE + radius * Math.sin(angle) });
+      const place = index + gap * Math.max(0, zones.indexOf(member.zone));
+      this.places.set(member.sid, point((2 * Math.PI * place) / (count + gap * zones.length) - Math.PI / 2, radius));
     });
+    const band = (zone) => {
+      const own = members.filter((member) => member.zone === zone);
+      const [a, b] = [own[0], own.at(-1)].map(({ sid }) => this.places.get(sid));
+      const { x, y } = point((a.angle + b.angle) / 2, radius - 60);
+      const arc = `M${rounded(a.x)} ${rounded(a.y)}A${radius} ${radius} 0 ${+(b.angle - a.angle > Math.PI)} 1 ${rounded(b.x + 0.1)} ${rounded(b.y)}`;
+      return [s("path", { d: arc }), s("text", { x: rounded(x), y: rounded(y + 5) }, zone || "no zone")];
+    };
+    this.zones.replaceChildren(...zones.flatMap(band));
     const make = (member) =>
       s("g", { "data-sid": member.sid }, s("circle", { class: "halo", r: 10 }), s("path"), s("text"), s("title"));
     list(this.dots, members, (member) => member.sid, make, (dot, { sid, state, title, here }) => {
