@@ -344,13 +344,13 @@ mod tests {
     #[command(args_conflicts_with_subcommands = true)]
     struct Program {
         #[command(subcommand)]
-        _command: Option<Asking>,
+        _command: Option<Verb>,
         #[command(flatten)]
         _node: crate::args::NodeArgs,
     }
 
     #[derive(clap::Subcommand)]
-    enum Asking {
+    enum Verb {
         Ask(crate::client::ConnectArgs),
     }
 

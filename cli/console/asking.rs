@@ -14,13 +14,13 @@ pub(super) enum Ask {
 
 /// The reader's side. When it is gone, there are no more lines.
 #[derive(Clone)]
-pub(super) struct Asking(mpsc::UnboundedSender<Ask>);
+pub(super) struct Questions(mpsc::UnboundedSender<Ask>);
 
-impl Asking {
+impl Questions {
     /// Returns both sides.
-    pub(super) fn channel() -> (Asking, mpsc::UnboundedReceiver<Ask>) {
+    pub(super) fn channel() -> (Questions, mpsc::UnboundedReceiver<Ask>) {
         let (sender, receiver) = mpsc::unbounded_channel();
-        (Asking(sender), receiver)
+        (Questions(sender), receiver)
     }
 
     /// Runs a line, and waits for its end. Returns whether it succeeded, or `None` if the node is gone.

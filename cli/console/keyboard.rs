@@ -12,7 +12,7 @@ use rustyline::{
 };
 
 use super::{
-    asking::Asking,
+    asking::Questions,
     commands::{self, Typed},
     errors::READER_TIMEOUT,
     terminal,
@@ -30,12 +30,12 @@ pub(super) struct Keyboard {
     editor: Editor<Help, DefaultHistory>,
     prompt: String,
     outputs: Outputs,
-    asking: Asking,
+    asking: Questions,
 }
 
 impl Keyboard {
     /// Prepares the editor.
-    pub(super) fn open(prompt: String, outputs: Outputs, asking: Asking) -> rustyline::Result<Keyboard> {
+    pub(super) fn open(prompt: String, outputs: Outputs, asking: Questions) -> rustyline::Result<Keyboard> {
         let config = Config::builder().max_history_size(HISTORY)?.auto_add_history(true);
         // the editor tells only a highlighter about every change of the line, and only if it uses colors
         let config = config.completion_type(CompletionType::List).color_mode(ColorMode::Forced).build();
@@ -145,7 +145,7 @@ impl Validating for Finished {
 }
 
 /// Completes names by asking the node.
-struct Names(Asking);
+struct Names(Questions);
 
 impl Completing for Names {
     type Candidate = String;

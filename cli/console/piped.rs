@@ -5,13 +5,13 @@ use std::io::{self, BufRead};
 use chinwag::Output;
 
 use super::{
-    asking::Asking,
+    asking::Questions,
     commands::{self, Typed},
 };
 
 /// Runs the lines of standard input, each with the lines that continue it. What is unfinished at the end is run as it
 /// is, which reports the error. Returns false if that failed.
-pub(super) fn serve(asking: &Asking, out: &Output) -> bool {
+pub(super) fn serve(asking: &Questions, out: &Output) -> bool {
     let mut input = io::stdin().lock();
     let mut pending = String::new();
     loop {

@@ -20,7 +20,7 @@ use futures_util::FutureExt as _;
 use tokio::sync::{Notify, mpsc};
 
 use super::{
-    asking::{Ask, Asking},
+    asking::{Ask, Questions},
     errors::{READER_TIMEOUT, ended_with_its_node, uncaught},
     keyboard::Keyboard,
     piped,
@@ -79,7 +79,7 @@ impl Prompt {
 
     /// Runs each line on the node, until there are no more. Returns false if the last one was unfinished.
     pub(super) async fn serve(&self, node: &NodeHandle, prompt: String) -> Result<bool, String> {
-        let (asking, mut asks) = Asking::channel();
+        let (asking, mut asks) = Questions::channel();
         let reading = if self.by_hand {
             let keyboard = Keyboard::open(prompt, self.outputs.clone(), asking).map_err(|why| why.to_string())?;
             std::thread::spawn(move || {

@@ -270,7 +270,7 @@ fn former<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Former>, 
 
 /// The form of every request except `recv`. Each request has some of the first three fields.
 #[derive(Serialize, Deserialize)]
-struct Asking<I> {
+struct IdsForm<I> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ids: Option<I>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -299,7 +299,7 @@ impl Gossip {
         let mut stated = if stated.statement.is_passive() { Object::new() } else { object(stated) };
         arc.into_iter().for_each(|arc| handover::add(&mut stated, arc));
         let mut form =
-            Asking { ids: None, hash: None, after: None, gid: self.gid.clone(), from: from.map(NodeAddr::to_string) };
+            IdsForm { ids: None, hash: None, after: None, gid: self.gid.clone(), from: from.map(NodeAddr::to_string) };
         match &self.request {
             Request::Push(rumor) => return push(&self.gid, from, rumor, self.quiet, stated),
             Request::Offer(ids) | Request::Pull(ids) => form.ids = Some(&**ids),
@@ -328,7 +328,7 @@ impl Gossip {
             let request = Request::Push(rumor(argument, ours)?);
             return Ok((Gossip { gid, quiet, direct, request }, from, stated));
         }
-        let Asking::<Vec<Id<Nid>>> { ids, hash, after, gid, from } = part(argument).map_err(read)?;
+        let IdsForm::<Vec<Id<Nid>>> { ids, hash, after, gid, from } = part(argument).map_err(read)?;
         let from = from.ok_or_else(|| bad("it has no sender"))?.parse::<NodeAddr>()?;
         let ids = || ids.map(Arc::from).ok_or_else(|| bad("it has no ids"));
         let request = match method {

@@ -10,7 +10,8 @@ use rand::RngExt;
 
 use super::interface::{Evidence, Output, Timer};
 use super::machine::Swim;
-use super::standing::{Claim, Incarnation, Member, Status, Update};
+use super::member::Member;
+use super::standing::{Claim, Incarnation, Status, Update};
 use super::suspicion::Suspicion;
 use crate::Chance;
 use crate::peer_id::PeerId;
@@ -67,8 +68,10 @@ impl<P: PeerId> Swim<P> {
         // during a sweep, many of them have failed, too
         let wanted = self.config.witnesses as usize * if self.sweeping.periods > 0 { 2 } else { 1 };
         // those that have answered this node have a vote at once
-        let mut witnesses = self.draw(wanted, chance, |member| can_confirm(member) && member.answered);
-        witnesses.extend(self.draw(wanted - witnesses.len(), chance, |member| can_confirm(member) && !member.answered));
+        let mut witnesses = self.draw(wanted, chance, |member| can_confirm(member) && member.has_answered());
+        witnesses.extend(
+            self.draw(wanted - witnesses.len(), chance, |member| can_confirm(member) && !member.has_answered()),
+        );
         witnesses.into_iter().for_each(|witness| self.tell(witness, accusation));
     }
 
@@ -168,7 +171,7 @@ impl<P: PeerId> Swim<P> {
         let verified = own
             || self.members.binary_search_by(|member| member.peer.cmp(&update.by)).is_ok_and(|at| {
                 let member = &self.members[at];
-                member.answered && member.status().is_known()
+                member.has_answered() && member.status().is_known()
             });
         if !verified {
             let fresh = suspicion.unverified.len() <= bound && !suspicion.unverified.contains(&update.by);
@@ -260,7 +263,7 @@ impl<P: PeerId> Swim<P> {
     /// all others that are not passive, have answered this node, and are not under suspicion themselves.
     fn accusers_needed(&self, peer: &P) -> usize {
         let able = |member: &&Member<P>| {
-            let takes_part = member.answered && !member.incarnation.is_passive();
+            let takes_part = member.has_answered() && !member.incarnation.is_passive();
             member.status() == Status::Alive && takes_part && member.peer != *peer
         };
         1 + self.members.iter().filter(able).take(self.config.confirmations as usize).count()

@@ -28,7 +28,8 @@ use rand::RngExt;
 use super::flight::Flight;
 use super::interface::{MemberEvent, Output, Timer};
 use super::machine::{Swim, second};
-use super::standing::{Member, Status};
+use super::member::{Contact, Introduction, Member};
+use super::standing::Status;
 use crate::Chance;
 use crate::peer_id::PeerId;
 
@@ -65,7 +66,7 @@ const ASKERS: f64 = 5.0;
 impl<P: PeerId> Swim<P> {
     /// Returns whether the members may lack news of a peer that an operator put, so that its answer to a probe is news.
     pub fn is_unannounced(&self, peer: &P) -> bool {
-        self.find(peer).is_some_and(|member| member.unannounced)
+        self.find(peer).is_some_and(|member| member.introduction != Introduction::Done)
     }
 
     /// Notes that a member has probed this node. If that is the first probe, another node has begun to ask, and this one waits longer.
@@ -83,8 +84,8 @@ impl<P: PeerId> Swim<P> {
         if self.asking.waiting == 0 {
             (self.asking.quiet_since, self.asking.most, self.asking.slowest) = (now, 0, Duration::ZERO);
         }
-        self.members[at].unannounced = true;
-        self.asking.waiting += usize::from(!std::mem::replace(&mut self.members[at].waits, true));
+        let former = std::mem::replace(&mut self.members[at].introduction, Introduction::Waiting);
+        self.asking.waiting += usize::from(former != Introduction::Waiting);
         self.asking.most = self.asking.most.max(self.asking.waiting);
     }
 
@@ -94,18 +95,21 @@ impl<P: PeerId> Swim<P> {
         if let Ok(at) = self.position(peer)
             && !matches!(self.members[at].status(), Status::Pending | Status::Unreachable)
         {
-            self.members[at].unannounced = false;
             if self.end_wait(at) {
                 // another node is at work
                 self.asking.quiet_since = now;
             }
+            self.members[at].introduction = Introduction::Done;
         }
     }
 
     /// Returns whether the member waited for this node's turn.
     pub(super) fn end_wait(&mut self, at: usize) -> bool {
-        let waited = std::mem::take(&mut self.members[at].waits);
-        self.asking.waiting -= usize::from(waited);
+        let waited = self.members[at].introduction == Introduction::Waiting;
+        if waited {
+            self.members[at].introduction = Introduction::Owed;
+            self.asking.waiting -= 1;
+        }
         waited
     }
 
@@ -188,7 +192,7 @@ impl<P: PeerId> Swim<P> {
             self.asking.due.pop_first();
             let is_unheard = matches!(self.status(&peer), Some(Status::Pending | Status::Unreachable));
             // A peer that this node knows from its requests alone is asked, too, because the others lack news of it.
-            if !is_unheard && !self.find(&peer).is_some_and(|member| member.unannounced && member.status().is_known()) {
+            if !is_unheard && !(self.is_unannounced(&peer) && self.is_member(&peer)) {
                 continue;
             }
             self.asking.budget.1 += 1;
@@ -228,9 +232,9 @@ impl<P: PeerId> Swim<P> {
             self.outbox.push(Output::Inquire { via, peer, timeout: self.whole_timeout() });
         }
         let member = &mut self.members[at];
-        if member.status() == Status::Pending {
-            member.unreachable = true;
-            member.second = second(now);
+        if let (Contact::Pending(past), false) = (member.contact, member.expelled) {
+            member.contact = Contact::Unreachable(past);
+            member.date(second(now));
             self.outbox.push(Output::Event(MemberEvent::Unreachable { peer }));
         }
     }

@@ -25,7 +25,8 @@ use rand::RngExt;
 
 use super::interface::{MemberEvent, Output};
 use super::machine::Swim;
-use super::standing::{Incarnation, Member};
+use super::member::Member;
+use super::standing::Incarnation;
 use super::statement::{ClusterId, Relation, Statement};
 use crate::Chance;
 use crate::peer_id::PeerId;

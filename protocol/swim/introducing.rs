@@ -12,7 +12,8 @@
 use std::time::Duration;
 
 use super::machine::Swim;
-use super::standing::{Member, Status, Update};
+use super::member::{Introduction, Member};
+use super::standing::{Status, Update};
 use crate::peer_id::PeerId;
 
 /// The number of members up to which a cluster hears of each newcomer at once, and the further ones that lengthen the longest hold
@@ -125,9 +126,10 @@ impl<P: PeerId> Swim<P> {
         for (peer, by) in std::mem::take(&mut self.introducing.newcomers) {
             if let Ok(at) = self.position(&peer)
                 && self.members[at].status() == Status::Alive
-                && std::mem::take(&mut self.members[at].unannounced)
+                && self.members[at].introduction != Introduction::Done
             {
                 self.end_wait(at);
+                self.members[at].introduction = Introduction::Done;
                 let Member { incarnation, claim, .. } = self.members[at];
                 self.broadcast(Update { peer, incarnation, claim, by });
             }

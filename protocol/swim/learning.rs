@@ -5,8 +5,9 @@ use std::time::Duration;
 use super::{
     interface::{MemberEvent, Output},
     machine::{Swim, second},
+    member::{Contact, Introduction, Member},
     rejoin::RETURNING,
-    standing::{Claim, Incarnation, Member, Status, Update},
+    standing::{Claim, Incarnation, Status, Update},
     statement::Statement,
     sync::entry_hash,
 };
@@ -90,7 +91,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Probes a peer at most once a second, because every claim would otherwise make each node send it a request.
     fn probe_for_claim(&mut self, now: Duration, at: usize) {
-        if std::mem::replace(&mut self.members[at].second, second(now)) != second(now) {
+        if self.members[at].nudge(second(now)) {
             self.probe(now, self.members[at].peer, false);
         }
     }
@@ -151,7 +152,7 @@ impl<P: PeerId> Swim<P> {
             Err(at) => {
                 self.vouching.vouched += usize::from(self.comparing.takes_over);
                 let merge = self.may_draw_another_id(incarnation);
-                self.members.insert(at, Member { merge, ..Member::reported(peer, incarnation, claim) });
+                self.members.insert(at, Member::reported(peer, incarnation, claim, merge));
                 (None, None, incarnation.life, at)
             }
         };
@@ -159,11 +160,12 @@ impl<P: PeerId> Swim<P> {
         if member.incarnation.life != life {
             // Another process answers there now. It knows no peers, unless it has joined by itself. Its answer to the welcome names
             // its groups, which this node may not have heard: the member through which it joined may have ended.
-            member.answered = false;
-            member.merge &= life == 0;
-            member.welcome = life > 0;
+            member.contact = Contact::Reported;
+            member.errands.merge &= life == 0;
+            member.errands.welcome = life > 0;
         }
-        member.inquire |= (before.is_none() || member.incarnation.life != life) && !member.incarnation.is_passive();
+        member.errands.inquire |=
+            (before.is_none() || member.incarnation.life != life) && !member.incarnation.is_passive();
         let (after, incarnation, claim) = (member.status(), member.incarnation, member.claim);
         if before == Some(Status::Failed) && after.is_known() && incarnation.life == life {
             member.believed_from = second(now + self.config.probe_interval * RETURNING).saturating_add(1);
@@ -182,7 +184,7 @@ impl<P: PeerId> Swim<P> {
             self.suspicions.remove(&peer);
         }
         if matches!(after, Status::Failed | Status::Left) {
-            self.members[at].second = second(now);
+            self.members[at].date(second(now));
             self.note_announced(now, &peer);
             self.forget_some();
             self.keep_reconnecting(now);
@@ -205,8 +207,7 @@ impl<P: PeerId> Swim<P> {
         let update = Update { peer, incarnation, claim: Claim::Alive, by: peer };
         match self.position(&peer) {
             Err(at) if self.members.len() < self.config.members as usize => {
-                let member =
-                    Member { answered: true, unannounced: true, ..Member::reported(peer, incarnation, Claim::Alive) };
+                let member = Member { introduction: Introduction::Owed, ..Member::met(peer, incarnation, false) };
                 self.members.insert(at, member);
                 self.drift.changed = now;
                 self.count(None, at);
@@ -226,7 +227,7 @@ impl<P: PeerId> Swim<P> {
     /// Makes the next probe of a restarted peer a welcome, because further groups list the peer now.
     pub fn welcome_again(&mut self, peer: &P) {
         if let Ok(at) = self.position(peer) {
-            self.members[at].welcome = true;
+            self.members[at].errands.welcome = true;
         }
         // The answer to a welcome that is under way does not count for this one.
         self.flights.values_mut().filter(|flight| flight.peer == *peer).for_each(|flight| flight.welcome = false);
@@ -347,12 +348,12 @@ impl<P: PeerId> Swim<P> {
             return;
         }
         if stated.cluster.is_some() && stated.cluster == self.cluster.id() {
-            self.members[at].merge = false;
+            self.members[at].errands.merge = false;
         }
         self.withdraw(&peer);
         if answers && incarnation.life < life && stated.view == entry_hash(&peer, incarnation) {
             // It was restarted with its clock set back, and knows nobody who could tell it.
-            self.members[at].welcome = true;
+            self.members[at].errands.welcome = true;
         }
         if stated.is_passive() {
             self.speak_for(now, peer);
@@ -385,7 +386,7 @@ impl<P: PeerId> Swim<P> {
                 _ => {}
             }
             // The peer may have joined by itself, and then needs no welcome.
-            if news && self.find(&peer).is_some_and(|member| member.welcome) {
+            if news && self.find(&peer).is_some_and(|member| member.errands.welcome) {
                 self.probe(now, peer, false);
             }
         }
@@ -401,7 +402,8 @@ impl<P: PeerId> Swim<P> {
         };
         let member = &mut self.members[at];
         member.indirect = false;
-        if member.status().is_known() && !std::mem::replace(&mut member.answered, true) {
+        if member.status().is_known() && std::mem::replace(&mut member.contact, Contact::Answered) != Contact::Answered
+        {
             self.vouching.reported -= 1;
             self.note_verified(&peer);
             self.admit_votes(now, peer);

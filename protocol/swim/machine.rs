@@ -8,8 +8,9 @@ use rand::RngExt;
 use super::config::{SwimConfig, SwimConfigError};
 use super::flight::Flight;
 use super::interface::{Input, Output, Timer};
-use super::parts::{Asking, Comparing, Introducing, Leaving, Probing, Sweeping, Vouching};
-use super::standing::{Claim, Incarnation, Member, Status, Update, supersedes};
+use super::member::Member;
+use super::parts::{Comparing, Introducing, Leaving, Probing, Sweeping, Turn, Vouching};
+use super::standing::{Claim, Incarnation, Status, Update, supersedes};
 use super::statement::{Cluster, Statement};
 use super::suspicion::Suspicion;
 use super::sync::entry_hash;
@@ -48,7 +49,7 @@ pub struct Swim<P> {
     pub(super) suspicions: BTreeMap<P, Suspicion<P>>,
     pub(super) flights: BTreeMap<u64, Flight<P>>,
     pub(super) leaving: Leaving<P>,
-    pub(super) asking: Asking<P>,
+    pub(super) asking: Turn<P>,
     pub(super) introducing: Introducing<P>,
     pub(super) probing: Probing,
     pub(super) sweeping: Sweeping,
@@ -85,7 +86,7 @@ impl<P: PeerId> Swim<P> {
             suspicions: BTreeMap::new(),
             flights: BTreeMap::new(),
             leaving: Leaving::new(),
-            asking: Asking::new(),
+            asking: Turn::new(),
             introducing: Introducing::new(),
             probing: Probing::default(),
             sweeping: Sweeping::default(),
@@ -182,7 +183,7 @@ impl<P: PeerId> Swim<P> {
     pub fn since(&self, peer: &P) -> Option<Duration> {
         let member = self.find(peer)?;
         let dated = !matches!(member.status(), Status::Alive | Status::Suspect | Status::Pending);
-        dated.then(|| Duration::from_secs(u64::from(member.second)))
+        dated.then(|| Duration::from_secs(u64::from(member.since)))
     }
 
     /// Iterates over all known peers, including removed ones, in the order of their ids.
@@ -224,7 +225,7 @@ impl<P: PeerId> Swim<P> {
     /// answered since. The result is the known life of the peer, or 0, so that another process at its address does not
     /// merge.
     pub fn asks_to_merge(&self, peer: &P) -> Option<u64> {
-        self.find(peer).filter(|member| member.merge).map(|member| member.incarnation.life)
+        self.find(peer).filter(|member| member.errands.merge).map(|member| member.incarnation.life)
     }
 
     /// Returns whether an operator put the peer here that made this statement in an answer, so that the clusters should
@@ -247,7 +248,7 @@ impl<P: PeerId> Swim<P> {
             (Status::Alive | Status::Suspect | Status::Left, Some(stated)) => {
                 supersedes((stated, Claim::Alive), (member.incarnation, member.claim))
             }
-            (Status::Alive, None) => !member.answered || member.indirect,
+            (Status::Alive, None) => !member.has_answered() || member.indirect,
             (Status::Left, None) => false,
         }
     }
@@ -294,7 +295,7 @@ impl<P: PeerId> Swim<P> {
         }
         // A node that starts among members does not take the time from the first one alone. Another one counts until it answers itself.
         let is_other =
-            |member: &&Member<P>| member.answered && member.peer != *peer && !member.incarnation.is_passive();
+            |member: &&Member<P>| member.has_answered() && member.peer != *peer && !member.incarnation.is_passive();
         if self.lives.has_no_witness()
             && let Some(other) = self.members.iter().find(is_other)
         {
@@ -378,7 +379,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Adds a peer that was a member when this node's state was created, and that this node had heard from. `merge` is
-    /// [`Member::merge`].
+    /// whether it is asked for a merge.
     fn know(&mut self, peer: P, incarnation: Incarnation, merge: bool) {
         if peer == self.me {
             return;
@@ -389,7 +390,7 @@ impl<P: PeerId> Swim<P> {
         if let Err(at) = place
             && self.members.len() < self.config.members as usize
         {
-            let member = Member { answered: true, merge, ..Member::reported(peer, incarnation, Claim::Alive) };
+            let member = Member::met(peer, incarnation, merge);
             self.members.insert(at, member);
             self.count(None, at);
         }
@@ -402,7 +403,7 @@ impl<P: PeerId> Swim<P> {
             return;
         }
         match self.position(&peer) {
-            Ok(at) if self.members[at].status().is_present() => self.members[at].merge = true,
+            Ok(at) if self.members[at].status().is_present() => self.members[at].errands.merge = true,
             Ok(at) => {
                 let before = self.standing(at);
                 self.members[at].place_again();
@@ -434,7 +435,7 @@ impl<P: PeerId> Swim<P> {
         };
         self.members[at].expelled = true;
         self.note_announced(now, &peer);
-        self.members[at].second = second(now);
+        self.members[at].date(second(now));
         self.drift.changed = now;
         self.count(before, at);
         self.forget_some();
@@ -450,9 +451,9 @@ impl<P: PeerId> Swim<P> {
         let bound = self.most_remembered();
         while self.members.len() - self.known - self.unheard > bound {
             let rank = |member: &Member<P>| match member.status() {
-                Status::Left => Some((0, member.second)),
-                Status::Failed => Some((1, member.second)),
-                Status::Expelled => Some((2, member.second)),
+                Status::Left => Some((0, member.since)),
+                Status::Failed => Some((1, member.since)),
+                Status::Expelled => Some((2, member.since)),
                 Status::Pending | Status::Unreachable | Status::Alive | Status::Suspect => None,
             };
             let least = (0..self.members.len()).filter_map(|at| rank(&self.members[at]).map(|rank| (rank, at))).min();
@@ -473,7 +474,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns what the counts depend on, before a member changes.
     pub(super) fn standing(&self, at: usize) -> Option<(Status, Incarnation, bool)> {
-        self.members.get(at).map(|member| (member.status(), member.incarnation, member.answered))
+        self.members.get(at).map(|member| (member.status(), member.incarnation, member.has_answered()))
     }
 
     /// Updates the counts and the hash of the view after a member has changed.
@@ -492,7 +493,7 @@ impl<P: PeerId> Swim<P> {
         if status.is_known() {
             self.known += 1;
             self.most_known = self.most_known.max(self.known);
-            self.vouching.reported += usize::from(!self.members[at].answered);
+            self.vouching.reported += usize::from(!self.members[at].has_answered());
             self.others_hash ^= entry_hash(&peer, incarnation);
         }
         self.unheard += usize::from(unheard(status));

@@ -127,6 +127,7 @@ mod interface;
 mod introducing;
 mod learning;
 mod machine;
+mod member;
 mod parts;
 mod probe;
 mod rejoin;

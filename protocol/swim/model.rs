@@ -117,7 +117,7 @@ fn chance() -> Chance {
 /// Removes what is not part of the core: times, and the comparisons that a timer would begin.
 fn normal(mut node: Swim<u32>) -> Swim<u32> {
     for member in &mut node.members {
-        member.second = 0;
+        member.date(0);
     }
     node.sweeping.found = 0;
     node.probing.retries.clear();

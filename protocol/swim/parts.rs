@@ -114,7 +114,7 @@ pub(super) struct Sweeping {
 
 /// The work on peers that an operator put. See `asking.rs`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Asking<P> {
+pub(super) struct Turn<P> {
     /// The number of members that wait for this node's turn.
     pub(super) waiting: usize,
     /// The most members that have waited at once since none did.
@@ -135,9 +135,9 @@ pub(super) struct Asking<P> {
     pub(super) budget: (Duration, u32),
 }
 
-impl<P> Asking<P> {
+impl<P> Turn<P> {
     pub(super) fn new() -> Self {
-        Asking {
+        Turn {
             waiting: 0,
             most: 0,
             quiet_since: Duration::ZERO,

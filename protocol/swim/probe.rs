@@ -13,7 +13,8 @@ use rand::seq::SliceRandom;
 use super::flight::Flight;
 use super::interface::{Outcome, Output, Timer, Token};
 use super::machine::Swim;
-use super::standing::{Claim, Member, Status, Update};
+use super::member::{Contact, Member, Past};
+use super::standing::{Claim, Status, Update};
 use super::statement::{Relation, Statement};
 use crate::Chance;
 use crate::peer_id::PeerId;
@@ -163,7 +164,7 @@ impl<P: PeerId> Swim<P> {
         let Some(member) = self.find(&peer) else {
             return;
         };
-        let (incarnation, welcome, inquire) = (member.incarnation, member.welcome, member.inquire);
+        let (incarnation, welcome, inquire) = (member.incarnation, member.errands.welcome, member.errands.inquire);
         if !self.running || self.flights.values().any(|flight| flight.peer == peer) {
             return;
         }
@@ -199,7 +200,8 @@ impl<P: PeerId> Swim<P> {
     }
 
     fn request(&mut self, token: Token, peer: P, timeout: Duration) {
-        let (welcome, inquire) = self.find(&peer).map_or((false, false), |member| (member.welcome, member.inquire));
+        let (welcome, inquire) =
+            self.find(&peer).map_or((false, false), |member| (member.errands.welcome, member.errands.inquire));
         let merge = self.asks_to_merge(&peer);
         let kept = self.neighbours().contains(&peer);
         let about = self.leaving.farewells.get(&peer).copied().or_else(|| self.held_against(&peer));
@@ -222,8 +224,8 @@ impl<P: PeerId> Swim<P> {
         let judged = self.is_member(&peer) && (refused || !flight.hasty);
         let wanted = if judged { self.config.relays as usize } else { 0 };
         // If the peer is made up, so are other members. Their silence as relays would make this node think that it is slow itself.
-        let is_reported = self.find(&peer).is_some_and(|member| !member.answered);
-        let mut relays = self.draw(if is_reported { wanted } else { 0 }, chance, |member| member.answered);
+        let is_reported = self.find(&peer).is_some_and(|member| !member.has_answered());
+        let mut relays = self.draw(if is_reported { wanted } else { 0 }, chance, |member| member.has_answered());
         if relays.is_empty() {
             relays = self.draw(wanted, chance, |member| member.peer != peer);
         }
@@ -296,8 +298,8 @@ impl<P: PeerId> Swim<P> {
                 let joins = stated.cluster.is_none() && self.cluster.id().is_some();
                 let told = self.flights.get(&probe).map(|flight| (flight.welcome && !joins, flight.inquire));
                 if let (Ok(at), Some((welcomed, inquired))) = (self.position(&peer), told) {
-                    self.members[at].welcome &= !welcomed;
-                    self.members[at].inquire &= !inquired;
+                    self.members[at].errands.welcome &= !welcomed;
+                    self.members[at].errands.inquire &= !inquired;
                 }
                 self.succeed(now, probe, number == 0);
                 self.deny_farewell(now, &peer, asked_about_farewell);
@@ -398,7 +400,8 @@ impl<P: PeerId> Swim<P> {
         let Some(member) = self.find(&flight.peer) else {
             return;
         };
-        let (status, known_before) = (member.status(), member.known_before);
+        let status = member.status();
+        let was_member = matches!(member.contact, Contact::Pending(Past::Member) | Contact::Unreachable(Past::Member));
         let current = member.incarnation == flight.incarnation;
         // A failure that is reported late means that this node, or its network, stood still meanwhile.
         let late = now > flight.due + self.config.stall_tolerance;
@@ -418,7 +421,7 @@ impl<P: PeerId> Swim<P> {
         }
         if matches!(status, Status::Pending | Status::Unreachable) {
             self.not_heard(now, flight.peer, chance);
-            if flight.refused && known_before {
+            if flight.refused && was_member {
                 self.refused(now, flight.peer, chance);
             }
             return;

@@ -14,7 +14,8 @@ use rand::RngExt;
 
 use super::interface::Timer;
 use super::machine::{Swim, second};
-use super::standing::{Claim, Member, Status, Update};
+use super::member::Member;
+use super::standing::{Claim, Status, Update};
 use crate::Chance;
 use crate::peer_id::{PeerId, mix};
 
@@ -69,11 +70,9 @@ impl<P: PeerId> Swim<P> {
         let Ok(at) = self.position(&peer) else {
             return;
         };
-        if self.members[at].second == second(now) {
-            return;
-        }
-        self.members[at].second = second(now);
-        if let Some(held) = self.held_against(&peer) {
+        if self.members[at].nudge(second(now))
+            && let Some(held) = self.held_against(&peer)
+        {
             self.tell(peer, held);
         }
     }
@@ -82,7 +81,7 @@ impl<P: PeerId> Swim<P> {
         self.reconnecting = false;
         let mut failed: Vec<&Member<P>> =
             self.members.iter().filter(|member| member.status() == Status::Failed).collect();
-        let Some(latest) = failed.iter().map(|member| member.second).max() else { return };
+        let Some(latest) = failed.iter().map(|member| member.since).max() else { return };
         let draws =
             if self.known > failed.len() * PROBERS && chance.random_range(0..self.known) >= failed.len() * PROBERS {
                 &[][..]
@@ -121,10 +120,10 @@ fn take<P: PeerId>(draw: Draw, failed: &mut Vec<&Member<P>>, chance: &mut Chance
         rank
     };
     let at = match draw {
-        Draw::Latest => preferring(|member| member.second.into()),
+        Draw::Latest => preferring(|member| member.since.into()),
         // the length of its life in milliseconds, less a time that is the same for all
         Draw::LongestLived => {
-            preferring(|member| i128::from(member.second) * 1_000 - i128::from(member.incarnation.life))
+            preferring(|member| i128::from(member.since) * 1_000 - i128::from(member.incarnation.life))
         }
         Draw::Any => chance.random_range(0..last + 1),
     };

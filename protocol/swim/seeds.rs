@@ -16,7 +16,8 @@ use std::time::Duration;
 use rand::RngExt as _;
 
 use super::machine::Swim;
-use super::standing::{Member, Status};
+use super::member::Member;
+use super::standing::Status;
 use super::statement::{Relation, Statement};
 use crate::Chance;
 use crate::peer_id::PeerId;

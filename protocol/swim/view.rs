@@ -20,7 +20,8 @@ use std::time::Duration;
 
 use super::interface::Output;
 use super::machine::{Swim, second};
-use super::standing::{Claim, Incarnation, Member, Status, Update};
+use super::member::Member;
+use super::standing::{Claim, Incarnation, Status, Update};
 use super::sync::{Comparison, MAX_ENTRIES, PAGE, Page, Sync, SyncError, entry_hash};
 use crate::Chance;
 use crate::digest::{Digest, MAX_PARTS, is_division, part_of, parts_for};
@@ -108,10 +109,10 @@ impl<P: PeerId> Swim<P> {
     pub fn departures(&self, now: Duration) -> Vec<Update<P>> {
         let is_recent = |member: &&Member<P>| {
             matches!(member.status(), Status::Failed | Status::Left)
-                && second(now).saturating_sub(member.second) <= RECENT
+                && second(now).saturating_sub(member.since) <= RECENT
         };
         let mut gone: Vec<&Member<P>> = self.members.iter().filter(is_recent).collect();
-        gone.sort_by_key(|member| Reverse(member.second));
+        gone.sort_by_key(|member| Reverse(member.since));
         gone.iter().take(MAX_ENTRIES / 2).filter_map(|member| self.known_of(&member.peer)).collect()
     }
 

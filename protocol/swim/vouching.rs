@@ -43,7 +43,7 @@ impl<P: PeerId> Swim<P> {
     pub(super) fn verify_reported(&mut self, now: Duration, chance: &mut Chance) {
         let (reported, most) = self.reported();
         if reported > most / 2 {
-            let sample = self.draw(SAMPLE.min(self.config.asks as usize), chance, |member| !member.answered);
+            let sample = self.draw(SAMPLE.min(self.config.asks as usize), chance, |member| !member.has_answered());
             sample.iter().for_each(|peer| self.probe(now, *peer, false));
             self.vouching.sample = (sample, reported);
         }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! a request arrives                    Link::begin: its body is read
-//! its body is complete                 Asking::complete: nothing more is read, except to notice that the client has hung up
+//! its body is complete                 RequestGuard::complete: nothing more is read, except to notice that the client has hung up
 //! it is answered                       the next request is read
 //! the client does not read its answer  nothing more is read; the answer counts as memory of a slow client
 //! ```
@@ -142,9 +142,9 @@ pub(crate) struct Link {
 
 impl Link {
     /// Begins with a request whose body has yet to arrive.
-    pub(super) fn begin(self: &Rc<Link>) -> Asking {
+    pub(super) fn begin(self: &Rc<Link>) -> RequestGuard {
         self.enter(Phase::Reading);
-        Asking(self.clone())
+        RequestGuard(self.clone())
     }
 
     fn has_calls(&self) -> bool {
@@ -173,9 +173,9 @@ impl Link {
 }
 
 /// A request that is being answered. Dropping it lets the connection read the next one.
-pub(super) struct Asking(Rc<Link>);
+pub(super) struct RequestGuard(Rc<Link>);
 
-impl Asking {
+impl RequestGuard {
     /// Notes that the body is complete. Nothing more is read until the request is answered.
     pub(super) fn complete(&self) {
         self.0.phase.set(Phase::Answering);
@@ -192,7 +192,7 @@ impl Asking {
     }
 }
 
-impl Drop for Asking {
+impl Drop for RequestGuard {
     fn drop(&mut self) {
         self.0.enter(Phase::Idle);
         if self.0.is_behind.get() {

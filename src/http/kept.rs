@@ -22,7 +22,7 @@ use chinwag_actors::handle::NodeHandle;
 use chinwag_protocol::{call::Call, identity::NodeAddr, value::Value};
 
 use super::{
-    accepted::{Asking, Link},
+    accepted::{Link, RequestGuard},
     identity::Identity,
     vanishing::SocketOf,
 };
@@ -81,7 +81,7 @@ impl Connection {
     }
 
     /// Begins with a request whose body has yet to arrive.
-    pub(super) fn begin(&self) -> Option<Asking> {
+    pub(super) fn begin(&self) -> Option<RequestGuard> {
         self.link.as_ref().map(Link::begin)
     }
 

@@ -51,7 +51,7 @@ use chinwag_protocol::{
 use futures_util::future::LocalBoxFuture;
 
 use super::{
-    accepted::Asking,
+    accepted::RequestGuard,
     check_version,
     gate::{Admitted, Unauthorized},
     health,
@@ -167,7 +167,7 @@ pub(super) async fn answer_call<'a>(request: Head<'_>, body: Payload, prefix: &s
         Ok(asked) => asked,
         Err(refusal) => return Answer::Now(refusal.response(request)),
     };
-    asking.iter().for_each(Asking::complete);
+    asking.iter().for_each(RequestGuard::complete);
     if let Err(refused) = check_arrived(request, &call, node, form) {
         return Answer::Now(*refused);
     }
@@ -236,7 +236,7 @@ pub(super) struct Performed<'a> {
     form: Form,
     large: bool,
     /// Dropped when the call is answered.
-    _held: (UnderWay<'a>, Option<Asking>, Option<Charge>),
+    _held: (UnderWay<'a>, Option<RequestGuard>, Option<Charge>),
 }
 
 /// Marks the response to a call on a group or a service that the node does not have.
@@ -339,7 +339,7 @@ pub(super) async fn answer_other(
         return refused.response(Form::Plain);
     }
     // nothing follows the stream
-    asking.iter().for_each(Asking::complete);
+    asking.iter().for_each(RequestGuard::complete);
     streams::answer(source, request, &admitted, (node, state), asking).await
 }
 
@@ -348,7 +348,7 @@ fn open_link(
     stated: &Stated<'_>,
     prefix: &str,
     Served { node, crossing, state, .. }: &Served,
-    asking: Option<Asking>,
+    asking: Option<RequestGuard>,
 ) -> Result<(Link, actix_http::Response<()>), NoCall> {
     state.gate.check_signature(request, stated, prefix).map_err(|refused| NoCall::Unauthorized(Box::new(refused)))?;
     Link::open(request, (node, crossing, state), asking).map_err(NoCall::Refused)

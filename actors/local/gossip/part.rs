@@ -46,7 +46,7 @@ pub(crate) struct GossipPart {
 
 /// The members of a group that are being asked for the rumors of this node, and those that cannot hold them.
 #[derive(Default)]
-struct Asking {
+struct Confirmations {
     open: BTreeSet<Nid>,
     unfit: BTreeSet<Nid>,
 }
@@ -129,7 +129,12 @@ impl GossipPart {
     }
 
     /// Asks one member after another. Returns true once one has all own rumors before `mark`, and false if none is left that could.
-    async fn ask_members(&self, gid: &Gid, (mark, timeout): (Place, Duration), asking: &RefCell<Asking>) -> bool {
+    async fn ask_members(
+        &self,
+        gid: &Gid,
+        (mark, timeout): (Place, Duration),
+        asking: &RefCell<Confirmations>,
+    ) -> bool {
         loop {
             // the membership never removes an address that has answered nobody
             let unheard = Caller::new(self.doors.clone()).unreachable().await;
@@ -146,7 +151,7 @@ impl GossipPart {
                     // it stops, is not in the group, or cannot tell
                     Err(why) => why.kind == ErrorKind::Stopping || why.is_answer() && why.kind != ErrorKind::Busy,
                 };
-                let Asking { open, unfit } = &mut *asking.borrow_mut();
+                let Confirmations { open, unfit } = &mut *asking.borrow_mut();
                 open.remove(&nid);
                 unfit.extend(is_unfit.then_some(nid));
             } else if asking.borrow().open.is_empty() {
@@ -157,7 +162,7 @@ impl GossipPart {
     }
 
     /// Draws a member that does not drain and is not being asked.
-    fn next_member(&self, gid: &Gid, Asking { open, unfit }: &Asking) -> Option<Member> {
+    fn next_member(&self, gid: &Gid, Confirmations { open, unfit }: &Confirmations) -> Option<Member> {
         let (members, facts) = (self.state.groups.borrow().get(gid).ok()?, self.doors.facts.known());
         let drains = |nid: &Nid| facts.members.get(nid).is_some_and(|member| member.entries.contains_key(DRAINING));
         let fits = |nid: &Nid| *nid != self.state.nid && !open.contains(nid) && !unfit.contains(nid) && !drains(nid);

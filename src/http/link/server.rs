@@ -42,7 +42,7 @@ use super::{
     messages::Reader,
     stream::{Source, Stream},
 };
-use crate::http::{THIS_VERSION, VERSION, accepted::Asking, request::Head, response::refuse, state::ServerState};
+use crate::http::{THIS_VERSION, VERSION, accepted::RequestGuard, request::Head, response::refuse, state::ServerState};
 
 /// A link on the node that is called.
 pub(in crate::http) struct Link {
@@ -51,7 +51,7 @@ pub(in crate::http) struct Link {
     idle: Idle,
     /// The memory of unfinished messages and of answers that wait.
     held: Option<Held>,
-    asking: Option<Asking>,
+    asking: Option<RequestGuard>,
     /// Whether the link counts among the requests that are being answered.
     is_busy: bool,
     is_over: bool,
@@ -62,7 +62,7 @@ impl Link {
     pub(in crate::http) fn open(
         request: Head<'_>,
         (node, crossing, state): (&NodeHandle, &Crossing, &Arc<ServerState>),
-        asking: Option<Asking>,
+        asking: Option<RequestGuard>,
     ) -> Result<(Link, actix_http::Response<()>), Box<HttpResponse>> {
         let bad = |why: String| refuse(StatusCode::BAD_REQUEST, CallError::new(ErrorKind::BadCall, why), Form::Plain);
         let mut response = ws::handshake(request.inner())
@@ -78,7 +78,7 @@ impl Link {
             .insert_header((SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(protocol)))
             .insert_header((VERSION.clone(), THIS_VERSION.clone()));
         let response = response.message_body(()).map_err(|why| bad(why.to_string()))?;
-        asking.iter().for_each(Asking::upgrade);
+        asking.iter().for_each(RequestGuard::upgrade);
         let socket = WebSocket {
             caller: Rc::new(Caller::new(request, node, crossing, state, version)),
             reader: Reader::new(true, &[]),

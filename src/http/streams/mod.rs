@@ -41,7 +41,7 @@ use self::{
     response::Reader,
     text::{Events, text},
 };
-use super::{accepted::Asking, gate::Admitted, request::Head, state::ServerState};
+use super::{accepted::RequestGuard, gate::Admitted, request::Head, state::ServerState};
 
 pub(super) use self::response::refuse;
 
@@ -79,7 +79,7 @@ pub(super) async fn answer(
     request: Head<'_>,
     admitted: &Admitted,
     (node, state): (&NodeHandle, &Arc<ServerState>),
-    asking: Option<Asking>,
+    asking: Option<RequestGuard>,
 ) -> HttpResponse {
     let opening = async {
         if node.is_stopping() {

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::text::{Events, text};
 use crate::http::{
-    accepted::Asking,
+    accepted::RequestGuard,
     gate::{Credentials, bearer},
     request::Head,
     response,
@@ -38,7 +38,7 @@ const RETRY: std::ops::Range<u32> = 1_000..3_000;
 pub(super) struct Reader {
     state: Arc<ServerState>,
     credentials: Credentials,
-    _asking: Option<Asking>,
+    _asking: Option<RequestGuard>,
 }
 
 impl Reader {
@@ -46,7 +46,7 @@ impl Reader {
     pub(super) fn admit(
         state: &Arc<ServerState>,
         credentials: Credentials,
-        asking: Option<Asking>,
+        asking: Option<RequestGuard>,
     ) -> Result<Reader, CallError> {
         let (count, most) = &state.streams;
         let is_over = count.fetch_add(1, Ordering::Relaxed) >= *most && asking.is_some();

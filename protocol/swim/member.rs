@@ -1,0 +1,157 @@
+//! [`Member`]: what a node keeps of each peer.
+
+use super::standing::{Claim, Incarnation, Status, supersedes};
+
+/// Who has heard from a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Contact {
+    /// Nobody since an operator has put it here, and this node has yet to ask it.
+    Pending(Past),
+    /// Nobody, and it has not answered this node.
+    Unreachable(Past),
+    /// Another node, which has sent news of it.
+    Reported,
+    /// This node, so that its accusations count here.
+    Answered,
+}
+
+/// What a peer was before an operator put it here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Past {
+    Unknown,
+    /// A node had heard from it, so refused connections remove it again.
+    Member,
+}
+
+/// What this node owes the members about a peer that was put here, or has joined through it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Introduction {
+    /// To ask the peer when this node's turn comes, and then to tell them.
+    Waiting,
+    /// To tell them.
+    Owed,
+    /// Nothing, because they have had news of it.
+    Done,
+}
+
+/// What the next probe of a peer does besides. See [`Output::Probe`](super::Output::Probe).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Errands {
+    /// It asks for a merge of the clusters, because an operator has put the peer here.
+    pub(super) merge: bool,
+    /// It tells the peer that it is a member, because it was restarted.
+    pub(super) welcome: bool,
+    /// It asks what the peer says of itself, because others have reported its present life.
+    pub(super) inquire: bool,
+}
+
+/// What is kept of each peer. Times are in seconds since the node's start.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Member<P> {
+    pub(super) peer: P,
+    pub(super) incarnation: Incarnation,
+    pub(super) claim: Claim,
+    pub(super) contact: Contact,
+    pub(super) introduction: Introduction,
+    pub(super) errands: Errands,
+    /// Whether an operator has removed it.
+    pub(super) expelled: bool,
+    /// Whether it has answered the last probe only through a relay, and nothing directly since.
+    pub(super) indirect: bool,
+    /// Whether it has been probed in the present pass over the members.
+    pub(super) visited: bool,
+    /// When it was removed, or became unreachable.
+    pub(super) since: u32,
+    /// When this node last sent it something out of turn, which it does at most once a second.
+    pub(super) nudged: u32,
+    /// From when its accusations are believed again, after it has been cut off. See `rejoin.rs`.
+    pub(super) believed_from: u32,
+    /// How many turns of its life others have reported since it stated one itself.
+    pub(super) ahead: u16,
+}
+
+impl<P> Member<P> {
+    /// Creates the entry of a peer that an operator put in a group.
+    pub(super) const fn placed(peer: P) -> Self {
+        Self {
+            peer,
+            incarnation: Incarnation::of_life(0),
+            claim: Claim::Alive,
+            contact: Contact::Pending(Past::Unknown),
+            introduction: Introduction::Done,
+            errands: Errands { merge: true, welcome: false, inquire: false },
+            expelled: false,
+            indirect: false,
+            visited: false,
+            since: 0,
+            nudged: 0,
+            believed_from: 0,
+            ahead: 0,
+        }
+    }
+
+    /// Creates the entry of a peer that is known from news.
+    pub(super) fn reported(peer: P, incarnation: Incarnation, claim: Claim, merge: bool) -> Self {
+        Self {
+            incarnation,
+            claim,
+            contact: Contact::Reported,
+            errands: Errands { merge, ..Errands::default() },
+            ..Self::placed(peer)
+        }
+    }
+
+    /// Creates the entry of a living peer that has answered this node.
+    pub(super) fn met(peer: P, incarnation: Incarnation, merge: bool) -> Self {
+        Self { contact: Contact::Answered, ..Self::reported(peer, incarnation, Claim::Alive, merge) }
+    }
+
+    pub(super) const fn has_answered(&self) -> bool {
+        matches!(self.contact, Contact::Answered)
+    }
+
+    /// Notes that it is removed or unreachable from this second on.
+    pub(super) const fn date(&mut self, second: u32) {
+        (self.since, self.nudged) = (second, second);
+    }
+
+    /// Returns whether something may be sent to it out of turn in this second, and notes that it is.
+    pub(super) const fn nudge(&mut self, second: u32) -> bool {
+        std::mem::replace(&mut self.nudged, second) != second
+    }
+
+    /// Notes that an operator adds the peer again, so that its removal and suspicions are forgotten.
+    pub(super) const fn place_again(&mut self) {
+        if let Contact::Reported | Contact::Answered = self.contact {
+            self.contact = Contact::Pending(Past::Member);
+        }
+        (self.expelled, self.errands.merge, self.visited) = (false, true, false);
+    }
+
+    pub(super) const fn status(&self) -> Status {
+        match (self.contact, self.claim) {
+            _ if self.expelled => Status::Expelled,
+            (Contact::Pending(_), _) => Status::Pending,
+            (Contact::Unreachable(_), _) => Status::Unreachable,
+            (_, Claim::Alive) => Status::Alive,
+            (_, Claim::Suspect) => Status::Suspect,
+            (_, Claim::Dead) => Status::Failed,
+            (_, Claim::Left) => Status::Left,
+        }
+    }
+
+    /// Merges a claim into what is known. Returns whether anything changed.
+    ///
+    /// Any claim means that some node has heard from the peer, because accusations and verdicts are about members, too.
+    pub(super) fn merge(&mut self, incarnation: Incarnation, claim: Claim) -> bool {
+        let wins = supersedes((incarnation, claim), (self.incarnation, self.claim));
+        let is_first = matches!(self.contact, Contact::Pending(_) | Contact::Unreachable(_));
+        if is_first {
+            self.contact = Contact::Reported;
+        }
+        if wins {
+            (self.incarnation, self.claim) = (incarnation, claim);
+        }
+        wins || is_first
+    }
+}
