@@ -2,11 +2,12 @@
 
 use std::{net::IpAddr, num::NonZeroU16, path::PathBuf, time::Duration};
 
-use chinwag::{NodeAddr, Value};
+use chinwag::Value;
 use clap::Args;
 
 use crate::{
     access::AccessArgs,
+    interfaces::Advertised,
     limits::LimitArgs,
     outside::{self, Outside},
     tuning::TuningArgs,
@@ -16,22 +17,25 @@ use crate::{
 /// The settings of a node on the command line. A flag takes precedence over the configuration.
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
-    /// IP address or host name to bind; 0.0.0.0 and :: need --advertise [default: 127.0.0.1]
+    /// IP address, host name, subnet such as 10.0.0.0/8, or interface:NAME to bind; 0.0.0.0 and :: need --advertise [default: 127.0.0.1]
     #[arg(long)]
     pub(crate) ip: Option<String>,
     /// Port to bind; 0 picks a free one [default: 8080]
     #[arg(long, allow_negative_numbers = true)]
     pub(crate) port: Option<u16>,
-    /// Configuration as a serialized object or JSON: {ip, port, advertise, onStart, membership, join, groups, tags, cluster};
+    /// Configuration as a serialized object or JSON: {ip, port, advertise, onStart, membership, join, groups, tags, cluster, inZone};
     /// - reads it from standard input
     #[arg(long, value_name = "TEXT")]
     pub(crate) config: Option<String>,
+    /// The options that the environment or the file has set, over which a configuration on standard input takes precedence
+    #[arg(long, hide = true)]
+    pub(crate) beneath_config: Vec<String>,
     /// TOML file with any of these options, such as port = 8080
     #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(crate) config_file: Option<PathBuf>,
-    /// Address at which other nodes reach this one, if it differs from the bound address
-    #[arg(long, value_name = "HOST:PORT", value_parser = values::address)]
-    pub(crate) advertise: Option<NodeAddr>,
+    /// Address at which other nodes reach this one, if it differs from the bound address; may be a subnet or interface:NAME
+    #[arg(long, value_name = "HOST:PORT", value_parser = Advertised::read)]
+    pub(crate) advertise: Option<Advertised>,
     /// Also answer under this host name, such as that of a load balancer; may be repeated
     #[arg(long, value_name = "NAME", value_parser = host_names)]
     pub(crate) allow_host: Vec<List<String>>,
@@ -42,7 +46,7 @@ pub(crate) struct NodeArgs {
     /// Also answer /healthz and /readyz on this port, without TLS, for watchers that have no certificate
     #[arg(long, value_name = "PORT")]
     pub(crate) health_port: Option<NonZeroU16>,
-    /// Join the cluster of this node; may be repeated, the first node that answers is used
+    /// Join the cluster of this node, which has the same port if none is given, or of those in dnssrv+NAME; may be repeated, the first node that answers is used
     #[arg(long, value_name = "HOST:PORT", value_parser = values::words::<String>)]
     pub(crate) join: Vec<List<String>>,
     /// Join through the nodes that this file lists, one HOST:PORT on each line; it is read again while the node runs
@@ -143,9 +147,28 @@ pub(crate) struct NodeArgs {
 }
 
 impl NodeArgs {
+    /// Drops what the environment or the file has set, if the configuration sets it, too.
+    pub(crate) fn yield_to_config(&mut self) {
+        let set = crate::settings::set_by(self.config.as_deref().unwrap_or_default());
+        for option in self.beneath_config.iter().filter(|option| set.contains(&option.as_str())) {
+            match option.as_str() {
+                "ip" => self.ip = None,
+                "port" => self.port = None,
+                "advertise" => self.advertise = None,
+                "join" => self.join.clear(),
+                "group" => self.group.clear(),
+                "tag" => self.tag.clear(),
+                "cluster" => self.cluster = None,
+                "zone" => self.zone = None,
+                "membership" => self.membership = None,
+                _ => {}
+            }
+        }
+    }
+
     /// Whether the node has files that it can read again.
     pub(crate) fn has_files(&self) -> bool {
-        let files = [&self.config_file, &self.tool_secret_file, &self.reader_secret_file];
+        let files = [&self.config_file, &self.join_file, &self.tool_secret_file, &self.reader_secret_file];
         files.iter().any(|file| file.is_some()) || self.access.secret.is_in_file()
     }
 }

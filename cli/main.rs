@@ -28,6 +28,7 @@ mod first;
 #[cfg(test)]
 #[path = "../tests/support/form.rs"]
 mod form;
+mod interfaces;
 mod keys;
 mod limits;
 mod listing;

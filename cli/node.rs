@@ -38,6 +38,7 @@ use crate::{
     ending::{Ended, Ending, Hangups, fail, is_detached},
     escape::Lines,
     files,
+    interfaces::Choice,
     limits::set,
     manager::{Standing, is_managed, tell_manager},
     memory,
@@ -208,11 +209,19 @@ pub(super) fn builder(config: Config, outputs: &Outputs) -> chinwag::Builder {
 }
 
 /// The configuration with the flags, which take precedence.
-pub(super) fn configuration(args: NodeArgs) -> Result<Config, StartError> {
+pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
+    args.yield_to_config();
     let mut config = args.config.as_deref().map_or_else(|| Ok(Config::default()), typed::configuration)?;
     config.ip = args.ip.or(config.ip);
     config.port = args.port.or(config.port);
-    config.advertise = args.advertise.or(config.advertise);
+    if let Some(choice) = config.ip.as_deref().and_then(Choice::read) {
+        config.ip = Some(choice.address().map_err(chinwag::ConfigError::NoAddress)?.to_string());
+    }
+    if let Some(advertised) = args.advertise {
+        config.advertise = Some(
+            advertised.address(config.port.unwrap_or(Config::DEFAULT_PORT)).map_err(chinwag::ConfigError::NoAddress)?,
+        );
+    }
     (config.allowed_hosts, config.health_port) = (args.allow_host.concat(), args.health_port.map(u16::from));
     (config.allowed_origins, config.store) = (args.allow_origin.concat(), args.store);
     args.access.secret.apply(&mut config.secrets);

@@ -4,13 +4,14 @@
 //! |---|---|
 //! | `log-level`, `log-format`, `tag` in the file of `--config-file` | it holds at once |
 //! | the contents of the files with secrets | the same; those for TLS are noticed without a signal |
+//! | the contents of the file with seeds | the node asks those that are no members |
 //! | any other setting | the log says that it needs a restart |
 //!
 //! A file that is not valid changes nothing, and the log says why.
 
 use std::{collections::BTreeMap, convert::Infallible};
 
-use chinwag::{Node, Value};
+use chinwag::{Gid, Node, Value};
 
 use crate::{
     args::NodeArgs,
@@ -59,6 +60,8 @@ pub(crate) async fn reload(
             }),
             Err(why) => log::error!(target: "chinwag::node", cause:% = why; "the secrets stay as they are: {why}"),
         }
+        // a node without membership has no seeds
+        let _ = node.call(Gid::local(), "membership", "look", ()).await;
         log::info!(target: "chinwag::node", "the settings were read again");
         tell_manager(Standing::Ready(&format!("{} listens on {}", node.sid(), node.addr())));
     }

@@ -46,7 +46,7 @@ const IN_CONFIG: [(&str, &str); 9] = [
 ];
 
 /// The options that are neither in the environment nor in a file.
-const TYPED: [&str; 4] = ["help", "version", "config-file", "end-with-stdin"];
+const TYPED: [&str; 5] = ["help", "version", "config-file", "beneath-config", "end-with-stdin"];
 
 /// An option, its value in effect, and where that comes from.
 #[derive(Clone, Debug, PartialEq)]
@@ -128,14 +128,16 @@ impl Given {
             }
             let names = [vec![name], option.get_all_aliases().unwrap_or_default()].concat();
             let key = IN_CONFIG.iter().find(|(option, _)| *option == name).map(|(_, key)| *key);
-            let configured = key.and_then(|key| config.as_ref().map(|config| config.get(key)));
-            // a configuration on standard input can have any key
-            let configured = configured.filter(|value| value.is_some() || is_fed);
+            let configured = key.and_then(|key| config.as_ref()?.get(key));
+            if is_fed && key.is_some() && typed.values(&names).is_none() {
+                // standard input has not been read yet
+                added.push(format!("--beneath-config={name}").into());
+            }
             let variable = variable(name);
             let (values, source) = if let Some(values) = typed.values(&names) {
                 (Some(values), "command line".to_owned())
             } else if let Some(value) = configured {
-                (value.map(|value| vec![value.into()]), "--config".to_owned())
+                (Some(vec![value.into()]), "--config".to_owned())
             } else if let Some(value) = variables.get(&variable).filter(|value| !is_of_kubernetes(&variable, value)) {
                 let values = in_variable(option, value).map_err(|why| format!("{PREFIX}{variable}: {why}"))?;
                 added.extend(written(option, name, &values));
@@ -319,6 +321,12 @@ fn configuration(text: &str) -> BTreeMap<String, String> {
     entries.map(|(key, value)| (key.to_owned(), shown(value))).collect()
 }
 
+/// Returns the options that the text of `--config` sets.
+pub(crate) fn set_by(config: &str) -> Vec<&'static str> {
+    let config = configuration(config);
+    IN_CONFIG.into_iter().filter(|(_, key)| config.contains_key(*key)).map(|(option, _)| option).collect()
+}
+
 /// The default of an option. Some are only in the help, because the library decides them.
 fn default(option: &Arg) -> Option<String> {
     if !option.get_action().takes_values() {
@@ -408,6 +416,80 @@ mod tests {
         assert_eq!(setting(&given, "port"), (Some("2".to_owned()), "--config".to_owned()));
         assert_eq!(given.arguments[1], "--data-dir=state");
         assert_eq!(given.arguments.len(), 4);
+    }
+
+    /// Where a setting can come from, in the order of precedence.
+    #[derive(Clone, Copy, Debug, PartialEq)]
+    enum Source {
+        Typed,
+        Config,
+        FedConfig,
+        Variable,
+        File,
+    }
+
+    /// Returns the configuration of a node whose options have these values in these sources.
+    fn configured_by(options: &[(Source, &str, &str)]) -> String {
+        let (mut typed, mut variables, mut toml, mut json) = (String::new(), Vec::new(), String::new(), Vec::new());
+        for (source, name, value) in options {
+            let key = IN_CONFIG.iter().find(|(option, _)| option == name).map_or("", |(_, key)| key);
+            match (source, value.split_once('=')) {
+                (Source::Typed, _) => typed += &format!(" --{name}={value}"),
+                (Source::Variable, _) => variables.push((format!("{PREFIX}{}", variable(name)), *value)),
+                (Source::File, _) => toml += &format!("{name} = '{value}'\n"),
+                (_, Some((tag, value))) => json.push(format!("{key}:{{{tag}:'{value}'}}")),
+                (_, None) => json.push(format!("{key}:'{value}'")),
+            }
+        }
+        let (json, has) = (format!("{{{}}}", json.join(",")), |source| options.iter().any(|option| option.0 == source));
+        typed += &format!(" --config-file {}", file("pairs", &toml));
+        typed += &format!(" --config {}", if has(Source::FedConfig) { "-" } else { &json });
+        let variables = Vec::from_iter(variables.iter().map(|(name, value)| (name.as_str(), *value)));
+        let mut node = <Program as clap::Parser>::parse_from(gather(&typed, &variables).unwrap().arguments)._node;
+        node.config = Some(json);
+        format!("{:?}", crate::node::configuration(node).unwrap())
+    }
+
+    #[test]
+    fn each_setting_holds_beside_any_other_source_and_yields_to_those_above_its_own() {
+        use Source::{Config, FedConfig, File, Typed, Variable};
+        let table = [
+            ("ip", "127.0.0.2", "127.0.0.3"),
+            ("port", "1", "2"),
+            ("advertise", "a:1", "b:2"),
+            ("join", "a:1", "b:2"),
+            ("group", "a", "b"),
+            ("tag", "rack=a", "rack=b"),
+            ("cluster", "a", "b"),
+            ("zone", "a", "b"),
+            ("membership", "off", "on"),
+            ("probe-interval", "200ms", "300ms"),
+            ("data-dir", "a", "b"),
+            ("min-members", "2", "3"),
+        ];
+        assert!(IN_CONFIG.iter().all(|(option, _)| table.iter().any(|(name, ..)| name == option)));
+        let sources = [Typed, Config, FedConfig, Variable, File];
+        let pairs =
+            (0..sources.len()).flat_map(|one| sources[one + 1..].iter().map(move |lower| (sources[one], *lower)));
+        for (upper, lower) in pairs.filter(|pair| *pair != (Config, FedConfig)) {
+            for (name, value, other) in table {
+                let can_set = |source| {
+                    ![Config, FedConfig].contains(&source) || IN_CONFIG.iter().any(|(option, _)| *option == name)
+                };
+                let (beside, its_value) = if name == "port" { ("cluster", "a") } else { ("port", "1") };
+                for (own, further) in [(upper, lower), (lower, upper)].into_iter().filter(|(own, _)| can_set(*own)) {
+                    let both = configured_by(&[(own, name, value), (further, beside, its_value)]);
+                    let typed = configured_by(&[(Typed, name, value), (Typed, beside, its_value)]);
+                    assert_eq!(both, typed, "{name} from {own:?} beside {further:?}");
+                }
+                // flags add to the seeds and the groups of a configuration
+                let adds = upper == Typed && [Config, FedConfig].contains(&lower) && ["join", "group"].contains(&name);
+                if can_set(upper) && can_set(lower) && !adds {
+                    let both = configured_by(&[(upper, name, value), (lower, name, other)]);
+                    assert_eq!(both, configured_by(&[(Typed, name, value)]), "{name} from {upper:?} and {lower:?}");
+                }
+            }
+        }
     }
 
     #[test]

@@ -53,7 +53,7 @@ spec:
         - name: chinwag
           image: chinwag:0.1.2
           args:
-            - --ip=0.0.0.0
+            - "--ip=::"
             - --advertise=$(POD_NAME).chinwag:8080
             - --join=chinwag:8080
             # the names of the Service

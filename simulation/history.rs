@@ -51,8 +51,6 @@ pub(super) struct History {
     pub replaced: Vec<Put>,
     /// The latest join of each node.
     joins: BTreeMap<usize, Joined>,
-    /// The nodes that knew nobody at the last restart of a node.
-    isolated: BTreeSet<usize>,
     /// When each node was paused last.
     paused: BTreeMap<usize, Duration>,
     /// The cluster in which each node begins.
@@ -181,11 +179,12 @@ impl History {
 
     pub(super) fn join(&mut self, net: &Net, node: usize, through: &[usize], ungrouped: bool) {
         let (before, after) = (self.cluster_of_address(node), through.first().map(|seed| self.cluster(net, *seed)));
-        let company = (0..net.len()).filter(|&other| net.is_up(other) && Some(self.cluster(net, other)) == after);
         if let Some(after) = after
             && before != after
             && self.is_clique(node)
-            && (net.now() < self.settled || company.count() < 2 || self.any_without_cluster_id(net, before, after))
+            && (net.now() < self.settled
+                || !self.is_clique_of(after)
+                || self.any_without_cluster_id(net, before, after))
         {
             self.may_have_joined = true;
         }
@@ -193,8 +192,7 @@ impl History {
         self.joins.insert(node, Joined { life: net.life(node), through, ungrouped });
     }
 
-    /// Prepares for the restart of a node: records which nodes that list it have heard of one of its lives, and which
-    /// nodes know nobody else. The latter state no cluster, and take the id of any.
+    /// Prepares for the restart of a node: records which nodes that list it have heard of one of its lives.
     pub(super) async fn will_restart(&mut self, net: &Net, node: usize) {
         if !self.watched {
             return;
@@ -212,18 +210,6 @@ impl History {
             });
             if heard {
                 put.missed.insert(node);
-            }
-        }
-        self.isolated.clear();
-        for other in (0..net.len()).filter(|&other| other != node && net.is_up(other)) {
-            let known = net.node(other).membership().list().await.unwrap_or_default();
-            let others = [net.addr(other).nid(), nid];
-            let company = known.values().any(|known| known.status.is_known() && !others.contains(&known.node.nid()));
-            // a node that has just joined will learn of the nodes that its seed knows
-            let gone = |(seed, life): &(usize, u32)| *seed == node || !net.is_up(*seed) || net.life(*seed) != *life;
-            let left = self.joined(net, other).is_none_or(|joined| joined.through.iter().all(gone));
-            if !company && left {
-                self.isolated.insert(other);
             }
         }
     }
@@ -311,20 +297,24 @@ impl History {
         }
     }
 
-    /// Whether a node of one of two clusters knows nobody else, or has been paused since before its cluster had an id.
+    /// Whether a node of one of two clusters has been paused since before its cluster had an id.
     /// It may then take the id of either.
     fn any_without_cluster_id(&self, net: &Net, one: usize, other: usize) -> bool {
         let there = |node: usize| [one, other].contains(&self.cluster(net, node));
         let early = |since: Duration| since < self.settled;
         let mut paused =
             self.paused.iter().filter(|(node, since)| early(**since) && net.lives(**node) && !net.is_up(**node));
-        paused.any(|(node, _)| there(*node)) || self.isolated.iter().any(|node| there(*node))
+        paused.any(|(node, _)| there(*node))
     }
 
     /// Whether a node's address was in a clique of several nodes at the start.
     fn is_clique(&self, node: usize) -> bool {
-        let cluster = self.clusters.get(node);
-        self.clusters.iter().filter(|other| Some(*other) == cluster).count() > 1
+        self.clusters.get(node).is_some_and(|cluster| self.is_clique_of(*cluster))
+    }
+
+    /// Whether a cluster had several nodes at the start. A node that has met nobody has no id.
+    fn is_clique_of(&self, cluster: usize) -> bool {
+        self.clusters.iter().filter(|other| **other == cluster).count() > 1
     }
 
     fn merge(&mut self, one: usize, other: usize) {

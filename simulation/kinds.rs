@@ -97,6 +97,10 @@ pub enum Kind {
     Slow,
     /// Zones, also during an operator's day. One of them is lost, and a node restarts in another.
     Zones,
+    /// Seeds that are a few of a long list, also during an operator's day.
+    Lists,
+    /// A limit on members that the nodes which come and go exceed together, and never at once.
+    Limits,
 }
 
 /// Every kind up to [`Kind::Secrets`].
@@ -141,6 +145,8 @@ impl Kind {
         Kind::Splits,
         Kind::Slow,
         Kind::Zones,
+        Kind::Lists,
+        Kind::Limits,
     ];
 
     fn name(self) -> &'static str {
@@ -172,6 +178,8 @@ impl Kind {
             Kind::Splits => "splits",
             Kind::Slow => "slow",
             Kind::Zones => "zones",
+            Kind::Lists => "lists",
+            Kind::Limits => "limits",
         }
     }
 
@@ -197,7 +205,8 @@ impl Kind {
             Kind::Silent | Kind::Restarts | Kind::Clocks | Kind::Puts | Kind::LatePuts | Kind::Early => 3,
             Kind::Lies | Kind::Disks | Kind::Sharing | Kind::Zones => 3,
             Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds | Kind::Slow => 4,
-            Kind::Takeovers | Kind::Merges => 2,
+            Kind::Lists => 5,
+            Kind::Takeovers | Kind::Merges | Kind::Limits => 2,
             _ => 1,
         }
     }
@@ -236,6 +245,10 @@ impl Kind {
             Kind::Secrets => secrets(scenario, &mut rng),
             Kind::Slow => slow(scenario, &mut rng),
             Kind::Zones => zones(scenario, &mut rng),
+            Kind::Lists if !scenario.seeds.is_empty() || scenario.has_joins() => {
+                scenario.absent_seeds = rng.random_range(20..=60)
+            }
+            Kind::Limits => limits(scenario, &mut rng),
             // a day is a scenario of its own
             _ => {}
         }
@@ -419,6 +432,28 @@ fn joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     newcomers(scenario, rng.random_range(1..=4), false, rng);
 }
 
+/// Newcomers follow each other after all else has happened, and the last one stays. Each is gone before the next but one comes.
+fn limits(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    let is_touched = |node: &usize| scenario.events.iter().any(|event| event.what.nodes().contains(node));
+    let Some(seed) = (0..scenario.nodes).find(|node| !is_touched(node)) else { return };
+    if scenario.watch.is_none()
+        || scenario.overlay != Overlay::Clique
+        || !scenario.beside.is_empty()
+        || scenario.has_lies()
+    {
+        return;
+    }
+    let (first, count) = (scenario.nodes, rng.random_range(4..=6));
+    let start = scenario.events.iter().map(|event| event.at).max().unwrap_or(0).max(WITHIN);
+    scenario.max_members = Some(scenario.nodes as u32 + 1);
+    scenario.beside.extend(std::iter::repeat_n(1, count));
+    for (node, at) in (first..first + count).zip((start..).step_by(WITHIN as usize)) {
+        scenario.events.push(ScenarioEvent { at, what: Action::Join { node, through: vec![seed], ungrouped: false } });
+        let stop = ScenarioEvent { at: at + WITHIN / 2, what: Action::Stop { node } };
+        scenario.events.extend((node + 1 < first + count).then_some(stop));
+    }
+}
+
 /// The cluster exceeds the limits of a node: 256 addresses beyond twice the known members, 128 news items in a message,
 /// and 64 strangers.
 fn large_joins(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
@@ -449,8 +484,13 @@ fn takeovers(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     // a takeover waits until both clusters have an id
     let (node, at) = (rng.random_range(0..scenario.nodes), period * SETTLED + moment(rng));
     scenario.events.push(ScenarioEvent { at, what: Action::Crash { node } });
-    let (at, through) = (at + rng.random_range(0..2 * WITHIN), vec![any(&second, rng)]);
-    scenario.events.push(ScenarioEvent { at, what: Action::Join { node, through, ungrouped: false } });
+    let (later, through) = (at + rng.random_range(0..2 * WITHIN), vec![any(&second, rng)]);
+    scenario.events.push(ScenarioEvent { at: later, what: Action::Join { node, through, ungrouped: false } });
+    // one member survives alone
+    if scenario.nodes <= 8 && rng.random() {
+        let others = (2..scenario.nodes).map(|after| Action::Crash { node: (node + after) % scenario.nodes });
+        scenario.events.extend(others.map(|what| ScenarioEvent { at, what }).collect::<Vec<_>>());
+    }
 }
 
 fn merges(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {

@@ -186,6 +186,7 @@ pub struct Simulation {
     acquainted: bool,
     /// The nodes through which those of the overlay join, or `None` for the default.
     seeds: Option<Vec<usize>>,
+    absent_seeds: u16,
     /// Whether the test begins before nodes with seeds are one cluster.
     is_early: bool,
     /// Whether the nodes have the handlers that a swarm draws.
@@ -231,6 +232,7 @@ impl Simulation {
             disks: BTreeMap::new(),
             acquainted: false,
             seeds: Some(Vec::new()),
+            absent_seeds: 0,
             is_early: false,
             has_handlers: false,
             tracing: Tracing::Off,
@@ -270,6 +272,13 @@ impl Simulation {
     #[must_use]
     pub fn seeds(mut self, seeds: impl IntoIterator<Item = usize>) -> Simulation {
         self.seeds = Some(seeds.into_iter().collect());
+        self
+    }
+
+    /// Puts the seeds of each node into one list, as in a file, behind so many addresses at which nobody listens.
+    #[must_use]
+    pub fn absent_seeds(mut self, count: u16) -> Simulation {
+        self.absent_seeds = count;
         self
     }
 
@@ -624,6 +633,7 @@ impl Simulation {
                 clocks: RefCell::new(self.clocks),
                 disks,
                 seeded: if seeds.is_empty() { 0 } else { self.nodes },
+                absent_seeds: self.absent_seeds,
                 timeline: RefCell::new(Timeline::new(seeds)),
                 states: RefCell::default(),
                 seed: self.seed,

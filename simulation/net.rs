@@ -49,6 +49,9 @@ use super::{
     transport::RealisticTransport,
 };
 
+/// From this number on, no network has nodes.
+const NO_NODE: usize = 0xff_0000;
+
 /// The longest pause between two questions whether a node is ready.
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 
@@ -107,6 +110,8 @@ pub(super) struct Inner {
     pub disks: RefCell<BTreeMap<usize, Contents>>,
     /// How many nodes, from node 0 on, join through the seeds of the timeline.
     pub seeded: usize,
+    /// How many addresses without a node are in a list with the seeds.
+    pub absent_seeds: u16,
     pub timeline: RefCell<Timeline>,
     /// What the application keeps during this run, one value of each type.
     pub states: RefCell<Vec<Rc<dyn Any>>>,
@@ -154,6 +159,12 @@ impl Net {
         settings.membership.zone = self.0.network.places.start(index).or(settings.membership.zone);
         if !through.is_empty() {
             settings.membership.seeds = through.iter().map(|seed| Seed::from(&address(*seed))).collect();
+            if self.0.absent_seeds > 0 {
+                let absent = (0..usize::from(self.0.absent_seeds)).map(|number| NO_NODE + number);
+                let list = Vec::from_iter(absent.chain(through.iter().copied()).map(|seed| address(seed).to_string()));
+                let find = move || std::future::ready(Ok::<_, std::convert::Infallible>(list.clone()));
+                settings.membership.seeds = vec![Seed::from_fn("list", find)];
+            }
             settings.membership.groups = groups.to_vec();
         }
         // no two lives have the same incarnation, even if they begin within a millisecond

@@ -70,6 +70,12 @@ pub struct Scenario {
     /// The zones, between which messages have another latency.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<Zones>,
+    /// How many addresses at which nobody listens are in one list with the seeds of each node.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub absent_seeds: u16,
+    /// The most other members of a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_members: Option<u32>,
     /// The share of one-way messages that are lost until the network heals.
     #[serde(default)]
     pub loss: f64,
@@ -489,6 +495,8 @@ impl Scenario {
             beside: Vec::new(),
             latency: Latency::Constant(1),
             zones: None,
+            absent_seeds: 0,
+            max_members: None,
             loss: 0.0,
             duplication: 0.0,
             bandwidth: None,
@@ -554,6 +562,7 @@ impl Scenario {
         if let Some(period) = self.watch {
             settings.membership = membership::Settings::paced(Duration::from_millis(period));
         }
+        settings.membership.detection.members = self.max_members.unwrap_or(settings.membership.detection.members);
         let loss = if self.watch.is_some() { 0.0 } else { self.loss };
         let simulation = Simulation::new(self.seed)
             .nodes(self.nodes)
@@ -571,7 +580,12 @@ impl Scenario {
         let simulation = self.bandwidth.into_iter().fold(simulation, Simulation::bandwidth);
         let simulation = if self.realistic { simulation.with_real_messages() } else { simulation };
         let has_handlers = self.works() > 0 || self.has_client(|what| what.handler().is_some());
-        Simulation { has_handlers, is_early: self.early, ..simulation.tracing(tracing) }
+        Simulation {
+            has_handlers,
+            absent_seeds: self.absent_seeds,
+            is_early: self.early,
+            ..simulation.tracing(tracing)
+        }
     }
 
     /// Checks the scenario without running it.

@@ -31,6 +31,15 @@ impl Config {
         if !address.ip().is_loopback() && !self.is_open() {
             return Err(ConfigError::NotLoopback(address.ip()));
         }
+        if let Some(seed) = self.settings.membership.seeds.iter().find(|seed| seed.lacks_port())
+            && port == 0
+            && self.advertise.is_none()
+        {
+            return Err(ConfigError::Seed(
+                seed.to_string(),
+                "it needs a port, because this node picks its own".to_owned(),
+            ));
+        }
         match &self.advertise {
             Some(advertised) => advertised.check().map_err(ConfigError::Advertise)?,
             None if address.ip().to_canonical().is_unspecified() => {

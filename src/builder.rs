@@ -425,8 +425,8 @@ impl Builder {
         self
     }
 
-    /// Adds a node to join through, `HOST:PORT`. The node tries these in turn until one answers, and all addresses of a host
-    /// name.
+    /// Adds a node to join through, `HOST:PORT` or [another spelling](Config::join). The node tries these in turn until one answers, and
+    /// all addresses of a host name.
     ///
     /// ```
     /// use chinwag::Node;

@@ -41,10 +41,11 @@
 
 use std::{net::IpAddr, path::PathBuf};
 
-use chinwag_actors::settings::Settings;
+use chinwag_actors::settings::{Seed, Settings};
 use chinwag_protocol::{
     call::Rights,
     facts::{FactError, FactStore},
+    group::MAX_GROUPS,
     identity::{AddrError, Gid, NodeAddr},
     swim,
     value::{Object, Value},
@@ -235,7 +236,8 @@ impl Config {
         Ok(config)
     }
 
-    /// Adds a node to join through, `HOST:PORT` or its URL.
+    /// Adds a node to join through: `HOST:PORT`, its URL, or a host that has this node's port. `dns+HOST:PORT` is the same, and
+    /// `dnssrv+NAME` stands for the SRV records of a name.
     ///
     /// # Errors
     /// [`ConfigError::Seed`], which quotes the rejected text.
@@ -243,12 +245,16 @@ impl Config {
     /// ```
     /// let mut config = chinwag::Config::default();
     /// config.join("node.example:8080")?;
-    /// assert!(config.join("node.example").is_err());
+    /// assert!(config.join("node.example:port").is_err());
     /// # Ok::<(), chinwag::ConfigError>(())
     /// ```
     pub fn join(&mut self, seed: &str) -> Result<(), ConfigError> {
-        let read = NodeAddr::parse_lenient(seed).map_err(|why| ConfigError::Seed(shown(seed), why.to_string()))?;
-        self.settings.membership.seeds.push((&read).into());
+        #[cfg(feature = "srv")]
+        if let Some(name) = ["dnssrv+", "dnssrvnoa+"].iter().find_map(|scheme| seed.trim().strip_prefix(scheme)) {
+            return self.join_srv(name);
+        }
+        let read = Seed::parse_lenient(seed).map_err(|why| ConfigError::Seed(shown(seed), why.to_string()))?;
+        self.settings.membership.seeds.push(read);
         Ok(())
     }
 
@@ -333,7 +339,14 @@ impl Config {
         if read.is_local() || read.is_all() || read.is_entry_of_distribution() {
             return Err(refused());
         }
-        self.settings.membership.groups.push(read);
+        let groups = &mut self.settings.membership.groups;
+        if !groups.contains(&read) {
+            // `all` is one of them
+            if groups.len() + 1 >= MAX_GROUPS {
+                return Err(ConfigError::TooManyGroups);
+            }
+            groups.push(read);
+        }
         Ok(())
     }
 
@@ -546,6 +559,12 @@ pub enum ConfigError {
     /// The text is not a name with SRV records, or its server is no address.
     #[error("not a name with SRV records (NAME or NAME@SERVER): {0:?} ({1})")]
     Srv(String, String),
+    /// The node is to start in more groups than it can keep.
+    #[error("a node is in at most {} groups beside `all`", MAX_GROUPS - 1)]
+    TooManyGroups,
+    /// The machine has no address in the subnet, or on the interface, that was asked for.
+    #[error("{0}")]
+    NoAddress(String),
 }
 
 #[cfg(test)]

@@ -264,6 +264,14 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
     fn resolve(&self, host: &str, port: u16) -> TransportFuture<Result<Vec<NodeAddr>, CallError>> {
         self.transport.resolve(host, port)
     }
+
+    fn resolved(&self, host: &str, nodes: &[NodeAddr]) {
+        self.transport.resolved(host, nodes);
+    }
+
+    fn disconnect(&self, to: &NodeAddr) {
+        self.transport.disconnect(to);
+    }
 }
 
 #[cfg(test)]

@@ -1,9 +1,8 @@
 //! Seeds that come from a file, or from the SRV records of a name. Both are [functions](Seed::from_fn) that a node calls again and again.
 
-use std::{fs::File, io, path::PathBuf};
+use std::{fs::File, io, net::IpAddr, path::PathBuf};
 
 use chinwag_actors::settings::Seed;
-use chinwag_protocol::identity::NodeAddr;
 
 use crate::text::read_bytes;
 
@@ -26,12 +25,19 @@ fn read(file: impl io::Read) -> io::Result<Vec<String>> {
 /// Reads addresses that lines, commas or spaces separate. `#` begins a comment.
 fn addresses(text: &str) -> Result<Vec<String>, String> {
     let mut addresses = Vec::new();
-    for (number, line) in (1..).zip(text.lines()) {
+    for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
         let line = line.split_once('#').map_or(line, |(line, _)| line);
         for word in line.split(|letter: char| letter == ',' || letter.is_whitespace()).filter(|word| !word.is_empty()) {
-            // the file may be another one than was meant, so its text stays out of the log
-            let node = NodeAddr::parse_lenient(word).map_err(|_| format!("line {number} has no HOST:PORT"))?;
-            addresses.push(node.to_string());
+            // The file may be another one than was meant, such as that of a secret. Its text stays out of the log, and out of DNS.
+            let is_address =
+                |seed: &Seed| !seed.lacks_port() || seed.host().contains('.') || seed.host().parse::<IpAddr>().is_ok();
+            let seed = Seed::parse_lenient(word).ok().filter(is_address);
+            let seed = seed.ok_or_else(|| format!("line {number} has no HOST:PORT"))?;
+            addresses.push(if seed.lacks_port() && seed.host().contains(':') {
+                format!("[{seed}]")
+            } else {
+                seed.to_string()
+            });
         }
     }
     Ok(addresses)
@@ -47,7 +53,8 @@ pub(crate) mod srv {
         Resolver, TokioResolver,
         config::{NameServerConfig, ResolverConfig},
         net::{NetError, runtime::TokioRuntimeProvider},
-        proto::rr::{Name, RData},
+        proto::rr::{Name, RData, Record, rdata::SRV},
+        system_conf::read_system_conf,
     };
 
     /// Returns the seed that stands for the SRV records of `NAME` or `NAME@SERVER`.
@@ -56,44 +63,68 @@ pub(crate) mod srv {
         let name = Name::from_ascii(name).ok().filter(|name| name.num_labels() > 0).ok_or("not a name in DNS")?;
         let address = |server: &str| server.parse().or_else(|_| server.parse().map(|ip: IpAddr| (ip, 53).into()));
         let server = server.map(address).transpose().map_err(|_| "the server is IP or IP:PORT")?;
-        Ok(Seed::from_fn(format!("SRV {text}"), move || look_up(name.clone(), server)))
+        let seed = Seed::from_fn(format!("SRV {text}"), move || targets(name.clone(), server));
+        // the system may not know the names that this server knows
+        Ok(server
+            .into_iter()
+            .fold(seed, |seed, server| seed.resolved_by(move |host| addresses(format!("{host}."), server))))
     }
 
-    /// Creates a resolver. That of the system is read anew each time, because its settings can change.
-    fn resolver(server: Option<SocketAddr>) -> Result<TokioResolver, NetError> {
-        let Some(server) = server else { return Resolver::builder_tokio()?.build() };
+    fn resolver_of(server: SocketAddr) -> Result<TokioResolver, NetError> {
         let mut only = NameServerConfig::udp_and_tcp(server.ip());
         only.connections.iter_mut().for_each(|connection| connection.port = server.port());
         let config = ResolverConfig::from_parts(None, Vec::new(), vec![only]);
         Resolver::builder_with_config(config, TokioRuntimeProvider::default()).build()
     }
 
-    /// Returns the nodes that a name stands for, the preferred ones first.
-    async fn look_up(name: Name, server: Option<SocketAddr>) -> Result<Vec<String>, NetError> {
-        let resolver = resolver(server)?;
-        let found = match resolver.srv_lookup(name).await {
-            Err(why) if why.is_no_records_found() => return Ok(Vec::new()),
-            found => found?,
+    /// Returns the resolver of the system, whose settings can change, and the full names that it tries for a name.
+    fn search(name: &Name) -> Result<(TokioResolver, Vec<Name>), NetError> {
+        let (config, options) = read_system_conf()?;
+        let domains = config.search().iter().chain(config.domain().filter(|_| config.search().is_empty()));
+        let mut names =
+            Vec::from_iter(domains.filter(|_| !name.is_fqdn()).flat_map(|domain| name.clone().append_domain(domain)));
+        let place = if usize::from(name.num_labels()) > options.ndots { 0 } else { names.len() };
+        names.insert(place, name.clone().append_domain(&Name::root())?);
+        Ok((
+            Resolver::builder_with_config(config, TokioRuntimeProvider::default()).with_options(options).build()?,
+            names,
+        ))
+    }
+
+    /// Returns the nodes that a name stands for, the preferred ones first. There are none only if no lookup has failed. The resolver's own
+    /// search would report just the last one.
+    async fn targets(name: Name, server: Option<SocketAddr>) -> Result<Vec<String>, NetError> {
+        let (resolver, names) = match server {
+            Some(server) => (resolver_of(server)?, vec![name]),
+            None => search(&name)?,
         };
-        let services = found.answers().iter().filter_map(|record| match &record.data {
-            // the root says that there is no such service
-            RData::SRV(service) => Some(service).filter(|service| !service.target.is_root()),
-            _ => None,
-        });
-        let (mut services, mut nodes) = (Vec::from_iter(services), Vec::new());
-        services.sort_by_key(|service| service.priority);
-        for service in services {
-            let hosts = match server {
-                None => vec![service.target.to_ascii().trim_end_matches('.').to_owned()],
-                // the system may not know the names that this server knows
-                Some(_) => match resolver.lookup_ip(service.target.clone()).await {
-                    Err(why) if why.is_no_records_found() => Vec::new(),
-                    found => found?.iter().map(|ip| ip.to_string()).collect(),
-                },
-            };
-            nodes.extend(hosts.into_iter().map(|host| NodeAddr::new(host, service.port).to_string()));
+        let mut outcome = Ok(Vec::new());
+        for name in names {
+            match resolver.srv_lookup(name).await {
+                Ok(found) => return Ok(nodes(found.answers())),
+                Err(why) if !why.is_no_records_found() && outcome.is_ok() => outcome = Err(why),
+                Err(_) => {}
+            }
         }
-        Ok(nodes)
+        outcome
+    }
+
+    fn nodes(records: &[Record]) -> Vec<String> {
+        let mut services = Vec::from_iter(records.iter().filter_map(|record| match &record.data {
+            RData::SRV(service) => Some(service),
+            _ => None,
+        }));
+        services.sort_by_key(|service| service.priority);
+        let node = |service: &SRV| NodeAddr::new(service.target.to_ascii().trim_end_matches('.'), service.port);
+        // this also drops the root, which says that there is no such service
+        services.into_iter().map(node).filter(|node| node.check().is_ok()).map(|node| node.to_string()).collect()
+    }
+
+    async fn addresses(host: String, server: SocketAddr) -> Result<Vec<IpAddr>, NetError> {
+        match resolver_of(server)?.lookup_ip(Name::from_ascii(host)?).await {
+            Err(why) if why.is_no_records_found() => Ok(Vec::new()),
+            found => Ok(found?.iter().collect()),
+        }
     }
 }
 
@@ -105,6 +136,8 @@ mod tests {
     fn a_file_can_have_comments_lists_and_the_marks_of_windows() {
         let read = read(&b"\xef\xbb\xbf# caf\xe9\r\na:1, b:2 # two\r\n\r\n\thttp://[::1]:3/shop c:4"[..]);
         assert_eq!(read.unwrap(), ["a:1", "b:2", "[::1]:3/shop", "c:4"]);
+        let bare = addresses("# old\r10.0.0.1\rdns+b.example:2 # two\rc.example fd00::1\r");
+        assert_eq!(bare.unwrap(), ["10.0.0.1", "b.example:2", "c.example", "[fd00::1]"]);
         assert_eq!(addresses("a:1\nsecret\n").unwrap_err(), "line 2 has no HOST:PORT");
     }
 }

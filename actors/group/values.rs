@@ -9,6 +9,7 @@
 //! | `maps.unwatch(name)` | the name |
 //! | `maps.export([{map, after}])`, `maps.import(records[, options])` | see `backup.rs` |
 //! | `counters.add(counter[, amount[, options]])`, `counters.get(counter)` | the sum on this node |
+//! | `counters.remove(counter[, options])` | null |
 //!
 //! A key is a text or a whole number. A read waits until the node has caught up with the members, and is refused with `Busy` if its
 //! deadline comes first. The option `{replicated: true}` makes a write fail unless another member holds it.
@@ -26,7 +27,7 @@ use super::{
 };
 use crate::{
     service::{AnyService, Scope, Service},
-    sharing::Map,
+    sharing::{Counter, Map},
 };
 
 #[derive(Deserialize)]
@@ -61,6 +62,11 @@ fn is_replicated(options: Option<WriteOptions>) -> bool {
 fn written(scope: &Scope, name: String, options: Option<WriteOptions>) -> Map<String, Value> {
     let map = scope.group().map(name);
     if is_replicated(options) { map.replicated() } else { map }
+}
+
+fn written_counter(scope: &Scope, name: String, options: Option<WriteOptions>) -> Counter {
+    let counter = scope.group().counter(name);
+    if is_replicated(options) { counter.replicated() } else { counter }
 }
 
 async fn caught_up(scope: &Scope, name: String) -> Result<Map<String, Value>, CallError> {
@@ -116,12 +122,12 @@ pub(super) fn maps() -> AnyService {
 pub(super) fn counters() -> AnyService {
     Service::new("counters", |_| ())
         .refusing_method("add", |(), scope, (name, amount, options): (String, Option<i64>, _)| async move {
-            let counter = scope.group().counter(name);
-            let counter = if is_replicated(options) { counter.replicated() } else { counter };
+            let counter = written_counter(&scope, name, options);
             // an error after the write would look as if nothing had been added
             counter.caught_up().await?;
             counter.add(amount.unwrap_or(1)).await.map(|()| counter.get())
         })
+        .refusing_method("remove", |(), scope, (name, options)| written_counter(&scope, name, options).remove())
         .refusing_method("get", |(), scope, (name,): (String,)| async move {
             let counter = scope.group().counter(name);
             counter.caught_up().await.map(|()| counter.get())

@@ -191,6 +191,15 @@ impl<N: Network> Links<N> {
         self.0.link(to, false);
     }
 
+    /// Makes the next call to a peer open another link. The present one closes when its calls have ended.
+    pub fn close(&self, to: &NodeAddr) {
+        if let Some(link) = self.0.links.borrow_mut().remove(&key(to)) {
+            self.0.recent.take();
+            self.0.change_linked(to, Ring::remove);
+            link.close_after(Duration::ZERO);
+        }
+    }
+
     /// Returns the peers to which links are open.
     pub fn linked(&self) -> Rc<Ring<Nid>> {
         self.0.linked.borrow().clone()

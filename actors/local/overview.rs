@@ -33,13 +33,13 @@ pub(super) fn written(figures: &impl Serialize) -> Reply {
 /// All figures of the node.
 pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
     let mut members = BTreeMap::from([(status_name(Status::Alive).to_owned(), 1)]);
-    let mut changes = Vec::new();
+    let (mut changes, mut seeds) = Default::default();
     if let Some(membership) = &sources.membership {
         let membership = membership.borrow();
         for (_, status, _) in membership.swim().peers() {
             *members.entry(status_name(status).to_owned()).or_default() += 1;
         }
-        changes = membership.changes();
+        (changes, seeds) = (membership.changes(), membership.seeds(state.now()));
     }
     let (heap, mut part_counts, mut troubles) = ((state.heap)(), BTreeMap::new(), BTreeMap::new());
     let mut part_calls = BTreeMap::new();
@@ -64,6 +64,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         part_calls,
         troubles,
         members,
+        seeds,
         changes,
         scripts: state.scripts.interpreter.as_ref().map(|interpreter| interpreter.counts()).unwrap_or_default(),
         load: sources.read(state),

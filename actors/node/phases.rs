@@ -3,10 +3,12 @@
 use std::{
     cell::RefCell,
     collections::BTreeMap,
+    convert::Infallible,
     future::pending,
     panic::AssertUnwindSafe,
     rc::{Rc, Weak},
     sync::Arc,
+    time::Duration,
 };
 
 use chinwag_protocol::{
@@ -16,7 +18,7 @@ use chinwag_protocol::{
 };
 use futures_util::FutureExt as _;
 use tokio::{
-    sync::{Mutex, oneshot},
+    sync::{Mutex, oneshot, watch},
     task::AbortHandle,
 };
 
@@ -30,6 +32,10 @@ use crate::{
     runtime::{errors::stopping, owner::Owner, task::spawn},
     wiring::{doors::Doors, messages::Stop, stage::Stage, state::NodeState},
 };
+
+/// After how long the log says what a task waits for, and the longest pause until it says that this has changed.
+const FIRST_NOTE: Duration = Duration::from_secs(1);
+const LATEST_NOTE: Duration = Duration::from_secs(16);
 
 /// Drives the lifecycle of one node. It outlives a panic of any actor.
 pub(crate) struct Phases {
@@ -164,14 +170,35 @@ impl Phases {
 
     async fn run(self: Rc<Phases>, task: Task) -> Input {
         let (phases, own): (Weak<Phases>, _) = (Rc::downgrade(&self), task.clone());
+        let (awaited, latest) = watch::channel(String::new());
         let progress = Progress::new(matches!(task, Task::HandOverLast(_)), move |text| {
+            awaited.send_replace(text.clone());
             phases.upgrade().inspect(|phases| phases.give(Input::WaitsFor(own.clone(), text)));
         });
-        let failure = match AssertUnwindSafe(self.perform(&task, &progress)).catch_unwind().await {
+        let outcome = tokio::select! {
+            biased;
+            outcome = AssertUnwindSafe(self.perform(&task, &progress)).catch_unwind() => outcome,
+            never = self.log_waits(latest, if task == Task::Delay { Duration::ZERO } else { FIRST_NOTE }) => match never {},
+        };
+        let failure = match outcome {
             Ok(outcome) => outcome.err().map(|why| why.message),
             Err(_) => Some("an operator, because it has panicked".to_owned()),
         };
         Input::Done(task, failure)
+    }
+
+    /// Logs what a task waits for, first after a pause.
+    async fn log_waits(&self, mut awaited: watch::Receiver<String>, mut pause: Duration) -> Infallible {
+        let mut said = String::new();
+        while awaited.changed().await.is_ok() {
+            self.state.clock.sleep(pause).await;
+            if *awaited.borrow_and_update() != said {
+                said.clone_from(&awaited.borrow());
+                log::info!(target: "chinwag::node", "this node is {}, and waits for {said}", self.doors.phase());
+                pause = (2 * pause).min(LATEST_NOTE);
+            }
+        }
+        pending().await
     }
 
     async fn perform(&self, task: &Task, progress: &Progress) -> Result<(), CallError> {

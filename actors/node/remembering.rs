@@ -6,7 +6,6 @@ use chinwag_protocol::{
     durable::{self, Recorder},
     group::Groups,
     identity::{Gid, NodeAddr},
-    peer::MAX_GROUPS,
     value::{Object, Value},
     values::Saved,
 };
@@ -55,7 +54,7 @@ pub(super) fn restore(
             memory.performing
         );
     }
-    let own_groups: Vec<Gid> = memory.groups_of(&me.key()).take(MAX_GROUPS).cloned().collect();
+    let own_groups: Vec<Gid> = memory.groups_of(&me.key()).cloned().collect();
     for (config, members) in memory.groups {
         let gid = config.gid.clone();
         if let Err(why) = known.put(config, members) {

@@ -38,7 +38,7 @@ use super::{
 use crate::{
     cluster::{offered::Offered, providers::name_in},
     handle::Group,
-    lifecycle::{Part, Progress},
+    lifecycle::{Part, PartReport, Progress},
     wiring::{
         caller::Caller,
         doors::Doors,
@@ -86,6 +86,10 @@ impl Part for SingletonsPart {
             instance.withdrawn().await;
         }
         Ok(())
+    }
+
+    fn report(&self, report: &mut PartReport) {
+        self.0.reports.idle().into_iter().for_each(|why| report.trouble(why));
     }
 }
 
@@ -348,6 +352,7 @@ impl Candidate {
                 () = take_answers(&mut questions, &mut self.roll_call) => {}
             }
         }
+        self.doors.reports.note_idle(&self.offer.service(), None);
         // errors mean that the node has ended
         let _ = self.end().await;
         let _ = self.doors.set_fact(&self.key, None).await;
@@ -382,7 +387,16 @@ impl Candidate {
                 async move { caller.send(&node, call).await.ok().map(|_| (nid, now)) }.boxed()
             }));
         }
-        match if is_chosen { self.roll_call.is_complete(now) } else { Some(may_run) } {
+        let is_complete = if is_chosen { self.roll_call.is_complete(now) } else { Some(may_run) };
+        // nodes that start together have met by then
+        let is_idle = is_complete == Some(false) && (now >= PRESENT || self.machine.running().is_some());
+        let lack = match members.len() {
+            _ if !is_idle || !self.is_candidate() || !members.contains(&self.doors.nid) => None,
+            size if size < least => Some(format!("it needs {least} members, and {} has {size}", self.gid)),
+            _ => Some(format!("it needs {least} members, and fewer answer this node")),
+        };
+        self.doors.reports.note_idle(&service, lack);
+        match is_complete {
             Some(true) => {}
             None => return Ok(LOOK),
             Some(false) => {

@@ -135,6 +135,12 @@ pub trait Transport {
         let node = NodeAddr::new(host, port);
         Box::pin(async move { Ok(vec![node]) })
     }
+
+    /// Notes that a name stands for these nodes, which somebody else has looked up. They may then prove to be that name.
+    fn resolved(&self, _host: &str, _nodes: &[NodeAddr]) {}
+
+    /// Makes the next call to an address take a new connection.
+    fn disconnect(&self, _to: &NodeAddr) {}
 }
 
 /// Takes the [key](NodeAddr::key) of a peer, the bytes that were sent to it, and those that were received.

@@ -3,9 +3,13 @@
 use std::sync::Arc;
 
 use chinwag_protocol::{call::CallError, value::Text};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::place::NameInGroup;
 use crate::{cluster::hub::Values, handle::Group};
+
+/// How many shares of a counter are removed at a time. A guess: they then travel in one bundle.
+const AT_ONCE: usize = 256;
 
 /// A counter of a group, on which all members converge. Returned by [`Group::counter`]. What a node has added stays when the node is gone.
 ///
@@ -37,6 +41,34 @@ impl Counter {
     pub fn add(&self, amount: i64) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
         let place = self.0.clone();
         async move { place.write(|replica, now, time_of_day| replica.add(now, time_of_day, &place.name, amount)).await }
+    }
+
+    /// Removes what this node has seen of the counter, which then begins at 0 again. A member that adds before it has heard of the removal
+    /// may keep all that it has ever added.
+    ///
+    /// # Errors
+    /// As [`Map::remove`](super::Map::remove) and [`caught_up`](Counter::caught_up). A part may be removed then, and the call can be repeated.
+    ///
+    /// ```
+    /// # use chinwag_actors::example::*;
+    /// # run(async |node, shop| {
+    /// let visits = shop.counter("visits");
+    /// visits.add(3).await?;
+    /// visits.remove().await?;
+    /// assert_eq!(visits.get(), 0);
+    /// # Ok(()) });
+    /// ```
+    pub fn remove(&self) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
+        let place = self.0.clone();
+        async move {
+            place.caught_up().await?;
+            let hub = place.joined_hub().await?;
+            let keys =
+                hub.with(|values| Vec::from_iter(values.replica.shares(&place.name).map(|(key, _)| key.clone())));
+            let remove = |key| place.write(|replica, now, time_of_day| replica.remove(now, time_of_day, key));
+            let removals = Vec::from_iter(keys.into_iter().map(remove));
+            stream::iter(removals).buffer_unordered(AT_ONCE).try_collect().await
+        }
     }
 
     /// Returns the same counter, whose writes succeed as those of [`Map::replicated`](super::Map::replicated) do.

@@ -51,6 +51,8 @@ pub(crate) struct Reports {
     warned: Mutex<BTreeMap<(&'static str, String), Instant>>,
     /// The offered functions that have refused their last message, by service and method, each with its reason.
     refusing: Mutex<BTreeMap<(Text, Text), String>>,
+    /// The singletons that do not run for lack of members, each with the details.
+    idle: Mutex<BTreeMap<Text, String>>,
 }
 
 impl Reports {
@@ -104,6 +106,29 @@ impl Reports {
     pub(crate) fn refusing(&self) -> BTreeMap<String, String> {
         let refusing = self.refusing.lock().unwrap_or_else(PoisonError::into_inner);
         refusing.iter().map(|((service, method), why)| (format!("{service}.{method}"), why.clone())).collect()
+    }
+
+    /// Notes whether a singleton lacks members, and logs when that changes.
+    pub(crate) fn note_idle(&self, singleton: &Text, why: Option<String>) {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        match why {
+            None if idle.remove(singleton).is_some() => {
+                log::info!(target: "chinwag::offers", "the singleton {singleton} no longer waits for members");
+            }
+            None => {}
+            Some(why) => {
+                let why = format!("the singleton {singleton} does not run: {why}");
+                if idle.insert(singleton.clone(), why.clone()).is_none() {
+                    log::warn!(target: "chinwag::offers", "{why}");
+                }
+            }
+        }
+    }
+
+    /// Returns why singletons do not run, if there are such.
+    pub(crate) fn idle(&self) -> Option<String> {
+        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        (!idle.is_empty()).then(|| Vec::from_iter(idle.values().map(String::as_str)).join("; "))
     }
 
     /// Logs a gap of a subscriber. The topics count it.

@@ -1,20 +1,18 @@
 //! [`Seeds`]: the nodes to join through, with those that the functions among the seeds have found.
 
-use std::{cell::RefCell, time::Duration};
+use std::{cell::RefCell, rc::Rc, time::Duration};
 
 use chinwag_protocol::{
-    Chance, PeerId as _,
     call::CallError,
     identity::{Nid, NodeAddr},
-    join::MAX_CANDIDATES,
+    join::SAMPLE,
 };
-use rand::seq::SliceRandom as _;
 use tokio::{
     sync::Mutex,
     time::{Instant, timeout_at},
 };
 
-use crate::{runtime::clock::Clock, settings::Seed};
+use crate::{platform::transport::Transport, runtime::clock::Clock, settings::Seed};
 
 /// How long a function may take. A guess: a resolver has tried twice by then.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,21 +20,18 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// For how long the result of a function is used, because a starting node looks at its seeds many times a second.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// How many of the nodes that a function names are tried at a time. Others are drawn for the next time.
-const MOST: usize = 2 * MAX_CANDIDATES;
-
-/// What a function has answered, and until when that is used.
-type Found = (Instant, Result<Vec<Seed>, CallError>);
+/// The nodes that a seed has last stood for, with their keys, and why nobody knows whether it still does.
+pub(crate) type Listed = (Rc<[(Nid, Seed)]>, Option<CallError>);
 
 /// The seeds of a node.
 pub(crate) struct Seeds {
     given: Box<[Seed]>,
+    own_port: u16,
     clock: Clock,
-    chance: RefCell<Option<Box<Chance>>>,
-    /// By the place of the function among the seeds. A function runs once at a time.
-    found: Box<[Mutex<Option<Found>>]>,
-    /// The last nodes that each seed has stood for, with their keys.
-    nodes: RefCell<Vec<Vec<(Nid, Seed)>>>,
+    /// By the place among the seeds: what a function has answered, and until when that is used. It runs once at a time.
+    found: Box<[Mutex<(Option<Instant>, Listed)>]>,
+    /// By the same place: the nodes that were last tried, which are all unless there are many.
+    samples: RefCell<Vec<Vec<(Nid, Seed)>>>,
 }
 
 fn keyed(seeds: &[Seed]) -> Vec<(Nid, Seed)> {
@@ -44,54 +39,73 @@ fn keyed(seeds: &[Seed]) -> Vec<(Nid, Seed)> {
     nodes.map(|seed| (NodeAddr::new(seed.host(), seed.port()).key(), seed.clone())).collect()
 }
 
+impl Seed {
+    /// Looks up the addresses of a seed that is no function.
+    pub(crate) async fn addresses(&self, transport: &dyn Transport) -> Result<Vec<NodeAddr>, CallError> {
+        let found = match self.look_up().await {
+            Some(found) => found.inspect(|found| transport.resolved(self.host(), found))?,
+            None => transport.resolve(self.host(), self.port()).await?,
+        };
+        Ok(found.into_iter().map(|address| address.with_prefix(self.prefix())).collect())
+    }
+}
+
 impl Seeds {
-    pub(crate) fn new(seeds: &[Seed], clock: Clock, me: Nid) -> Seeds {
-        let nodes = RefCell::new(seeds.chunks(1).map(keyed).collect());
-        let chance = RefCell::new(seeds.iter().any(Seed::is_function).then(|| Box::new(Chance::new(me.bits()))));
-        Seeds { given: seeds.into(), clock, chance, found: seeds.iter().map(|_| Mutex::default()).collect(), nodes }
+    pub(crate) fn new(seeds: &[Seed], clock: Clock, own_port: u16) -> Seeds {
+        let given: Box<[Seed]> = seeds.iter().map(|seed| seed.clone().or_port(own_port)).collect();
+        let (samples, found) = (given.chunks(1).map(keyed).collect(), given.iter().map(|_| Mutex::default()).collect());
+        Seeds { given, own_port, clock, found, samples: RefCell::new(samples) }
     }
 
-    /// Returns the keys of the nodes that the seeds have last stood for.
+    /// Returns the seeds of the settings, each with a port.
+    pub(crate) fn given(&self) -> &[Seed] {
+        &self.given
+    }
+
+    /// Returns the keys of the nodes that were last tried.
     pub(crate) fn keys(&self) -> Vec<Nid> {
-        self.nodes.borrow().iter().flatten().map(|(key, _)| *key).collect()
+        self.samples.borrow().iter().flatten().map(|(key, _)| *key).collect()
     }
 
     /// Returns the same nodes as text.
     pub(crate) fn names(&self) -> Vec<String> {
-        self.nodes.borrow().iter().flatten().map(|(_, seed)| seed.to_string()).collect()
+        self.samples.borrow().iter().flatten().map(|(_, seed)| seed.to_string()).collect()
     }
 
-    /// Returns the nodes that the seed at this place of the settings stands for: itself, or those that its function finds.
-    ///
-    /// # Errors
-    /// If the function fails, so that nobody knows whether there are nodes.
-    pub(crate) async fn nodes_of(&self, place: usize) -> Result<Vec<Seed>, CallError> {
-        let Some(seed) = self.given.get(place) else { return Ok(Vec::new()) };
-        if !seed.is_function() {
-            return Ok(vec![seed.clone()]);
-        }
-        let mut last = self.found[place].lock().await;
-        if let Some((_, found)) = last.as_ref().filter(|(until, _)| Instant::now() < *until) {
-            return found.clone();
-        }
-        let found = timeout_at(self.clock.after(TIMEOUT), seed.find()).await;
-        let found = found.unwrap_or_else(|_| Err(format!("no answer within {} s", TIMEOUT.as_secs())));
-        let found = found.map_err(CallError::other).map(|mut nodes| {
-            if let Some(chance) = self.chance.borrow_mut().as_deref_mut().filter(|_| nodes.len() > MOST) {
-                nodes = nodes.partial_shuffle(chance, MOST).0.to_vec();
-            }
-            self.nodes.borrow_mut()[place] = keyed(&nodes);
-            nodes
-        });
-        last.insert((self.clock.after(FRESH), found)).1.clone()
-    }
-
-    /// Returns the nodes that all seeds stand for, as far as they are known.
+    /// Returns the same nodes, after a look at what the functions find now.
     pub(crate) async fn nodes(&self) -> Vec<Seed> {
-        let mut nodes = Vec::new();
         for place in 0..self.given.len() {
-            nodes.extend(self.nodes_of(place).await.unwrap_or_default());
+            self.nodes_of(place).await;
         }
-        nodes
+        self.samples.borrow().iter().flatten().map(|(_, seed)| seed.clone()).collect()
+    }
+
+    /// Notes which nodes are tried for the seed at this place.
+    pub(crate) fn note_sample(&self, place: usize, sample: Vec<(Nid, Seed)>) {
+        self.samples.borrow_mut()[place] = sample;
+    }
+
+    /// Makes the next look call the functions again, unless they run at present.
+    pub(crate) fn outdate(&self) {
+        self.found.iter().flat_map(Mutex::try_lock).for_each(|mut found| found.0 = None);
+    }
+
+    /// Returns the nodes that the seed at this place of the settings stands for: itself, or all that its function finds.
+    pub(crate) async fn nodes_of(&self, place: usize) -> Listed {
+        let seed = &self.given[place];
+        if !seed.is_function() {
+            return (self.samples.borrow()[place].as_slice().into(), None);
+        }
+        let (until, (nodes, failure)) = &mut *self.found[place].lock().await;
+        if until.is_none_or(|until| Instant::now() >= until) {
+            let found = timeout_at(self.clock.after(TIMEOUT), seed.find(self.own_port)).await;
+            let found = found.unwrap_or_else(|_| Err(format!("no answer within {} s", TIMEOUT.as_secs())));
+            *failure = found.map(|found| *nodes = keyed(&found).into()).err().map(CallError::other);
+            *until = Some(self.clock.after(FRESH));
+            if nodes.len() <= SAMPLE {
+                self.note_sample(place, nodes.to_vec());
+            }
+        }
+        (nodes.clone(), failure.clone())
     }
 }

@@ -7,7 +7,7 @@ use chinwag_protocol::{
     call::{Call, CallContext},
     group::{Group, GroupConfig, Groups, Member},
     identity::{Gid, Nid, NodeAddr},
-    peer::{self, MAX_GROUPS, Outgoing},
+    peer::{self, Outgoing},
     swim::ClusterId,
     value::Object,
 };
@@ -91,7 +91,7 @@ impl NodeState {
         NodeState {
             scripts: Scripts::new(given.interpreter, Setup { seed, clock, time_of_start, starter: engines, ..setup }),
             nid: me.key(),
-            seeds: Seeds::new(&settings.membership.seeds, clock, me.key()),
+            seeds: Seeds::new(&settings.membership.seeds, clock, me.port()),
             groups,
             me,
             transport,
@@ -145,8 +145,8 @@ impl NodeState {
             let groups = groups.iter().map(|config| &config.gid);
             groups.filter(|gid| !configured.contains(gid)).cloned().collect()
         });
-        let all = configured.iter().chain(remembered.iter().flatten()).take(MAX_GROUPS).cloned().collect();
-        (all, remembered)
+        let all = configured.iter().chain(remembered.iter().flatten()).take(chinwag_protocol::group::MAX_GROUPS);
+        (all.cloned().collect(), remembered)
     }
 
     /// Time since the node started, by its clock.

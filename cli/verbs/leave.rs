@@ -1,6 +1,8 @@
 //! `chinwag leave`: makes a node leave its cluster, or removes a member that does not leave by itself.
 
-use chinwag::{CallError, Gid, NodeAddr, Remote, Value, protocol::group::Group};
+use std::time::Duration;
+
+use chinwag::{CallError, ErrorKind, Gid, NodeAddr, Remote, Value, protocol::group::Group};
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
 
@@ -9,26 +11,37 @@ use crate::{
     cluster::{self, CALLS, Member, Outcome},
     ending::fail,
     listing::print_json,
+    values,
 };
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag leave
   chinwag leave d3272 --connect 10.0.0.1:8080
+  chinwag leave --failed --older-than 1h
 
 A node that has left answers calls, is not ready, and takes no further part in membership until `chinwag join` or a restart. To end it,
 use `chinwag drain`.")]
 pub(crate) struct LeaveArgs {
     /// SID or HOST:PORT of another member, running or not, that is to leave the cluster and all of its groups
     member: Option<String>,
+    /// Make all members forget those that have failed
+    #[arg(long, conflicts_with = "member")]
+    failed: bool,
+    /// Only those that failed at least this long ago, such as 1h
+    #[arg(long, value_name = "TIME", requires = "failed", value_parser = values::TIME)]
+    older_than: Option<Duration>,
     #[command(flatten)]
     connect: ConnectArgs,
 }
 
 pub(super) async fn run(args: LeaveArgs) -> Result<(), Failure> {
-    let LeaveArgs { member, connect } = args;
+    let LeaveArgs { member, failed, older_than, connect } = args;
     let json = connect.json;
     let client = Client::new(connect)?;
+    if failed {
+        return forget_failed(&client, older_than, json).await;
+    }
     let Some(member) = member else {
         client.ask("membership", "leave", Vec::new()).await?;
         return match json {
@@ -54,6 +67,30 @@ pub(super) async fn run(args: LeaveArgs) -> Result<(), Failure> {
         (target, answer.map(|()| Value::Null))
     });
     Outcome::of(removing.buffer_unordered(CALLS)).await.report(&format!("have removed {member}"), json)
+}
+
+/// Makes all members forget those that the node lists as failed. Passive members have removed them at their verdicts.
+async fn forget_failed(client: &Client, age: Option<Duration>, json: bool) -> Result<(), Failure> {
+    let members = cluster::members(client).await?;
+    let latest = age.map_or(f64::INFINITY, |age| cluster::now() - age.as_secs_f64() * 1_000.0);
+    let is_old = |member: &&Member| member.status == "failed" && member.since.is_none_or(|since| since <= latest);
+    let failed = Vec::from_iter(members.iter().filter(is_old).map(|member| member.node.to_value()));
+    let targets = members.iter().filter(|member| member.is_present() && takes_part(member)).map(Member::target);
+    let remove = Remote::new("membership", "remove");
+    let removing = stream::iter(targets).map(async |target| {
+        let mut answer = client.ask_member(&target.node, &remove, vec![failed.clone().into()]).await;
+        // an earlier release takes one node at a time
+        if answer.as_ref().is_err_and(|why| why.kind == ErrorKind::BadArgument) {
+            answer = Ok(Value::Null);
+            for node in &failed {
+                answer = answer.and(client.ask_member(&target.node, &remove, vec![node.clone()]).await);
+            }
+        }
+        (target, answer)
+    });
+    Outcome::of(removing.buffer_unordered(CALLS))
+        .await
+        .report(&format!("have forgotten {} that had failed", failed.len()), json)
 }
 
 /// Whether a member has the service `membership`. A reference node exits if it is asked for a service that it lacks.

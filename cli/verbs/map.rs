@@ -161,7 +161,8 @@ async fn watch(Which { gid, map, connect }: Which, count: Option<u64>) -> Result
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag counter shop visits
-  chinwag counter shop visits --add 1")]
+  chinwag counter shop visits --add 1
+  chinwag counter shop visits --remove")]
 pub(crate) struct CounterArgs {
     /// Group
     gid: Gid,
@@ -170,17 +171,26 @@ pub(crate) struct CounterArgs {
     /// Add this whole number first
     #[arg(long, value_name = "N", allow_negative_numbers = true, requires = "counter")]
     add: Option<i64>,
+    /// Remove the counter
+    #[arg(long, requires = "counter", conflicts_with = "add")]
+    remove: bool,
     #[command(flatten)]
     write: Write,
     #[command(flatten)]
     connect: ConnectArgs,
 }
 
-pub(super) async fn count(CounterArgs { gid, counter, add, write, connect }: CounterArgs) -> Result<(), Failure> {
+pub(super) async fn count(
+    CounterArgs { gid, counter, add, remove, write, connect }: CounterArgs,
+) -> Result<(), Failure> {
     let Some(counter) = counter else {
         let (is_json, (_, counters)) = (connect.json, names::values(&Client::new(connect)?, &gid).await?);
         return names::print(&counters, [("COUNTER", "name"), ("SUM", "sum"), ("BYTES", "bytes")], is_json);
     };
+    if remove {
+        let arguments = [counter.into()].into_iter().chain(write.options()).collect();
+        return Client::new(connect)?.call(Call::new(gid, "counters", "remove", arguments)).await.map(drop);
+    }
     let (is_json, given) = (
         connect.json,
         [counter.into()]

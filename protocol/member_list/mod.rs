@@ -46,13 +46,13 @@ use crate::{
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr, Sid},
     peer::Entry,
-    swim::{Incarnation, Input, PAGE, Status, Swim},
+    swim::{Incarnation, Input, Status, Swim},
 };
 
 /// How many addresses of peers that the machine has forgotten are kept before the list looks for them. A guess.
 const SLACK: usize = 64;
 
-/// The most removed peers that a node takes note of only because a member told it of them. A guess: as many as the machine
+/// The most removed peers whose groups are kept although the machine does not know them. A guess: as many as the machine
 /// remembers.
 const MAX_REMOVED: usize = 1_024;
 
@@ -120,8 +120,8 @@ pub struct Removed {
     pub groups: Vec<Belonging>,
     /// Whether this node told the members that know nothing of membership.
     pub told: bool,
-    /// Whether the verdict is older than what this node knows of the peer: a member told it of the group and said that the peer
-    /// had been removed.
+    /// Whether this holds although the machine does not know the peer: a member has told this node of the group and of the removal,
+    /// or an operator has put the peer into a group, to which nothing else would bring it back.
     pub heard: bool,
 }
 
@@ -428,7 +428,12 @@ impl MemberList {
                 groups.iter().all(|of| of.left.is_some() || gone.is_none()),
                 "a peer that has left does not return as after a verdict"
             );
-            self.removed.insert(*nid, Removed { node, groups, told, heard: false });
+            let is_started_in = |gid: &Gid| {
+                self.declared.get(nid).is_some_and(|declared| declared.groups.contains(gid))
+                    && !self.only_remembers(nid, gid)
+            };
+            let heard = groups.iter().any(|of| !of.gid.is_all() && !is_started_in(&of.gid));
+            self.removed.insert(*nid, Removed { node, groups, told, heard });
         }
         left
     }
@@ -437,6 +442,7 @@ impl MemberList {
         // Peers that the machine has forgotten, and those that an operator removed since, do not return. A peer that an
         // operator has put again does come back into its other groups once it answers. A peer that is alive is about to
         // come back: the message that says so says this, too.
+        let mut room = 0..MAX_REMOVED;
         self.removed.retain(|nid, removed| match swim.status(nid) {
             Some(Status::Expelled) => false,
             Some(Status::Left) => {
@@ -446,15 +452,14 @@ impl MemberList {
                 true
             }
             Some(_) => true,
-            None => removed.heard,
+            None => removed.heard && room.next().is_some(),
         });
         self.excluded.retain(|(nid, _)| swim.status(nid).is_some());
     }
 
-    /// The peers that were taken out of a group and may come back into it: those that a verdict removed, and those that left. At
-    /// most a page of each.
+    /// The peers that were taken out of a group and may come back into it: those that a verdict removed, and those that left.
     pub fn removed_from(&self, gid: &Gid, config: &Arc<GroupConfig>) -> [Group; 2] {
-        [false, true].map(|left| self.expected_in(gid, config, left).take(PAGE).map(|(_, node)| node.clone()).collect())
+        [false, true].map(|left| self.expected_in(gid, config, left).map(|(_, node)| node.clone()).collect())
     }
 
     /// All peers that a verdict removed from a group, or all that left it, and that may come back into it, with their SIDs there.

@@ -18,7 +18,8 @@
 //! Messages identify a node by its address, from which its NID follows, because SIDs can differ between the views of
 //! two nodes. The source of an entry, `by`, is a NID, because no node connects to it. `groups` are the groups that
 //! the peer was started in. A peer that continues an earlier life, whose state it has stored, has `remembered`: those of `groups` that
-//! it only remembers. Hashes (`view`, `facts`) and the ids of clusters are hexadecimal text. A message of news has at most
+//! it only remembers. Both lists go on in `moreGroups` and `moreRemembered` after [`MAX_GROUPS`] names.
+//! Hashes (`view`, `facts`) and the ids of clusters are hexadecimal text. A message of news has at most
 //! [`MOST_NEWS`] entries, and can have a [roster](super::write_roster) of further members. A node that does not read the roster
 //! obtains these by comparisons.
 
@@ -37,8 +38,22 @@ use crate::{
     value::{ConversionError, Object, Value},
 };
 
-/// The most groups in which an entry can say that its peer was started.
+/// The most groups in one list of a message. The further groups of a member are in a second list, which earlier releases do not read.
 pub const MAX_GROUPS: usize = 256;
+
+/// The most groups in that second list.
+pub(super) const MORE_GROUPS: usize = crate::group::MAX_GROUPS - MAX_GROUPS;
+
+/// Divides groups into the two lists.
+pub(super) fn divide(mut groups: Option<Vec<Gid>>) -> (Option<Vec<Gid>>, Vec<Gid>) {
+    let more = groups.as_mut().map(|groups| groups.split_off(groups.len().min(MAX_GROUPS)));
+    (groups, more.unwrap_or_default())
+}
+
+/// Undoes [`divide`].
+pub(super) fn unite(groups: Option<Vec<Gid>>, more: Vec<Gid>) -> Option<Vec<Gid>> {
+    groups.map(|groups| if more.is_empty() { groups } else { [groups, more].concat() })
+}
 
 /// News of a member, with its address and groups.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -69,23 +84,38 @@ struct EntryForm {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
     remembered: Option<Vec<Gid>>,
+    #[serde(rename = "moreGroups", default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]
+    more_groups: Vec<Gid>,
+    #[serde(rename = "moreRemembered", default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]
+    more_remembered: Vec<Gid>,
 }
 
 impl From<Entry> for EntryForm {
     fn from(Entry { update, node, groups, remembered }: Entry) -> EntryForm {
         let Update { incarnation, claim, by, .. } = update;
-        EntryForm { peer: node, life: Whole(incarnation.life), turn: incarnation.turn, claim, by, groups, remembered }
+        let ((groups, more_groups), (remembered, more_remembered)) = (divide(groups), divide(remembered));
+        let (life, turn) = (Whole(incarnation.life), incarnation.turn);
+        EntryForm { peer: node, life, turn, claim, by, groups, remembered, more_groups, more_remembered }
     }
 }
 
 impl From<EntryForm> for Entry {
-    fn from(EntryForm { peer: node, life, turn, claim, by, groups, remembered }: EntryForm) -> Entry {
+    fn from(form: EntryForm) -> Entry {
+        let EntryForm { peer: node, life, turn, claim, by, groups, remembered, more_groups, more_remembered } = form;
+        let (groups, remembered) = (unite(groups, more_groups), unite(remembered, more_remembered));
         let incarnation = Incarnation { life: life.0, turn };
         Entry { update: Update { peer: node.key(), incarnation, claim, by }, node, groups, remembered }
     }
 }
 
 impl Entry {
+    /// Returns whether it has more than [`MAX_GROUPS`] groups. Such an entry is too large for a roster or a page of a view.
+    pub fn has_many_groups(&self) -> bool {
+        self.groups.as_ref().is_some_and(|groups| groups.len() > MAX_GROUPS)
+    }
+
     /// Returns the form on the wire.
     pub fn to_value(&self) -> Value {
         written(self)
@@ -166,29 +196,63 @@ pub struct Relayed {
 
 /// Compares views: see [`swim::Sync`](crate::swim::Sync). The answer is [`Compared`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "SyncForm", into = "SyncForm")]
 pub struct Sync {
     /// The hash of each part of the sender's view.
-    #[serde(with = "fields::hashes")]
     pub parts: Vec<u64>,
     /// The first part that is to be compared.
     pub first: usize,
     /// What the receiver lacks or has older, as far as the sender knows.
-    #[serde(deserialize_with = "fields::bounded::<_, _, MAX_ENTRIES>")]
     pub news: Vec<Entry>,
     /// The life of the receiver for which the sender asks for a merge of the clusters, or 0 for any.
-    #[serde(default, skip_serializing_if = "Option::is_none", with = "fields::some_life")]
     pub merge: Option<u64>,
     /// Whether the sender joins, so that the receiver should connect to it and make it a member.
-    #[serde(default, skip_serializing_if = "is_false", deserialize_with = "fields::flag")]
     pub joining: bool,
     /// The groups that a joining sender was started in.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
     pub groups: Option<Vec<Gid>>,
     /// If a joining sender continues an earlier life, those of `groups` that it only remembers.
+    pub remembered: Option<Vec<Gid>>,
+}
+
+/// The form of a comparison on the wire.
+#[derive(Serialize, Deserialize)]
+struct SyncForm {
+    #[serde(with = "fields::hashes")]
+    parts: Vec<u64>,
+    first: usize,
+    #[serde(deserialize_with = "fields::bounded::<_, _, MAX_ENTRIES>")]
+    news: Vec<Entry>,
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "fields::some_life")]
+    merge: Option<u64>,
+    #[serde(default, skip_serializing_if = "is_false", deserialize_with = "fields::flag")]
+    joining: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
-    pub remembered: Option<Vec<Gid>>,
+    groups: Option<Vec<Gid>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "fields::some_bounded::<_, _, MAX_GROUPS>")]
+    remembered: Option<Vec<Gid>>,
+    #[serde(rename = "moreGroups", default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]
+    more_groups: Vec<Gid>,
+    #[serde(rename = "moreRemembered", default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "fields::bounded::<_, _, MORE_GROUPS>")]
+    more_remembered: Vec<Gid>,
+}
+
+impl From<Sync> for SyncForm {
+    fn from(Sync { parts, first, news, merge, joining, groups, remembered }: Sync) -> SyncForm {
+        let ((groups, more_groups), (remembered, more_remembered)) = (divide(groups), divide(remembered));
+        SyncForm { parts, first, news, merge, joining, groups, remembered, more_groups, more_remembered }
+    }
+}
+
+impl From<SyncForm> for Sync {
+    fn from(form: SyncForm) -> Sync {
+        let SyncForm { parts, first, news, merge, joining, groups, remembered, more_groups, more_remembered } = form;
+        let (groups, remembered) = (unite(groups, more_groups), unite(remembered, more_remembered));
+        Sync { parts, first, news, merge, joining, groups, remembered }
+    }
 }
 
 /// The answer to a [`Sync`]: see [`swim::Page`](crate::swim::Page).

@@ -230,6 +230,8 @@ impl<P: PeerId> Swim<P> {
             return;
         }
         let (needed, group) = (self.accusers_needed(&peer), 1 + self.known);
+        let (at_last, longest) =
+            (self.accusers_needed_at_last(&peer), self.config.suspicion_time(group, 0, usize::MAX));
         let Some(suspicion) = self.suspicions.get_mut(&peer) else { return };
         let confirmed = suspicion.accusers.len().saturating_sub(1);
         let due = suspicion.since + self.config.suspicion_time(group, confirmed, needed - 1);
@@ -240,6 +242,7 @@ impl<P: PeerId> Swim<P> {
             }
             return;
         }
+        let needed = if now >= suspicion.since + longest { at_last } else { needed };
         if suspicion.accusers.len() < needed || suspicion.failures == 0 {
             // This is checked again with each confirmation and each failed retry.
             return;
@@ -259,14 +262,24 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Returns how many accusers a verdict on `peer` needs: as many as are configured, or all that could confirm. Those are this node, and
-    /// all others that are not passive, have answered this node, and are not under suspicion themselves.
+    /// Returns how many accusers a verdict on `peer` needs: as many as are configured, or this node and all that could confirm.
     fn accusers_needed(&self, peer: &P) -> usize {
-        let able = |member: &&Member<P>| {
+        1 + self.voters(peer).take(self.config.confirmations as usize).count()
+    }
+
+    /// The same after the longest suspicion time, when half of those that could confirm are enough. A member in whose view an operator
+    /// has removed the peer never votes, and a small group has no other to ask.
+    fn accusers_needed_at_last(&self, peer: &P) -> usize {
+        1 + self.voters(peer).take(2 * self.config.confirmations as usize).count() / 2
+    }
+
+    /// Iterates over the members that could confirm an accusation: they are not passive, have answered this node, and are not under
+    /// suspicion themselves.
+    fn voters(&self, peer: &P) -> impl Iterator<Item = &Member<P>> {
+        self.members.iter().filter(move |member| {
             let takes_part = member.has_answered() && !member.incarnation.is_passive();
             member.status() == Status::Alive && takes_part && member.peer != *peer
-        };
-        1 + self.members.iter().filter(able).take(self.config.confirmations as usize).count()
+        })
     }
 
     /// Returns how many accusers a verdict needs in a large group.

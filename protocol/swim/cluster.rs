@@ -4,7 +4,8 @@
 //! member of the other. Every cluster therefore has an id, which each member states in all requests and answers:
 //!
 //! ```text
-//! a node without other members     states no id, and takes the id of the first cluster it is in contact with
+//! a node that has met nobody       states no id, and takes the id of the first cluster it is in contact with
+//! a node that has lost its members keeps its id, because another cluster may get their addresses
 //! a node that others join through  draws an id when the first of them joins, which takes it
 //! nodes that were put together     state no id at first; once they know each other, the one with the lowest id of its own
 //!                                  draws one for all, or the next if that one does not
@@ -51,7 +52,7 @@ enum Change {
 impl<P: PeerId> Swim<P> {
     /// Returns the cluster that this node states.
     pub fn cluster(&self) -> Option<ClusterId> {
-        self.cluster.id()
+        self.cluster.id
     }
 
     /// Sets whether this node is about to join others through seeds. Until it has tried them, it takes over no id
@@ -70,7 +71,7 @@ impl<P: PeerId> Swim<P> {
     /// of one of its former members belongs.
     pub fn return_to_cluster(&mut self, ids: &[ClusterId]) {
         let Some((id, formerly)) = ids.split_first() else { return };
-        (self.cluster.id, self.cluster.alone) = (Some(*id), false);
+        self.cluster.id = Some(*id);
         for former in formerly {
             self.cluster.remember(Some(*former));
         }
@@ -88,8 +89,8 @@ impl<P: PeerId> Swim<P> {
     pub fn statement(&self) -> Statement {
         Statement {
             incarnation: self.incarnation,
-            cluster: self.cluster.id(),
-            formerly: self.cluster.formerly(),
+            cluster: self.cluster.id,
+            formerly: self.cluster.formerly,
             view: if self.holds_newcomers() { 0 } else { self.view_hash() },
             clock: None,
         }
@@ -105,7 +106,7 @@ impl<P: PeerId> Swim<P> {
         let Some(theirs) = stated.cluster.filter(|_| !stated.is_passive()) else {
             return Some(Change::Nothing);
         };
-        match self.cluster.id() {
+        match self.cluster.id {
             None if merge || !self.cluster.joins => Some(Change::Adopt(theirs)),
             Some(mine) if mine == theirs => Some(Change::Remember(theirs)),
             Some(_) if self.cluster.formerly.contains(&Some(theirs)) => Some(Change::Nothing),
@@ -139,7 +140,7 @@ impl<P: PeerId> Swim<P> {
     /// `merge` means that the other node asks for a merge: an operator there put this node in a group, or the node
     /// joins.
     pub fn relate(&mut self, stated: &Statement, merge: bool) -> Relation {
-        let before = self.cluster.id();
+        let before = self.cluster.id;
         match self.change(stated, merge) {
             None => return Relation::Stranger,
             Some(Change::Nothing) => {}
@@ -150,7 +151,7 @@ impl<P: PeerId> Swim<P> {
                 }
             }
         }
-        if let (Some(from), Some(into)) = (before, self.cluster.id())
+        if let (Some(from), Some(into)) = (before, self.cluster.id)
             && from != into
         {
             self.outbox.push(Output::Event(MemberEvent::Merged { from, into }));
@@ -160,13 +161,11 @@ impl<P: PeerId> Swim<P> {
 
     /// Draws an id for the cluster if it has none. Call this when a node joins through this one. Nodes take the id of
     /// the node through which they join, so that those that join at the same time, and do not know each other yet, are
-    /// in one cluster. If this node is about to join, it continues to try its own seeds. A node that has lost its members
-    /// continues its former cluster, because they may return.
+    /// in one cluster. If this node is about to join, it continues to try its own seeds.
     pub fn found_cluster(&mut self, chance: &mut Chance) {
-        if self.cluster.id().is_none() {
+        if self.cluster.id.is_none() {
             let joins = self.cluster.joins;
-            let id = self.cluster.id.unwrap_or_else(|| ClusterId(chance.random()));
-            self.cluster.adopt(id, &[]);
+            self.cluster.adopt(ClusterId(chance.random()), &[]);
             self.cluster.joins = joins;
         }
     }
@@ -174,7 +173,7 @@ impl<P: PeerId> Swim<P> {
     /// Draws an id for the cluster, if it has none and it is this node's turn. The member with the lowest id of its own
     /// is first, and the others wait for it.
     pub(super) fn draw_cluster_id(&mut self, now: Duration, chance: &mut Chance) {
-        if self.cluster.id.is_some() && !self.cluster.alone {
+        if self.cluster.id.is_some() {
             return;
         }
         let takes_part = |member: &&Member<P>| member.status().is_known() && !member.incarnation.is_passive();
@@ -329,14 +328,16 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_other_members_takes_any_id_without_moving_others() {
-        let (mut lone, other) = (node(3), node(8));
-        lone.cluster.set_alone(true);
-        assert_eq!(lone.statement().cluster, None);
-        assert_eq!(relate(&mut lone, &other, false), Relation::Member);
-        assert_eq!(lone.cluster(), ClusterId::new(8));
-        let mut former = node(3);
-        assert_eq!(relate(&mut former, &lone, false), Relation::Stranger);
+    fn a_node_that_has_lost_its_members_keeps_its_cluster() {
+        let (mut lone, mut chance, incarnation) = (node(3), Chance::new(1), Incarnation::of_life(1));
+        let _ = lone.handle(Duration::ZERO, Input::Know(4, incarnation), &mut chance);
+        let verdict = Update { peer: 4, incarnation, claim: Claim::Dead, by: 3 };
+        let _ = lone.handle(Duration::ZERO, Input::Update(verdict), &mut chance);
+        assert_eq!((lone.present(), lone.statement().cluster), (0, ClusterId::new(3)));
+        assert_eq!(relate(&mut lone, &node(8), false), Relation::Stranger);
+        // a former member that was restarted without its state
+        let restarted = Swim::new(4, 2, SwimConfig::default()).unwrap();
+        assert_eq!(relate(&mut lone, &restarted, false), Relation::Member);
     }
 
     #[test]

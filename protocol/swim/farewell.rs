@@ -4,6 +4,7 @@
 //! a report                    A -- ping(left(B)) --> B    B confirms it, is gone, or contradicts it
 //! many reports                A asks a few members at a time
 //! a few confirmed in a row    A believes the others, and further ones for a period
+//! B tells A alone             A checks it as a report, and spreads it, because the first peers of B are leaving, too
 //! ```
 //!
 //! If all members stop at once, each would otherwise ask every other one. A false report among many true ones removes a
@@ -14,7 +15,7 @@ use std::time::Duration;
 use super::interface::Output;
 use super::machine::Swim;
 use super::standing::{Claim, Incarnation, Status, Update, supersedes};
-use crate::peer_id::PeerId;
+use crate::{Chance, peer_id::PeerId};
 
 /// How many members are asked at a time, and how many have to confirm their farewells before others are believed. A guess:
 /// more than leave at once in a rolling restart.
@@ -29,6 +30,17 @@ impl<P: PeerId> Swim<P> {
             self.merge(now, Update { peer, incarnation, claim: Claim::Left, by: self.me });
         }
         std::mem::take(&mut self.outbox)
+    }
+
+    /// Handles a farewell that a peer has sent to this node alone.
+    pub(super) fn pass_on_farewell(&mut self, now: Duration, update: Update<P>, chance: &mut Chance) {
+        let is_doubted = |swim: &Self| swim.leaving.farewells.contains_key(&update.peer);
+        let (was_doubted, before) = (is_doubted(self), self.status(&update.peer));
+        let is_taken = self.learn(now, update, chance) || self.status(&update.peer) != before;
+        if update.peer != self.me && !was_doubted && (is_taken || is_doubted(self)) {
+            self.note_announced(now, &update.peer);
+            self.broadcast(update);
+        }
     }
 
     /// Handles a farewell that others report. Returns whether it needs a check, which this then arranges.

@@ -128,6 +128,9 @@ impl<P: PeerId> Swim<P> {
     /// Like [`merge`](Self::merge). A known life after `latest` gives way to one that is not.
     fn merge_within(&mut self, now: Duration, update: Update<P>, latest: u64) -> bool {
         let Update { peer, incarnation, claim, by } = update;
+        if matches!(claim, Claim::Alive | Claim::Suspect) {
+            self.make_room_for(&peer);
+        }
         let (standing, before, life, at) = match self.position(&peer) {
             Ok(at) => {
                 let standing = self.standing(at);
@@ -205,6 +208,7 @@ impl<P: PeerId> Swim<P> {
             return;
         }
         let update = Update { peer, incarnation, claim: Claim::Alive, by: peer };
+        self.make_room_for(&peer);
         match self.position(&peer) {
             Err(at) if self.members.len() < self.config.members as usize => {
                 let member = Member { introduction: Introduction::Owed, ..Member::met(peer, incarnation, false) };
@@ -347,7 +351,7 @@ impl<P: PeerId> Swim<P> {
             }
             return;
         }
-        if stated.cluster.is_some() && stated.cluster == self.cluster.id() {
+        if stated.cluster.is_some() && stated.cluster == self.cluster.id {
             self.members[at].errands.merge = false;
         }
         self.withdraw(&peer);

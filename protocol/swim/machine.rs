@@ -126,6 +126,9 @@ impl<P: PeerId> Swim<P> {
                 self.learn(now, update, chance);
                 self.note_announced(now, &update.peer);
             }
+            Input::Told(update) if update.claim == Claim::Left && update.by == update.peer => {
+                self.pass_on_farewell(now, update, chance);
+            }
             Input::Told(update) => {
                 let news = self.learn(now, update, chance) && update.peer != self.me;
                 if update.claim == Claim::Suspect {
@@ -199,6 +202,16 @@ impl<P: PeerId> Swim<P> {
     /// Returns the number of known peers, including removed ones.
     pub fn size(&self) -> usize {
         self.members.len()
+    }
+
+    /// Returns the number of peers that have not been removed.
+    pub fn present(&self) -> usize {
+        self.known + self.unheard
+    }
+
+    /// Returns whether these are as many as [`SwimConfig::members`] allows.
+    pub fn is_full(&self) -> bool {
+        self.present() >= self.config.members as usize
     }
 
     /// Returns the number of peers that were rejected because the view holds [`SwimConfig::members`], or too many that have
@@ -402,6 +415,7 @@ impl<P: PeerId> Swim<P> {
         if peer == self.me {
             return;
         }
+        self.make_room_for(&peer);
         match self.position(&peer) {
             Ok(at) if self.members[at].status().is_present() => self.members[at].errands.merge = true,
             Ok(at) => {
@@ -446,22 +460,30 @@ impl<P: PeerId> Swim<P> {
         self.most_known.max(self.config.remembered as usize)
     }
 
-    /// Forgets removed peers past the bound: those that matter least, and of those the longest removed.
+    /// Forgets removed peers past the bound.
     pub(super) fn forget_some(&mut self) {
-        let bound = self.most_remembered();
-        while self.members.len() - self.known - self.unheard > bound {
-            let rank = |member: &Member<P>| match member.status() {
-                Status::Left => Some((0, member.since)),
-                Status::Failed => Some((1, member.since)),
-                Status::Expelled => Some((2, member.since)),
-                Status::Pending | Status::Unreachable | Status::Alive | Status::Suspect => None,
-            };
-            let least = (0..self.members.len()).filter_map(|at| rank(&self.members[at]).map(|rank| (rank, at))).min();
-            match least {
-                Some((_, at)) => drop(self.members.remove(at)),
-                None => return,
-            }
-        }
+        while self.members.len() - self.present() > self.most_remembered() && self.forget_one() {}
+    }
+
+    /// Forgets removed peers if they would keep an unknown one out.
+    pub(super) fn make_room_for(&mut self, peer: &P) {
+        while self.members.len() >= self.config.members as usize
+            && !self.is_full()
+            && self.position(peer).is_err()
+            && self.forget_one()
+        {}
+    }
+
+    /// Forgets a removed peer: of those that matter least, the longest removed. Returns whether there was one.
+    fn forget_one(&mut self) -> bool {
+        let rank = |member: &Member<P>| match member.status() {
+            Status::Left => Some((0, member.since)),
+            Status::Failed => Some((1, member.since)),
+            Status::Expelled => Some((2, member.since)),
+            Status::Pending | Status::Unreachable | Status::Alive | Status::Suspect => None,
+        };
+        let least = (0..self.members.len()).filter_map(|at| rank(&self.members[at]).map(|rank| (rank, at))).min();
+        least.map(|(_, at)| self.members.remove(at)).is_some()
     }
 
     pub(super) fn position(&self, peer: &P) -> Result<usize, usize> {
@@ -479,7 +501,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Updates the counts and the hash of the view after a member has changed.
     pub(super) fn count(&mut self, before: Option<(Status, Incarnation, bool)>, at: usize) {
-        let (peer, had_company) = (self.members[at].peer, self.known > 0);
+        let peer = self.members[at].peer;
         let unheard = |status: Status| matches!(status, Status::Pending | Status::Unreachable);
         if let Some((status, incarnation, answered)) = before {
             if status.is_known() {
@@ -497,9 +519,6 @@ impl<P: PeerId> Swim<P> {
             self.others_hash ^= entry_hash(&peer, incarnation);
         }
         self.unheard += usize::from(unheard(status));
-        if had_company != (self.known > 0) {
-            self.cluster.set_alone(had_company);
-        }
     }
 
     pub(super) fn set_timer(&mut self, at: Duration, timer: Timer<P>) {

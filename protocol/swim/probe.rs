@@ -295,7 +295,7 @@ impl<P: PeerId> Swim<P> {
             }
             (Outcome::Answered(stated), None) => {
                 // A peer that is still about to join others does not accept the welcome yet.
-                let joins = stated.cluster.is_none() && self.cluster.id().is_some();
+                let joins = stated.cluster.is_none() && self.cluster.id.is_some();
                 let told = self.flights.get(&probe).map(|flight| (flight.welcome && !joins, flight.inquire));
                 if let (Ok(at), Some((welcomed, inquired))) = (self.position(&peer), told) {
                     self.members[at].errands.welcome &= !welcomed;

@@ -69,8 +69,6 @@ pub enum Relation {
 pub(super) struct Cluster {
     pub(super) id: Option<ClusterId>,
     pub(super) formerly: [Option<ClusterId>; FORMER_IDS],
-    /// Whether the last other member is gone, so that the id is no longer stated, and any other replaces it.
-    pub(super) alone: bool,
     /// The time since which this node has known other members without an id.
     pub(super) since: Option<Duration>,
     /// Whether this node is about to join others: see [`Swim::expect_to_join`](super::Swim::expect_to_join).
@@ -78,19 +76,6 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn id(&self) -> Option<ClusterId> {
-        if self.alone { None } else { self.id }
-    }
-
-    pub(super) fn formerly(&self) -> [Option<ClusterId>; FORMER_IDS] {
-        if self.alone { Default::default() } else { self.formerly }
-    }
-
-    /// Sets whether the last other member is gone.
-    pub(super) fn set_alone(&mut self, alone: bool) {
-        self.alone = alone;
-    }
-
     pub(super) fn remember(&mut self, id: Option<ClusterId>) {
         if id.is_none() || id == self.id || self.formerly.contains(&id) {
             return;
@@ -106,12 +91,8 @@ impl Cluster {
 
     /// Takes over an id with its former ids.
     pub(super) fn adopt(&mut self, id: ClusterId, formerly: &[Option<ClusterId>]) {
-        let before = self.id();
-        if before.is_none() {
-            self.formerly = Default::default();
-        }
+        let before = self.id;
         self.id = Some(id);
-        self.alone = false;
         self.joins = false;
         for former in formerly.iter().chain([&before]) {
             self.remember(*former);

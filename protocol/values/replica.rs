@@ -1,6 +1,7 @@
 //! [`Replica`]: the maps and counters of a group, as one member holds them.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     ops::Bound::{Excluded, Unbounded},
     time::Duration,
@@ -31,6 +32,9 @@ pub const MOST_BYTES: usize = 64 << 20;
 
 /// What an entry or a writer is charged beside its texts: about its size in memory.
 const ENTRY_BYTES: usize = 128;
+
+/// How many of the largest maps and counters a refusal names.
+const NAMED: usize = 3;
 
 /// The number of parts, and of the buckets in each.
 pub(super) const WIDTH: usize = 64;
@@ -169,6 +173,10 @@ pub struct Replica {
     /// The entries and their bytes, by name and by whether that is a counter.
     sizes: BTreeMap<(Text, bool), (u64, u64)>,
     of_node: Allowance,
+    /// For how long removals are kept, if that is known.
+    removal_time: Option<Duration>,
+    /// What a refusal says of the largest values, and since when. Finding them takes long if there are many.
+    largest: Option<(Duration, String)>,
 }
 
 impl Replica {
@@ -188,6 +196,8 @@ impl Replica {
             figures,
             sizes: BTreeMap::new(),
             of_node: Allowance::new(usize::MAX),
+            removal_time: None,
+            largest: None,
         };
         if let Some(Saved { entries, seen }) = saved {
             entries.into_iter().for_each(|(key, entry)| replica.apply(Duration::ZERO, key, entry));
@@ -202,6 +212,13 @@ impl Replica {
     pub fn within(mut self, of_node: &Allowance) -> Replica {
         self.of_node = of_node.share();
         self.of_node.set(self.figures.bytes as usize);
+        self
+    }
+
+    /// States for how long removals are kept, so that a refusal can say when their room returns.
+    #[must_use]
+    pub const fn keeping_removals(mut self, time: Duration) -> Replica {
+        self.removal_time = Some(time);
         self
     }
 
@@ -285,17 +302,22 @@ impl Replica {
         entries.filter_map(move |(key, (entry, _))| match key.1 {
             Slot::Key(_) => Some((key.clone(), Some(entry.live()?))),
             Slot::Writer(_) => {
+                entry.live()?;
                 (counter.replace(&key.0) != Some(&key.0)).then(|| (Key(key.0.clone(), Slot::Writer(u64::MAX)), None))
             }
         })
     }
 
+    /// Iterates over what each writer has added to a counter.
+    pub fn shares(&self, counter: &Text) -> impl Iterator<Item = (&Key, i64)> + use<'_> {
+        let (first, last) = (Key(counter.clone(), Slot::Writer(0)), Key(counter.clone(), Slot::Writer(u64::MAX)));
+        let entries = self.buckets.get(&first.bucket()).map(|bucket| bucket.entries.range(first..=last));
+        entries.into_iter().flatten().filter_map(|(key, (entry, _))| Some((key, entry.live()?.read().ok()?)))
+    }
+
     /// Returns the sum of a counter, or the nearest number that an `i64` holds.
     pub fn count(&self, counter: &Text) -> i64 {
-        let (first, last) = (Key(counter.clone(), Slot::Writer(0)), Key(counter.clone(), Slot::Writer(u64::MAX)));
-        let entries =
-            self.buckets.get(&first.bucket()).into_iter().flat_map(|bucket| bucket.entries.range(&first..=&last));
-        let sum: i128 = entries.filter_map(|(_, (entry, _))| entry.value.read::<i64>().ok()).map(i128::from).sum();
+        let sum: i128 = self.shares(counter).map(|(_, share)| i128::from(share)).sum();
         sum.clamp(i64::MIN.into(), i64::MAX.into()) as i64
     }
 
@@ -338,14 +360,46 @@ impl Replica {
         self.write(now, time_of_day, key, Packed::new(&own)?)
     }
 
+    /// Removes a key of a map, or one of the [shares](Replica::shares) of a counter. Returns the write, for the other members.
+    ///
+    /// # Errors
+    /// As [`set`](Replica::set).
+    pub fn remove(&mut self, now: Duration, time_of_day: u64, key: Key) -> Result<(Key, Entry), CallError> {
+        self.write(now, time_of_day, key, bytes::Bytes::new().into())
+    }
+
     fn write(&mut self, now: Duration, time_of_day: u64, key: Key, value: Packed) -> Result<(Key, Entry), CallError> {
         key.check_sizes(value.bytes().len())?;
         let dot = Dot { writer: self.writer, number: self.written + 1 };
         let entry = Entry { dot, stamp: time_of_day.max(self.earliest_stamp(now, &key)), value };
-        self.check_room(&key, &entry, 0)?;
+        if let Err(mut why) = self.check_room(&key, &entry, 0) {
+            why.message += &self.advice(now);
+            return Err(why);
+        }
         (self.written, self.figures.writes) = (dot.number, self.figures.writes + 1);
         self.apply(now, key.clone(), entry.clone());
         Ok((key, entry))
+    }
+
+    /// Returns what a refusal adds: which values are the largest, and when removing them helps.
+    fn advice(&mut self, now: Duration) -> String {
+        self.largest.take_if(|(since, _)| now >= *since + Duration::from_secs(1));
+        let (_, largest) = self.largest.get_or_insert_with(|| {
+            let mut sizes = Vec::from_iter(&self.sizes);
+            sizes.sort_by_key(|(_, (_, bytes))| Reverse(*bytes));
+            let describe = |((name, is_counter), (_, bytes)): (&(Text, bool), &(u64, u64))| {
+                let name = String::from_iter(name.chars().take(80));
+                format!("the {} {name:?} ({bytes} bytes)", if *is_counter { "counter" } else { "map" })
+            };
+            let named = Vec::from_iter(sizes.into_iter().take(NAMED).map(describe)).join(", ");
+            (now, if named.is_empty() { named } else { format!(". The largest here: {named}") })
+        });
+        let time = self.removal_time.map_or_else(String::new, |time| format!(" after {} s", time.as_secs()));
+        let removals = self.figures.removals;
+        format!(
+            "{largest}. A removal frees the value at once, and the name, the key and {ENTRY_BYTES} bytes{time} (--retained-age); \
+             {removals} removals are waiting for that"
+        )
     }
 
     /// Returns the earliest stamp that replaces the entry of a key. If that is ahead of the clock, writes that do not see each other are still
@@ -360,8 +414,13 @@ impl Replica {
     fn check_room(&self, key: &Key, entry: &Entry, excess: usize) -> Result<(), CallError> {
         let added = entry.bytes(key);
         let bounds = [
-            ("the group", self.bytes(), MOST_BYTES, "remove some"),
-            ("all groups of this node", self.of_node.held(), self.of_node.most(), "remove some, or raise --max-values"),
+            ("the group", self.bytes(), MOST_BYTES, "remove some keys or counters"),
+            (
+                "all groups of this node",
+                self.of_node.held(),
+                self.of_node.most(),
+                "remove some keys or counters, or raise --max-values",
+            ),
         ];
         match bounds.into_iter().find(|(_, held, most, _)| held + added > most.saturating_add(excess)) {
             Some((of, held, most, remedy)) if self.entry(key).is_none_or(|replaced| replaced.bytes(key) < added) => {

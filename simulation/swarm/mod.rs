@@ -56,11 +56,12 @@ impl Scenario {
     pub fn drawn_with(seed: u64, kinds: &BTreeSet<Kind>) -> Scenario {
         let episodes: Vec<_> = kinds.iter().filter_map(|kind| kind.episode()).collect();
         let mut rng = ChaCha8Rng::from_seed(seed_of(seed, SCENARIO, 3));
+        let fits_day = |kind: &Kind| matches!(kind, Kind::Zones | Kind::Lists);
         // the seed has the same day with and without other kinds
-        let is_day = rng.random::<bool>() || kinds.iter().all(|kind| kind.episode().is_some() || *kind == Kind::Zones);
+        let is_day = rng.random::<bool>() || kinds.iter().all(|kind| kind.episode().is_some() || fits_day(kind));
         let is_day = is_day && !episodes.is_empty();
         let mut scenario = if is_day { day::draw(seed, &episodes, rng) } else { Scenario::plain(seed) };
-        let is_drawn = |kind: &Kind| kinds.contains(kind) && (!is_day || *kind == Kind::Zones);
+        let is_drawn = |kind: &Kind| kinds.contains(kind) && (!is_day || fits_day(kind));
         Kind::ALL.iter().copied().filter(is_drawn).for_each(|kind| kind.draw(&mut scenario));
         scenario
     }
@@ -106,6 +107,8 @@ impl Scenario {
             seed,
             nodes,
             overlay,
+            absent_seeds: 0,
+            max_members: None,
             beside,
             latency,
             zones: None,

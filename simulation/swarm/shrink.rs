@@ -99,6 +99,8 @@ fn smaller(scenario: &Scenario) -> Vec<Scenario> {
     with(&|smaller| smaller.events.iter_mut().for_each(|event| event.at /= 2));
     with(&|smaller| smaller.links.clear());
     with(&|smaller| smaller.zones = None);
+    with(&|smaller| smaller.absent_seeds = 0);
+    with(&|smaller| smaller.max_members = None);
     for at in 0..scenario.links.len() {
         with(&|smaller| {
             smaller.links.remove(at);

@@ -342,9 +342,7 @@ impl HttpTransport {
 
 impl Transport for HttpTransport {
     fn resolve(&self, host: &str, port: u16) -> TransportFuture<Result<Vec<NodeAddr>, CallError>> {
-        let host = host.to_owned();
-        #[cfg(feature = "tls")]
-        let tls = self.requests.tls.clone();
+        let (host, transport) = (host.to_owned(), self.clone());
         async move {
             let failed =
                 |why: &dyn std::fmt::Display| CallError::other(format!("the name {host} cannot be looked up: {why}"));
@@ -367,13 +365,21 @@ impl Transport for HttpTransport {
                     nodes.push(node);
                 }
             }
-            #[cfg(feature = "tls")]
-            if let Some(tls) = tls {
-                tls.resolved(&host, nodes.iter().map(|node| node.ip().to_owned()));
-            }
+            transport.resolved(&host, &nodes);
             Ok(nodes)
         }
         .boxed_local()
+    }
+
+    #[cfg(feature = "tls")]
+    fn resolved(&self, host: &str, nodes: &[NodeAddr]) {
+        if let Some(tls) = &self.requests.tls {
+            tls.resolved(host, nodes.iter().map(|node| node.ip().to_owned()));
+        }
+    }
+
+    fn disconnect(&self, to: &NodeAddr) {
+        self.links().close(to);
     }
 
     fn call(&self, to: &NodeAddr, call: Call) -> TransportFuture<Reply> {

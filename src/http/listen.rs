@@ -39,7 +39,16 @@ const ARRIVING: usize = 4_096;
 
 /// Opens the socket on which a node listens.
 pub(crate) fn open_listener(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    // `::` stands for all addresses, also those of IPv4, and also on a machine without IPv6
+    let is_everywhere = address.is_ipv6() && address.ip().is_unspecified();
+    let socket = match Socket::new(Domain::for_address(address), Type::STREAM, None) {
+        Err(_) if is_everywhere => return open_listener((std::net::Ipv4Addr::UNSPECIFIED, address.port()).into()),
+        socket => socket?,
+    };
+    if is_everywhere {
+        // some systems cannot serve both on one socket
+        let _ = socket.set_only_v6(false);
+    }
     // A node that restarts gets its port at once. On Windows, this option would let another program take the port.
     socket.set_reuse_address(cfg!(not(windows)))?;
     socket.bind(&address.into())?;

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! the name resolves                         its addresses are used, the one that worked last first
+//! one of them is silent                     the next is tried beside it, IPv6 and IPv4 in turn (RFC 8305)
 //! the lookup fails, or takes too long       the address that worked last is used, and the log says so once
 //! that address fails for a minute, too      it is forgotten, because another node may get it
 //! ```
@@ -19,17 +20,20 @@ use std::{
 
 use actix_tls::connect::{ConnectError, ConnectInfo, Connection, Connector};
 use actix_web::{dev::Service, http::Uri, rt::net::TcpStream};
-use futures_util::future::LocalBoxFuture;
+use futures_util::{StreamExt as _, future::LocalBoxFuture, stream::FuturesUnordered};
 use lru::LruCache;
 use tokio::{
     sync::watch,
-    time::{Instant, timeout_at},
+    time::{Instant, timeout, timeout_at},
 };
 
 use super::connection::note_connected;
 
 /// How long a connection waits for a lookup if it has an address that worked. A guess: a third of a probe's timeout.
 const PATIENCE: Duration = Duration::from_millis(100);
+
+/// After how long the next address of a name is tried, too: the least that RFC 8305 recommends, because a probe has little time.
+const HEAD_START: Duration = Duration::from_millis(100);
 
 /// How long an address is tried in vain before it is forgotten. A guess: longer than a restart takes.
 const FAILING: Duration = Duration::from_secs(60);
@@ -159,6 +163,35 @@ impl Resolver {
     }
 }
 
+/// Returns the first connection that one of the addresses accepts. A refusal goes before other errors, because it shows that the host is up.
+async fn first_of<C, F: Future<Output = Result<C, ConnectError>>>(
+    addresses: Vec<IpAddr>,
+    connect: impl Fn(IpAddr) -> F,
+) -> Result<C, ConnectError> {
+    let mut counts = [0, 0];
+    let mut turn = |ip: &IpAddr| {
+        let count = &mut counts[usize::from(ip.is_ipv6())];
+        std::mem::replace(count, *count + 1)
+    };
+    let mut addresses = Vec::from_iter(addresses.into_iter().map(|ip| (turn(&ip), ip)));
+    addresses.sort_by_key(|(turn, _)| *turn);
+    let (mut untried, mut attempts, mut error) =
+        (addresses.into_iter(), FuturesUnordered::new(), ConnectError::NoRecords);
+    loop {
+        attempts.extend(untried.next().map(|(_, ip)| connect(ip)));
+        let ended =
+            if untried.len() > 0 { timeout(HEAD_START, attempts.next()).await } else { Ok(attempts.next().await) };
+        match ended {
+            Ok(Some(Ok(connection))) => return Ok(connection),
+            Ok(Some(Err(_))) if matches!(&error, ConnectError::Io(why) if why.kind() == io::ErrorKind::ConnectionRefused) =>
+                {}
+            Ok(Some(Err(why))) => error = why,
+            Ok(None) => return Err(error),
+            Err(_) => {}
+        }
+    }
+}
+
 impl Service<ConnectInfo<Uri>> for Resolver {
     type Response = Connection<Uri, TcpStream>;
     type Error = ConnectError;
@@ -178,7 +211,9 @@ impl Service<ConnectInfo<Uri>> for Resolver {
             let (host, port) = (to.hostname().to_owned(), to.port());
             let found = resolver.addresses(&host).await;
             let found = found.map_err(|why| ConnectError::Resolver(Box::new(io::Error::other(why))))?;
-            let connection = tcp.call(to.set_addrs(found.into_iter().map(|ip| SocketAddr::new(ip, port)))).await?;
+            let connection =
+                first_of(found, |ip| tcp.call(ConnectInfo::with_addr(to.request().clone(), SocketAddr::new(ip, port))))
+                    .await?;
             note_connected();
             if let Ok(address) = connection.io_ref().peer_addr() {
                 resolver.connected(&host, address.ip());
@@ -228,6 +263,17 @@ mod tests {
         for _ in 0..3 {
             assert_eq!(connect(&resolver, port).await, Some(ip(1)));
         }
+    }
+
+    #[tokio::test]
+    async fn silent_addresses_of_one_family_do_not_hide_the_other() {
+        let (v6, tried) = (|last: u16| IpAddr::from([0xfd00, 0, 0, 0, 0, 0, 0, last]), Mutex::new(Vec::new()));
+        let connect = async |to: IpAddr| {
+            tried.lock().unwrap().push(to);
+            if to.is_ipv6() { std::future::pending().await } else { Ok(to) }
+        };
+        assert_eq!(first_of(vec![v6(1), v6(2), v6(3), ip(1)], &connect).await.unwrap(), ip(1));
+        assert_eq!(*tried.lock().unwrap(), [v6(1), ip(1)]);
     }
 
     #[tokio::test]

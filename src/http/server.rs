@@ -46,6 +46,7 @@ use chinwag_protocol::{
     auth::BodyHasher,
     call::{Call, CallError, ErrorKind, Performed as Ran, Reply, Rights},
     identity::NodeAddr,
+    lifecycle::Phase,
     wire::Form,
 };
 use futures_util::future::LocalBoxFuture;
@@ -245,6 +246,8 @@ pub(super) struct Unrouted;
 impl Performed<'_> {
     /// Answers the request of the call.
     pub(super) fn respond(self, reply: Reply, request: Head<'_>, served: &Served) -> HttpResponse {
+        // a client that keeps its connection has to ask the load balancer again before this node ends
+        let sends_away = self.keeper.is_none() && served.node.phase() == Phase::Draining;
         if let Some((peer, connection)) = self.keeper.filter(|_| reply.is_ok()).zip(request.connection()) {
             connection.keeper().keep_for(&served.node, peer);
         }
@@ -253,6 +256,9 @@ impl Performed<'_> {
         let mut response = respond(StatusCode::OK, reply, self.form, self.large, &served.state.limits);
         if is_unrouted {
             response.extensions_mut().insert(Unrouted);
+        }
+        if sends_away {
+            response.head_mut().set_connection_type(actix_web::http::ConnectionType::Close);
         }
         response
     }

@@ -1,7 +1,7 @@
 //! The figures of a node for monitoring systems, and the files that use them.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
     io::Write as _,
     net::SocketAddr,
@@ -9,10 +9,10 @@ use std::{
     process::{Command, Stdio},
 };
 
-use chinwag::{Gid, Node, Remote};
+use chinwag::{Gid, Node, Part, PartReport, Remote};
 use prometheus_parse::{LineInfo, Scrape, Value};
 
-use crate::support::*;
+use crate::support::{folder::Folder, *};
 
 const READERS: &str = "5f2c7be0a1d94c3e5f2c7be0a1d94c3e";
 const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
@@ -144,4 +144,83 @@ async fn dashboards_and_alerts_name_figures_that_exist() {
         assert!(unknown.is_empty(), "{file} names {unknown:?}, and the node has {known:?}");
     }
     promtool(&["check", "rules", &folder.join("alerts.yaml").to_string_lossy()], "");
+}
+
+/// Reports as a host of entities does whose store is down.
+struct Host;
+
+impl Part for Host {
+    fn report(&self, report: &mut PartReport) {
+        report.count("storeFailures", 0);
+        report.count("lostPublications", 0);
+        report.calls(Default::default());
+        report.trouble("the store is down");
+    }
+}
+
+/// Each alert, and how the series that contain some text change for it over an hour. `_` is a minute without the series.
+const INCIDENTS: [(&str, &[(&str, &str)]); 20] = [
+    ("MemberFailed", &[("event=\"failed\",cause=\"silent\"", "0x9 1x50")]),
+    ("MembersComeAndGo", &[("event=\"rejoined\"", "0+1x60")]),
+    ("ViewsDiffer", &[("chinwag_members{status=\"alive\"", "2x60")]),
+    ("NotReady", &[("phase=\"starting\"", "1x60")]),
+    ("NodeFull", &[("chinwag_load_ratio{part=\"calls\"", "0.9x60")]),
+    ("RumorsMissed", &[("reason=\"gap\"", "0x9 1x50")]),
+    ("RumorsMissed", &[("reason=\"gap\"", "_x9 1x50")]),
+    ("TopicGaps", &[("chinwag_topic_gaps_total", "0x9 1x50")]),
+    ("TopicGaps", &[("chinwag_topic_gaps_total", "_x9 1x50")]),
+    ("TopicSlowed", &[("chinwag_topic_slowing_subscribers", "1x60")]),
+    ("ValuesDiffer", &[("chinwag_value_repairs_total", "0+1x60")]),
+    ("CertificateExpires", &[("certificate_remaining", "3600-60x60"), ("certificate_lifetime", "86400x60")]),
+    ("StateNotSaved", &[("chinwag_load_entries{part=\"data.failing\"", "1x60")]),
+    ("CallsFail", &[("chinwag_call_errors_total", "0+1x60"), ("chinwag_call_duration_seconds_count", "0+2x60")]),
+    ("CallsSlow", &[("chinwag_call_duration_seconds_bucket", "0x60"), ("le=\"+Inf\"", "0+1x60")]),
+    ("UnauthorizedRequests", &[("chinwag_unauthorized_requests_total", "0+100x60")]),
+    ("PartInTrouble", &[("chinwag_part_trouble", "1x60")]),
+    ("EntityStoreFails", &[("storeFailures", "0+1x60")]),
+    ("EntitiesSlow", &[("chinwag_part_call_duration_seconds_bucket", "0x60"), ("le=\"+Inf\"", "0+1x60")]),
+    ("EntityPublicationsLost", &[("lostPublications", "0x9 1x50")]),
+];
+
+#[tokio::test]
+async fn each_alert_fires_on_the_series_that_a_node_writes() {
+    let folder = Folder::new("alerts");
+    let builder = Node::builder().port(0).secret(CLUSTER).data_dir(folder.path()).part("entities.doc", |_| Host);
+    let node = builder.start().await.unwrap();
+    let _ = node.call(Gid::local(), "nobody", "nothing", ()).await.unwrap_err();
+    let text = scrape(node.server().address(), &format!("Authorization: Bearer {CLUSTER}\r\n")).1;
+    node.stop().await;
+    let mut written =
+        Vec::from_iter(text.lines().filter(|line| line.starts_with("chinwag_")).flat_map(|line| line.rsplit_once(' ')));
+    // only a node with TLS has these
+    let certificate = ["chinwag_certificate_remaining_seconds", "chinwag_certificate_lifetime_seconds"];
+    written.extend(certificate.into_iter().filter(|name| names(&text).contains(*name)).map(|name| (name, "86400")));
+    let of = |instance: &str, series: &str, values: &str| {
+        let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
+        serde_json::json!({"series": format!("{name}{{job=\"a\",instance=\"{instance}\",{labels}"), "values": values})
+    };
+    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/alerts.yaml");
+    let tests = INCIDENTS.map(|(alert, changes)| {
+        let mut changed = BTreeMap::new();
+        for (part, values) in changes {
+            let matching = Vec::from_iter(written.iter().filter(|(series, _)| series.contains(part)));
+            assert!(!matching.is_empty(), "{alert}: no series has {part} in\n{text}");
+            changed.extend(matching.into_iter().map(|(series, value)| (*series, (*values, format!("{value}x60")))));
+        }
+        // a second node stays as it was
+        let input =
+            changed.iter().flat_map(|(series, (values, same))| [of("a", series, values), of("b", series, same)]);
+        let fired = format!(
+            "count(count_over_time(ALERTS{{alertname=\"Chinwag{alert}\",alertstate=\"firing\"}}[1h])) > bool 0"
+        );
+        let check =
+            serde_json::json!({"expr": fired, "eval_time": "59m", "exp_samples": [{"labels": "{}", "value": 1}]});
+        serde_json::json!({"interval": "1m", "input_series": Vec::from_iter(input), "promql_expr_test": [check]})
+    });
+    for alert in fs::read_to_string(&rules).unwrap().lines().filter_map(|line| line.split_once("alert: Chinwag")) {
+        assert!(INCIDENTS.iter().any(|(tested, _)| *tested == alert.1), "{} has no incident", alert.1);
+    }
+    let file = format!("{}/test.json", folder.path());
+    fs::write(&file, serde_json::json!({"rule_files": [rules], "tests": tests}).to_string()).unwrap();
+    promtool(&["test", "rules", &file], "");
 }

@@ -4,12 +4,13 @@ use std::{
     fs,
     net::{SocketAddr, TcpListener},
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use chinwag::{Builder, Node, Remote};
-use tokio::net::UdpSocket;
+use tokio::net::{TcpStream, UdpSocket};
 
-use crate::support::{counter, folder::Folder, needs, stop, until};
+use crate::support::{counter, folder::Folder, needs, off_thread, raw, stop, until};
 
 fn builder() -> Builder {
     Node::builder().port(0).group("town")
@@ -90,7 +91,7 @@ async fn dns_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
 async fn a_node_waits_while_the_lookup_of_srv_records_fails_and_then_joins_through_them() {
     let port = Arc::new(Mutex::new(None));
     let name = format!("_chinwag._tcp.service.consul@{}", dns_server(port.clone()).await);
-    let nodes = vec![builder().start().await.unwrap(), builder().join_srv(&name).start().await.unwrap()];
+    let nodes = vec![builder().start().await.unwrap(), builder().join(format!("dnssrv+{name}")).start().await.unwrap()];
     until_waiting(&nodes[1], "SRV _chinwag._tcp.service.consul").await;
     *port.lock().unwrap() = Some(nodes[0].addr().port());
     until_together(&nodes).await;
@@ -122,4 +123,46 @@ async fn a_cluster_on_ipv6_forms_gossips_and_removes_a_member() {
     nodes.remove(0).stop().await;
     until_together(&nodes).await;
     stop(nodes).await;
+}
+
+#[actix::test]
+async fn a_balancer_that_first_leads_a_newcomer_to_itself_does_not_leave_it_alone() {
+    let balancer = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let first = builder().start().await.unwrap();
+    first.group("town").counter("visits").add(7).await.unwrap();
+    let second = builder().join(balancer.local_addr().unwrap().to_string()).start().await.unwrap();
+    let (own, other) = (second.server().address(), first.server().address());
+    actix::spawn(async move {
+        for to in [own; 4].into_iter().chain(std::iter::repeat(other)) {
+            let (mut client, mut server) = (balancer.accept().await.unwrap().0, TcpStream::connect(to).await.unwrap());
+            actix::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    second.ready().await.unwrap();
+    assert_eq!(second.group("town").counter("visits").get(), 7);
+    stop(vec![first, second]).await;
+}
+
+#[actix::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.2")]
+async fn a_host_without_a_port_has_that_of_the_node() {
+    let first = builder().ip("127.0.76.1").start().await.unwrap();
+    let second = builder().ip("127.0.76.2").port(first.addr().port()).join("127.0.76.1").start().await.unwrap();
+    let nodes = vec![first, second];
+    until_together(&nodes).await;
+    stop(nodes).await;
+    let refused = builder().join("127.0.76.1").start().await.unwrap_err().to_string();
+    assert!(refused.contains("it needs a port"), "{refused}");
+}
+
+#[actix::test]
+async fn a_node_in_its_drain_delay_closes_the_connections_that_it_has_answered() {
+    let node = builder().drain_delay(Duration::from_secs(60)).start().await.unwrap();
+    let (to, draining) = (node.server().address(), node.clone());
+    actix::spawn(async move { draining.drain().await });
+    until("the delay", async || !node.health().await.is_ready()).await;
+    let request = b"POST /local/status/get HTTP/1.1\r\nHost: localhost\r\nContent-Length: 7\r\n\r\n[\"sid\"]";
+    let answer = off_thread(move || raw(to, request)).await;
+    assert!(answer.starts_with("HTTP/1.1 200") && answer.contains("connection: close"), "{answer}");
+    node.stop().await;
 }

@@ -9,6 +9,7 @@ use std::{
 
 use crate::{
     support::{
+        folder::Folder,
         free,
         needs::has_programs,
         process::{Process, is_unshared, limited, may_open, node_command, run, text, unshared},
@@ -229,4 +230,44 @@ fn address() {
     ip("address del 10.9.0.1/32 dev lo");
     let finding = "d3272 does not reach this node at 10.9.0.1:8080, the address that it tells others";
     finds(&first, "127.0.0.1:8080", finding, "--advertise");
+}
+
+#[test]
+fn many_failed_members_are_summed_up_and_forgotten_by_one_command() {
+    let first = Process::start(&["--port", "0", "--probe-interval", "200"]);
+    let at = first.node.to_string();
+    let others = [(); 10].map(|()| Process::start(&["--port", "0", "--probe-interval", "200", "--join", &at]));
+    let listed = |status: &str| typed(&format!("members --connect {at}"), 200).out.matches(status).count();
+    wait_for(|| (listed(" alive ") == 11).then_some(()).ok_or_else(|| "not all have joined".to_owned()));
+    others.iter().for_each(|other| other.signal("-KILL"));
+    finds(&first, &at, "10 members have failed", "chinwag leave --failed");
+    assert!(typed(&format!("leave --failed --older-than 1h --connect {at}"), 200).out.contains("forgotten 0"));
+    assert!(typed(&format!("leave --failed --connect {at}"), 200).out.contains("forgotten 10"));
+    is_well(&at);
+}
+
+#[test]
+fn a_file_of_seeds_that_goes_bad_and_a_group_that_has_split_are_found() {
+    let folder = Folder::new("doctor-seeds");
+    fs::create_dir_all(folder.path()).unwrap();
+    let file = format!("{}/seeds", folder.path());
+    let [first, second] = pair(&["--group", "town"], |seed| {
+        fs::write(&file, seed).unwrap();
+        node_command(&["--port", "0", "--group", "town", "--join-file", &file])
+    });
+    let (at, other) = (first.node.to_string(), second.node.to_string());
+    is_well(&other);
+    let look = |text: &str| {
+        fs::write(&file, text).unwrap();
+        assert_eq!(typed(&format!("call local membership look --connect {other}"), 80).code, Some(0));
+    };
+    look("nonsense");
+    finds(&first, &at, "line 1 has no HOST:PORT", "Repair the file");
+    look(&at);
+    is_well(&at);
+    assert_eq!(
+        typed(&format!("call local groups rem town '\"{}\"' --connect {at}", second.node.sid()), 80).code,
+        Some(0)
+    );
+    finds(&first, &at, &format!("in the group town, {0} also sees {0}", second.node.sid()), "put the group again");
 }

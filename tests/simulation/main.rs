@@ -27,6 +27,7 @@ mod joining;
 mod lifecycle;
 mod limits;
 mod monitors;
+mod networks;
 mod order;
 mod partitions;
 mod resting;

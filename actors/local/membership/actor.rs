@@ -7,6 +7,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     group::{Group, GroupConfig, Member},
     identity::{Gid, Nid, NodeAddr},
+    join::Joining,
     lifecycle::FAREWELL_TIME,
     member_list::Known,
     peer::{self, Body, Entry, Outgoing, Ping, Relay, Stated},
@@ -200,7 +201,7 @@ impl Membership {
             self.state.touch();
         }
         let most = self.state.settings.membership.detection.members;
-        let is_full = membership.swim.turned_away() > 0 && membership.swim.size() >= most as usize;
+        let is_full = membership.swim.turned_away() > 0 && membership.swim.is_full();
         if is_full && !std::mem::replace(&mut membership.warned_full, true) {
             log::warn!(target: "chinwag::membership", "the member list is full: this node adds no member beyond {most}");
         }
@@ -391,8 +392,14 @@ impl Membership {
         self.entry(membership, &Update { peer, incarnation, claim: Claim::Alive, by: peer })
     }
 
+    /// Creates the entries of a page. A member with many groups names them itself, when it is first probed.
     pub(super) fn entries(&self, membership: &MembershipState, updates: &[Update<Nid>]) -> Vec<Entry> {
-        updates.iter().filter_map(|update| self.entry(membership, update)).collect()
+        let entries = updates.iter().filter_map(|update| self.entry(membership, update));
+        entries
+            .map(
+                |entry| if entry.has_many_groups() { Entry { groups: None, remembered: None, ..entry } } else { entry },
+            )
+            .collect()
     }
 
     /// Tells the other members which groups a member was started in, if this node knows of its present life already. The machine
@@ -462,17 +469,19 @@ impl Actor for Membership {
     fn started(&mut self, context: &mut Context<Membership>) {
         let started = std::mem::replace(&mut self.membership.borrow_mut().started, true);
         self.drive((!started).then_some(Input::Start), context);
-        let joins = self.membership.borrow().join.is_active() || !self.state.settings.membership.groups.is_empty();
+        let joins =
+            self.membership.borrow().joining.steps().is_active() || !self.state.settings.membership.groups.is_empty();
         if joins && !started {
             self.begin_joining();
         } else if !joins {
-            self.membership.borrow_mut().advance(|membership| membership.has_attempted = true);
+            self.membership.borrow_mut().advance(Joining::skip_steps);
         }
     }
 }
 
 /// The methods of the service.
-pub(crate) const METHODS: [&str; 8] = ["defer", "leave", "list", "rejoin", "remove", "subscribe", "tag", "unsubscribe"];
+pub(crate) const METHODS: [&str; 9] =
+    ["defer", "leave", "list", "look", "rejoin", "remove", "subscribe", "tag", "unsubscribe"];
 
 impl Handler<FromPeer> for Membership {
     type Result = Response<peer::Answer>;
@@ -495,6 +504,11 @@ impl Handler<Request> for Membership {
         let argument = request.call.arguments.first().unwrap_or(&Value::Undefined);
         match request.call.method.as_str() {
             "list" => Response::Now(value(self.list())),
+            "look" => {
+                self.state.seeds.outdate();
+                self.membership.borrow_mut().advance(Joining::hurry);
+                Response::Now(value(Value::Null))
+            }
             "subscribe" => Response::Now(self.subscribe(argument, request.origin())),
             "tag" => {
                 let set = self.set_tag(&request.call.arguments);

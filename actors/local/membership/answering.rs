@@ -7,7 +7,7 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
     group::{Group, GroupConfig, Member},
     identity::{Gid, Nid, NodeAddr},
-    life::LIFE_AHEAD,
+    join::{self, Host},
     member_list::Known,
     peer::{self, Answer, Body, Entry, Listed, MAX_GROUPS, Part, Ping, Place, Pong, Relayed, Stated},
     swim::{Claim, Incarnation, Input, Outcome, PAGE, Relation, Statement, Update},
@@ -74,7 +74,7 @@ impl Membership {
         let merge = self.is_asked_to_merge(merge);
         // A seed dials back before it answers, so its members may contact this node before it has the answer.
         let mut membership = self.membership.borrow_mut();
-        let merge = merge || membership.swim.expects_to_join() && membership.seed == Some(member.nid);
+        let merge = merge || membership.swim.expects_to_join() && membership.joining.has_asked(&member.nid);
         membership.check_sender(&self.state, &stated, name, merge)?;
         drop(membership);
         if !stated.is_passive() {
@@ -140,7 +140,11 @@ impl Membership {
                 let (groups, remembered) = (sync.groups.clone().unwrap_or_default(), sync.remembered.clone());
                 let newcomer = from.as_ref().ok_or_else(|| rejected(NO_FROM))?.node.clone();
                 self.read_clock(&mut self.membership.borrow_mut());
-                self.check_joining(&newcomer, &stated.statement, &stated.name, sync.merge)?;
+                let (membership, merges) = (self.membership.borrow(), self.is_asked_to_merge(sync.merge));
+                let (node, started) = (&self.state.me, self.state.incarnation);
+                let host = Host { node, cluster: self.cluster_name(), started, swim: &membership.swim };
+                join::check_newcomer(host, self.state.now(), &newcomer, (&stated.statement, &stated.name), merges)?;
+                drop(membership);
                 let (state, handle) = (self.state.clone(), self.handle.on_behalf_of(origin));
                 let back = self.dial_back(&newcomer, &stated.statement);
                 Ok(Response::Later(Box::pin(async move {
@@ -232,50 +236,12 @@ impl Membership {
         let (state, membership) = (&self.state, self.membership.borrow());
         let seeds = state.seeds.names();
         let (from, name) = (state.me.bare().to_string(), self.cluster_name().to_owned());
-        let report = membership.settling.report(state.now(), membership.swim.has_left(), from, name, seeds);
+        let report = membership.joining.settling().report(state.now(), membership.swim.has_left(), from, name, seeds);
         Ok(Value::from_serialize(&report)?)
     }
 
     fn cluster_name(&self) -> &str {
         &self.state.settings.membership.cluster
-    }
-
-    /// Checks whether a node may join.
-    fn check_joining(
-        &self,
-        newcomer: &NodeAddr,
-        stated: &Statement,
-        name: &str,
-        merge: Option<u64>,
-    ) -> Result<(), CallError> {
-        let own_cluster = self.cluster_name();
-        if name != own_cluster {
-            return Err(wire::stranger(format!("{} is in the cluster {own_cluster:?}, not {name:?}", self.state.me)));
-        }
-        if newcomer.is_same_node(&self.state.me) {
-            // another process can state the same address, and has another life
-            let life = Value::Object([("life", self.state.incarnation as f64)].into_iter().collect());
-            let why = format!("{newcomer} is this node itself");
-            return Err(CallError::new(ErrorKind::Unreachable, why).caused_by(life));
-        }
-        let membership = self.membership.borrow();
-        if membership.swim.has_left() {
-            let why = format!("{} has left its cluster; join through another member", self.state.me);
-            return Err(CallError::new(ErrorKind::Unreachable, why));
-        }
-        // A node that returns to its own cluster finds this one at the address of a former member.
-        if membership.swim.relation(stated, self.is_asked_to_merge(merge)) == Relation::Stranger {
-            return Err(wire::other_cluster(&self.state.me));
-        }
-        let limits = membership.swim.life_limits(self.state.now());
-        // A member that had to contradict others has a later life, and may be restarted and join again.
-        let known = membership.swim.incarnation_of(&newcomer.key()).is_some_and(|known| known.life > limits.claimed);
-        let latest = if known { limits.stated } else { limits.claimed };
-        if stated.incarnation.life > latest {
-            let seconds = stated.incarnation.life.saturating_sub(limits.claimed) / 1_000 + LIFE_AHEAD.as_secs();
-            return Err(wire::clock_ahead(newcomer, seconds));
-        }
-        Ok(())
     }
 
     /// Pings a newcomer at the address that it states. The newcomer takes the cluster's id from this ping, because other
@@ -315,12 +281,13 @@ impl Membership {
             let next = first + part.len();
             // An empty group takes the room of one member.
             room -= part.len().clamp(1, room);
-            // The first part of a group includes the removed members that may come back. They fit in one page.
-            let [gone, left] = if first == 0 {
+            // The first part of a group includes the removed members that may come back. They may exceed the page.
+            let [gone, left]: [Group; 2] = if first == 0 {
                 self.membership.borrow().list.removed_from(gid, &entry.config)
             } else {
                 Default::default()
             };
+            room = room.saturating_sub(gone.len() + left.len());
             let (config, members) = (GroupConfig::clone(&entry.config), part.in_written_order());
             parts.push(Part { config, members, gone: gone.in_written_order(), left: left.in_written_order() });
             if next < entry.members.len() {

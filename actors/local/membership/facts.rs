@@ -55,8 +55,9 @@ impl Membership {
         let alone = self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.len() < 2);
         let FactsState { shown, announced, .. } = membership.facts;
         // The members have known a restarted node, so no news may introduce it.
-        let is_known =
-            membership.join.is_welcomed() || self.state.returning.is_some() || self.state.acquainted.is_some();
+        let is_known = membership.joining.steps().is_welcomed()
+            || self.state.returning.is_some()
+            || self.state.acquainted.is_some();
         let is_arriving = membership.swim.is_forming() || !self.state.standing.has_joined();
         if self.state.settings.membership.zone.is_none() && self.state.facts.zones().is_some() {
             // This shows that the node knows zones. If its facts are full, the groups ignore them and say so.
@@ -82,7 +83,7 @@ impl Membership {
         membership.facts = FactsState { shown: view, announced: !alone, due };
         if let Some(changes) = changes {
             let broadcast = self.broadcast("changes", vec![peer::changes_to_value(&changes)], NEWS_TIMEOUT);
-            crate::runtime::task::spawn(broadcast);
+            crate::runtime::task::spawn(async { drop(broadcast.await) });
         }
     }
 

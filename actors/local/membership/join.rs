@@ -22,14 +22,17 @@ use std::{rc::Rc, time::Duration};
 use chinwag_protocol::{
     call::CallError,
     identity::{Gid, NodeAddr},
-    join::{Failure, Outcome, Reason, Stage, Step},
+    join::{Failure, Lead, Outcome, Reason, Step},
+    peer::MAX_GROUPS,
     value::Value,
 };
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 
 use super::{
     actor::{ActorHandle, Membership},
     join_through::{Through, fetch_groups, join_through_address, join_through_member},
-    state::{SharedMembership, Task},
+    reaching::{at_address_or_name, sample},
+    state::{SharedMembership, Task, pause},
     wire,
 };
 use crate::wiring::state::NodeState;
@@ -48,9 +51,8 @@ impl Membership {
 
     /// Continues where joining was when the node left.
     pub(super) fn resume_joining(&self) {
-        let has_joined = self.membership.borrow().join.has_joined();
+        let has_joined = self.membership.borrow().joining.steps().has_joined();
         self.membership.borrow().owned.standing.set_joined(has_joined);
-        self.membership.borrow_mut().joined_through = None;
         self.spawn_joining(self.join_driver().run());
         self.begin_settling(has_joined);
         self.watch_seeds();
@@ -59,16 +61,16 @@ impl Membership {
     /// Handles a welcome: the member `by` has noticed that this node was restarted, and knows groups that list it. `groups`
     /// names some of them.
     pub(super) fn welcomed(&self, by: NodeAddr, groups: &[Gid]) {
-        let lacks_groups = groups.iter().any(|gid| self.state.groups.borrow().entry(gid).is_err());
+        let lacks_groups =
+            groups.len() >= MAX_GROUPS || groups.iter().any(|gid| self.state.groups.borrow().entry(gid).is_err());
         let mut membership = self.membership.borrow_mut();
         if membership.swim.has_left() {
             return;
         }
-        if membership.settling.stage() != Stage::Settled {
-            membership.welcomed_by = Some(by.clone());
-        }
-        membership.join.welcome(by, lacks_groups);
-        if membership.join.is_active() && membership.joining.as_ref().is_none_or(|task| task.0.is_finished()) {
+        membership.joining.welcome(by, lacks_groups);
+        if membership.joining.steps().is_active()
+            && membership.tasks.steps.as_ref().is_none_or(|task| task.0.is_finished())
+        {
             drop(membership);
             self.spawn_joining(self.join_driver().run());
         }
@@ -80,7 +82,7 @@ impl Membership {
     }
 
     fn spawn_joining(&self, joining: impl Future<Output = ()> + 'static) {
-        self.membership.borrow_mut().joining = Some(Task(crate::runtime::task::spawn(joining).abort_handle()));
+        self.membership.borrow_mut().tasks.steps = Task::spawn(joining);
     }
 }
 
@@ -107,7 +109,7 @@ impl JoinDriver {
     }
 
     async fn run(mut self) {
-        if self.membership.borrow().join.is_active() {
+        if self.membership.borrow().joining.steps().is_active() {
             // A seed connects to the newcomer before it answers.
             self.state.until_reachable().await;
         }
@@ -117,17 +119,17 @@ impl JoinDriver {
                 Step::Seed(number) => self.try_seed(*number).await,
                 Step::Member(member, reason) => self.try_member(member, *reason).await,
                 Step::Groups(member) => self.ask_for_groups(member).await,
-                Step::Failed { failure, pause } => {
-                    self.log_failure(*failure, *pause);
+                Step::Failed { failure, pause: time } => {
+                    self.log_failure(*failure, *time);
                     continue;
                 }
                 Step::Wait(time) => {
-                    self.state.clock.sleep(*time).await;
+                    pause(&self.state, &self.membership, *time).await;
                     continue;
                 }
                 Step::Done => return,
             };
-            self.membership.borrow_mut().join.report(&step, outcome);
+            self.membership.borrow_mut().joining.report(&step, outcome);
         }
     }
 
@@ -136,26 +138,23 @@ impl JoinDriver {
         let (state, mut membership) = (&self.state, self.membership.borrow_mut());
         let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
         let members = all.iter().filter(|(_, member)| member.nid != state.nid).map(|(_, member)| member.node.clone());
-        let step = state.chance(|chance| membership.join.next(state.now(), members, chance));
-        membership.owned.standing.set_joined(membership.join.has_joined());
-        if !membership.join.waits_for_seeds() && membership.swim.expects_to_join() {
+        let step = state.chance(|chance| membership.advance(|joining| joining.next(state.now(), members, chance)));
+        membership.owned.standing.set_joined(membership.joining.steps().has_joined());
+        if !membership.joining.steps().waits_for_seeds() && membership.swim.expects_to_join() {
             membership.swim.expect_to_join(false);
-        }
-        if matches!(step, Step::Failed { .. } | Step::Done | Step::Groups(_)) {
-            membership.advance(|membership| membership.has_attempted = true);
         }
         step
     }
 
     /// The level at which a seed's failure is logged. A node that has other members works without its seeds.
     fn level(&self) -> log::Level {
-        if self.membership.borrow().join.has_joined() { log::Level::Debug } else { log::Level::Warn }
+        if self.membership.borrow().joining.steps().has_joined() { log::Level::Debug } else { log::Level::Warn }
     }
 
     async fn try_seed(&self, number: usize) -> Outcome {
-        let seeds = &self.state.settings.membership.seeds;
+        let seeds = self.state.seeds.given();
         let Some(seed) = seeds.get(number) else { return Outcome::Gone };
-        match join_through_seed(&self.state, &self.handle, number).await {
+        match self.join_through_seed(number).await {
             Ok(members) => {
                 log::info!(target: "chinwag::membership", peer:% = seed; "joined {members} other nodes through {seed}");
                 Outcome::Answered
@@ -167,6 +166,48 @@ impl JoinDriver {
                 if why.is_refusal() { Outcome::Gone } else { Outcome::Silent }
             }
         }
+    }
+
+    /// Joins through the seed at this place of the settings, at the first of its addresses that answers. Returns the number of other known
+    /// nodes.
+    async fn join_through_seed(&self, place: usize) -> Result<usize, SeedError> {
+        let (state, membership) = (&*self.state, &self.membership);
+        let (seeds, listed) = sample(state, membership, place).await;
+        let mut outcome = Err(match listed {
+            Err(why) => SeedError::Failed(why),
+            Ok(0) => SeedError::Failed(CallError::refused("it names no node")),
+            Ok(all) if all > seeds.len() => {
+                SeedError::Failed(CallError::other(format!("none of {} of its {all} nodes answers", seeds.len())))
+            }
+            Ok(_) => SeedError::IsSelf,
+        });
+        // one address that is silent makes the whole seed so
+        let mut fail = |why: CallError| {
+            if !matches!(&outcome, Err(SeedError::Failed(earlier)) if !earlier.is_refusal()) {
+                outcome = Err(SeedError::Failed(why));
+            }
+        };
+        let mut lookups: FuturesUnordered<_> =
+            seeds.iter().map(async |seed| (seed, seed.addresses(&*state.transport).await)).collect();
+        while let Some((seed, found)) = lookups.next().await {
+            membership.borrow_mut().observe(state.now(), &Lead::Name(seed.to_string()), &found);
+            let found = found.map_err(&mut fail).unwrap_or_default();
+            for address in found.into_iter().filter(|address| !address.is_same_node(&state.me)) {
+                let join = async |node: &NodeAddr| join_through_address(state, &self.handle, node, Through::Seed).await;
+                let (node, joined) = at_address_or_name(seed, &address, join).await;
+                // the address is another one of this node, or that of a balancer, which may choose another node next time
+                if joined.as_ref().is_err_and(|why| is_own_answer(state, why)) {
+                    state.transport.disconnect(&node);
+                    continue;
+                }
+                membership.borrow_mut().observe(state.now(), &Lead::Address(address, seed.to_string()), &joined);
+                match joined {
+                    Ok(members) => return Ok(members),
+                    Err(why) => fail(why),
+                }
+            }
+        }
+        outcome
     }
 
     async fn try_member(&self, member: &NodeAddr, reason: Reason) -> Outcome {
@@ -214,35 +255,6 @@ impl JoinDriver {
         };
         log::log!(target: "chinwag::membership", level, "{text}");
     }
-}
-
-/// Joins through the seed at this place of the settings, at the first of its addresses that answers. Returns the number of other known nodes.
-async fn join_through_seed(state: &NodeState, handle: &ActorHandle, place: usize) -> Result<usize, SeedError> {
-    let seeds = state.seeds.nodes_of(place).await.map_err(SeedError::Failed)?;
-    let mut outcome = Err(if seeds.is_empty() {
-        SeedError::Failed(CallError::refused("it names no node"))
-    } else {
-        SeedError::IsSelf
-    });
-    // one address that is silent makes the whole seed so
-    let mut fail = |why: CallError| {
-        if !matches!(&outcome, Err(SeedError::Failed(earlier)) if !earlier.is_refusal()) {
-            outcome = Err(SeedError::Failed(why));
-        }
-    };
-    for seed in seeds {
-        let addresses = state.transport.resolve(seed.host(), seed.port()).await.map_err(&mut fail).unwrap_or_default();
-        for address in addresses.iter().filter(|address| !address.is_same_node(&state.me)) {
-            let address = address.clone().with_prefix(seed.prefix());
-            match join_through_address(state, handle, &address, Through::Seed).await {
-                // the node states a name, and this is one of its addresses
-                Err(why) if is_own_answer(state, &why) => {}
-                Err(why) => fail(why),
-                Ok(members) => return Ok(members),
-            }
-        }
-    }
-    outcome
 }
 
 /// Whether this node has refused its own request to join.

@@ -7,7 +7,7 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
     group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
-    join::{MAX_CANDIDATES, Reason, Stage},
+    join::{MAX_CANDIDATES, Reason, is_clock_ahead},
     peer::{Answer, Body, Listed, Listing, Outgoing, Part, Place},
     swim::Status,
     value::Value,
@@ -16,7 +16,7 @@ use chinwag_protocol::{
 use super::{
     actor::{ActorHandle, Announce, Membership},
     comparing::{EndSync, MergeMode, SyncRequest, TakePage, compared},
-    facts, wire,
+    facts,
 };
 use crate::wiring::{
     messages::{Enter, Merge},
@@ -82,7 +82,7 @@ pub(super) async fn join_through_member(
     let SyncRequest { mut sync, mut request } = handle.ask(BeginJoining { seed: seed.key(), through }).await?;
     let facts = loop {
         let answer = match compared(state.ask(seed, request, SEED_TIMEOUT).await) {
-            Err(why) if wire::is_clock_ahead(&why) && handle.ask(LifeRefused).await? => {
+            Err(why) if is_clock_ahead(&why) && handle.ask(LifeRefused).await? => {
                 SyncRequest { sync, request } = handle.ask(BeginJoining { seed: seed.key(), through }).await?;
                 continue;
             }
@@ -128,13 +128,8 @@ pub(super) async fn fetch_groups(
     reason: Reason,
 ) -> Result<(), CallError> {
     let started_in = &state.settings.membership.groups;
-    // A group that this node remembers, or has been given since its restart, stays as it is: its view may differ on purpose.
-    let wants = |gid: &Gid| match (state.groups.borrow().entry(gid), &state.returning, reason) {
-        (Err(_), ..) => true,
-        (_, Some(_), _) => started_in.contains(gid),
-        (_, None, Reason::Join) => true,
-        (_, None, Reason::Welcome) => started_in.contains(gid),
-    };
+    let merges_all = reason.merges_views(state.returning.is_some());
+    let wants = |gid: &Gid| merges_all || started_in.contains(gid) || state.groups.borrow().entry(gid).is_err();
     let mut after: Option<Place> = None;
     let mut gathered: Option<Part> = None;
     loop {
@@ -256,10 +251,7 @@ impl Handler<JoinedThrough> for Membership {
     type Result = ();
 
     fn handle(&mut self, JoinedThrough(node, began): JoinedThrough, _: &mut Context<Membership>) {
-        let mut membership = self.membership.borrow_mut();
-        if membership.settling.stage() != Stage::Settled {
-            membership.joined_through = Some((node, began));
-        }
+        self.membership.borrow_mut().joining.joined_through(node, began);
     }
 }
 
@@ -276,7 +268,7 @@ impl Handler<BeginJoining> for Membership {
 
     fn handle(&mut self, BeginJoining { seed, through }: BeginJoining, _: &mut Context<Membership>) -> Self::Result {
         let mut membership = self.membership.borrow_mut();
-        membership.seed = Some(seed);
+        membership.joining.ask_for_admission(seed);
         let sync = membership.swim.begin_joining(&seed);
         let joins = !matches!(through, Through::Rejoin);
         let groups = joins.then(|| self.state.started_in(membership.swim.incarnation().life));

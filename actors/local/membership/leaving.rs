@@ -1,16 +1,36 @@
 //! Leaving the cluster, entering it again, and removing a member that cannot leave by itself.
 
+use std::future::ready;
+
 use actix::{Context, ResponseFuture};
-use chinwag_protocol::{call::CallError, identity::NodeAddr, member_list::Removal, swim::Input, value::Value};
+use chinwag_protocol::{
+    call::{Answer, Call, CallError, ErrorKind, Reply},
+    group::Member,
+    identity::{Gid, NodeAddr},
+    member_list::Removal,
+    peer::{Body, Entry, Ping},
+    swim::{Input, Status},
+    value::Value,
+};
+use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
+use rand::seq::SliceRandom as _;
 use tokio::time::timeout_at;
 
-use super::actor::{FAREWELL, Membership};
+use super::{
+    actor::{FAREWELL, Membership},
+    state::MembershipState,
+};
+use crate::wiring::state::NodeState;
+
+/// How many members are asked whether they stay, at a time and in all. Guesses: if all members stop together, each asks that many in vain.
+const ASKED_AT_ONCE: usize = 16;
+const MOST_ASKED: usize = 128;
 
 impl Membership {
     /// Leaves. Completes when the first peers have the farewell, at the latest after [`FAREWELL`].
     pub(super) fn leave(&mut self, context: &mut Context<Membership>) -> ResponseFuture<()> {
         self.membership.borrow_mut().end_tasks();
-        self.membership.borrow_mut().settling.leave();
+        self.membership.borrow_mut().joining.leave();
         self.membership.borrow().owned.standing.set_joined(false);
         self.drive([Input::Leave], context);
         let farewell = self.membership.borrow_mut().farewell.take();
@@ -31,23 +51,74 @@ impl Membership {
         }
     }
 
-    /// Removes a node from every group of this node, as if it had left.
-    pub(super) fn remove(&mut self, node: &Value, context: &mut Context<Membership>) -> Result<(), CallError> {
+    /// Removes a node, or an array of nodes, from every group of this node, as if they had left.
+    pub(super) fn remove(&mut self, nodes: &Value, context: &mut Context<Membership>) -> Result<(), CallError> {
         let rejected = |why: &dyn std::fmt::Display| CallError::argument("membership.remove", 1, "node", why);
-        let peer = NodeAddr::from_value(node).map_err(|why| rejected(&why))?.key();
-        if peer == self.state.nid {
+        let nodes = nodes.as_array().map_or_else(|| vec![nodes], |nodes| nodes.iter().flatten().collect());
+        let read = |node| NodeAddr::from_value(node).map(|node| node.key()).map_err(|why| rejected(&why));
+        let peers = nodes.into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        if peers.contains(&self.state.nid) {
             return Err(rejected(&"it is this node itself, which leaves by membership.leave"));
         }
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
         self.apply_inputs(&mut membership, []);
-        let outputs = membership.swim.force_leave(self.state.now(), peer);
-        self.carry_out_all(&mut membership, outputs);
-        // a peer that had failed, or was removed from `all` alone, causes no event
-        if let Some(incarnation) = membership.swim.incarnation_of(&peer) {
-            membership.dismiss(&peer, Removal::Left { life: incarnation.life });
+        for peer in peers {
+            let outputs = membership.swim.force_leave(self.state.now(), peer);
+            self.carry_out_all(&mut membership, outputs);
+            // a peer that had failed, or was removed from `all` alone, causes no event
+            if let Some(incarnation) = membership.swim.incarnation_of(&peer) {
+                membership.dismiss(&peer, Removal::Left { life: incarnation.life });
+            }
         }
         self.finish(&mut membership, context);
         Ok(())
     }
+
+    /// Sees to it that a member which stays has this node's farewell, once the first peers with these SIDs have it. If they are all
+    /// leaving, too, it could end with them.
+    pub(super) fn entrust_farewell(
+        &self,
+        membership: &MembershipState,
+        farewell: Entry,
+    ) -> impl AsyncFnOnce(Vec<String>) + use<> {
+        let ping = self.request(membership, Body::Ping(Ping { about: Some(Box::new(farewell)), ..Ping::default() }));
+        let (state, shared) = (self.state.clone(), self.membership.clone());
+        async move |first: Vec<String>| {
+            let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
+            let takes_part = |member: &Member| {
+                let swim = &shared.borrow().swim;
+                swim.status(&member.nid) == Some(Status::Alive) && !swim.is_passive(&member.nid)
+            };
+            let (first, others): (Vec<_>, Vec<_>) =
+                all.iter().partition(|(sid, _)| first.iter().any(|peer| peer == sid.as_str()));
+            let first = first.into_iter().map(|(_, member)| member).filter(|member| takes_part(member));
+            if staying(&state, first).await.is_some() {
+                return;
+            }
+            let mut others = Vec::from_iter(others.into_iter().map(|(_, member)| member));
+            state.chance(|chance| others.shuffle(chance));
+            for some in others.chunks(ASKED_AT_ONCE).take(MOST_ASKED / ASKED_AT_ONCE) {
+                if let Some(member) = staying(&state, some.iter().copied().filter(|member| takes_part(member))).await
+                    && state.ask(&member.node, ping.clone(), FAREWELL).await.is_ok()
+                {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+/// Returns the first of these members that says that it is not about to go.
+async fn staying<'a>(state: &NodeState, members: impl Iterator<Item = &'a Member>) -> Option<&'a Member> {
+    let stays = |reply: Reply| match reply.map(Answer::into_value) {
+        Ok(lifecycle) => !matches!(lifecycle.get("phase").and_then(Value::as_str), Some("draining" | "left" | "ended")),
+        // an earlier release knows no phases
+        Err(why) => why.is_answer() && why.kind != ErrorKind::Stopping,
+    };
+    let ask = |member: &'a Member| {
+        let call = Call::new(Gid::local(), "status", "get", vec!["lifecycle".into()]);
+        state.call(&member.node, call, FAREWELL / 2).map(move |reply| stays(reply).then_some(member))
+    };
+    members.map(ask).collect::<FuturesUnordered<_>>().filter_map(ready).next().await
 }

@@ -9,7 +9,8 @@
 //! | `unsubscribe(id)` | the id |
 //! | `leave()` | null, once the first peers have the farewell; the node then takes no further part, and is not ready |
 //! | `rejoin()` | null; a node that has left takes part again |
-//! | `remove(node)` | null; this node treats that one as if it had left |
+//! | `remove(node or nodes)` | null; this node treats those as if they had left |
+//! | `look()` | null; the node reads its seeds again, and asks those that are no members |
 //! | `defer(among, method, gid[, argument])` | null; the members of `among` are about to get this call of `groups`, and those that are away get it when they return. The method `admit` is an `add` whose node is given the group. |
 //!
 //! The requests between nodes are methods of `local.gossip`, see [`peer`](chinwag_protocol::peer).
@@ -54,7 +55,7 @@
 //!
 //! # What is not here
 //!
-//! The actor decides nothing: the decisions are in the state machine. The caller that starts a node numbers the node's
+//! The actor decides nothing: the decisions are in the state machines of `swim` and `join`. The caller that starts a node numbers the node's
 //! life, and supplies the time of day.
 
 mod actor;
@@ -72,6 +73,7 @@ mod member_events;
 mod news;
 mod part;
 mod passive;
+mod reaching;
 mod seeds;
 mod settling;
 mod state;

@@ -13,7 +13,7 @@ use chinwag_protocol::{
     peer::{self, Entry},
     rumor::Urgency,
     swim::{Claim, Input, Update},
-    value::Value,
+    value::{Object, Value},
 };
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
@@ -46,9 +46,8 @@ impl Membership {
     pub(super) fn queue_news(&self, membership: &mut MembershipState, update: Update<Nid>) {
         let farewell = update.claim == Claim::Left && update.peer == self.state.nid;
         let Some(news) = self.entry(membership, &update) else { return };
-        if !self.add_news(membership, news) || !farewell {
-            return;
-        }
+        let entrusted = farewell.then(|| self.entrust_farewell(membership, news.clone()));
+        let Some(entrust) = self.add_news(membership, news).then_some(entrusted).flatten() else { return };
         let groups = self.state.groups.borrow().names().cloned().collect::<Vec<Gid>>();
         let groups = groups.into_iter().filter_map(|gid| {
             let sid = self.state.groups.borrow().get(&gid).ok()?.sid_of(&self.state.nid)?.clone();
@@ -62,7 +61,7 @@ impl Membership {
         let (sender, receiver) = oneshot::channel();
         membership.farewell = Some(receiver);
         crate::runtime::task::spawn(async move {
-            futures_util::join!(join_all(broadcasts), join_all(passive));
+            futures_util::join!(async { entrust(join_all(broadcasts).await.concat()).await }, join_all(passive));
             // `leave` may have timed out and dropped the receiver.
             let _ = sender.send(());
         });
@@ -90,7 +89,7 @@ impl Membership {
             self.add_news(membership, own);
         }
         let mut pages: Vec<_> = std::iter::successors(Some(first), |_| membership.news.take(now, true)).collect();
-        let is_alive = |entry: &Entry| entry.update.claim == Claim::Alive;
+        let is_alive = |entry: &Entry| entry.update.claim == Claim::Alive && !entry.has_many_groups();
         let mut alive = Vec::new();
         if pages.iter().flatten().filter(|entry| is_alive(entry)).count() >= ROSTER {
             alive = pages.iter_mut().flat_map(|page| page.extract_if(.., |entry| is_alive(entry))).collect();
@@ -151,13 +150,14 @@ impl Membership {
         self.enroll(new_groups);
     }
 
-    /// Makes each member of `all` perform this method of `local.gossip`. Completes when the first peers have the message.
+    /// Makes each member of `all` perform this method of `local.gossip`. Completes when the first peers have the message, with
+    /// their SIDs.
     pub(super) fn broadcast(
         &self,
         method: &'static str,
         arguments: Vec<Value>,
         timeout: Duration,
-    ) -> impl Future<Output = ()> + use<> {
+    ) -> impl Future<Output = Vec<String>> + use<> {
         let (doors, clock) = (self.handle.caller.doors().clone(), self.state.clock);
         let arguments = Value::from(arguments);
         async move {
@@ -180,10 +180,15 @@ impl Membership {
                         );
                         break;
                     }
+                    Ok(Ok(replies)) => {
+                        let replies = replies.into_value();
+                        return replies.as_object().into_iter().flat_map(Object::keys).map(str::to_owned).collect();
+                    }
                     // Delivery fails if the node has ended.
-                    Ok(Ok(_)) | Err(_) => break,
+                    Err(_) => break,
                 }
             }
+            Vec::new()
         }
     }
 }

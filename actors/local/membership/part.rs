@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
 
-use chinwag_protocol::{call::Call, group::Member, identity::Gid, join::Stage, lifecycle::Phase};
+use chinwag_protocol::{call::Call, group::Member, identity::Gid, lifecycle::Phase};
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use rand::seq::IteratorRandom as _;
 use tokio::time::timeout;
@@ -38,12 +38,13 @@ impl Part for MembershipPart {
 impl MembershipPart {
     async fn settle(&self, membership: &SharedMembership, progress: &Progress) {
         let is_settled =
-            |membership: &MembershipState| membership.has_attempted && membership.settling.stage() == Stage::Settled;
-        let (_overridden, mut said) = (SettleIfReady(self), None);
+            |membership: &MembershipState| membership.joining.has_attempted() && membership.joining.is_settled();
+        let (_overridden, mut said) = (SettleIfReady(self), None::<String>);
         while !is_settled(&membership.borrow()) {
             progress.waits_for(said.as_deref().unwrap_or("the first answers of its seeds and members"));
-            until(membership, |membership| is_settled(membership) || membership.waits_for != said).await;
-            said.clone_from(&membership.borrow().waits_for);
+            until(membership, |membership| is_settled(membership) || membership.joining.waits_for() != said.as_deref())
+                .await;
+            said = membership.borrow().joining.waits_for().map(str::to_owned);
         }
     }
 

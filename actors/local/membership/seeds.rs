@@ -4,8 +4,9 @@
 use std::{rc::Rc, time::Duration};
 
 use chinwag_protocol::{
+    call::CallError,
     identity::NodeAddr,
-    join::MAX_CANDIDATES,
+    join::{Lead, MAX_CANDIDATES, other_name},
     peer::{self, Body, Ping, Stated},
     swim::{Input, SeedStanding, Statement},
 };
@@ -15,7 +16,8 @@ use rand::seq::SliceRandom as _;
 use super::{
     actor::{ActorHandle, Membership},
     join_through::{Through, join_through_address},
-    state::{MembershipState, SharedMembership, Task, until},
+    reaching::{at_address_or_name, sample},
+    state::{MembershipState, SharedMembership, Task, pause, until},
 };
 use crate::{
     settings::Seed,
@@ -30,8 +32,7 @@ impl Membership {
     pub(super) fn watch_seeds(&self) {
         if !self.state.settings.membership.seeds.is_empty() {
             let (state, handle, membership) = (self.state.clone(), self.handle.clone(), self.membership.clone());
-            let watching = crate::runtime::task::spawn(SeedWatch { state, handle, membership }.run());
-            self.membership.borrow_mut().watching = Some(Task(watching.abort_handle()));
+            self.membership.borrow_mut().tasks.watch = Task::spawn(SeedWatch { state, handle, membership }.run());
         }
     }
 }
@@ -50,9 +51,9 @@ impl SeedWatch {
     async fn look(&self) {
         let mut looks = 0_u32;
         loop {
-            let pause = self.state.chance(|chance| self.membership.borrow().swim.seed_pause(looks, chance));
-            self.state.clock.sleep(pause).await;
-            if self.membership.borrow().join.tries_seeds() {
+            let time = self.state.chance(|chance| self.membership.borrow().swim.seed_pause(looks, chance));
+            pause(&self.state, &self.membership, time).await;
+            if self.membership.borrow().joining.steps().tries_seeds() {
                 continue;
             }
             looks = looks.saturating_add(1);
@@ -65,7 +66,7 @@ impl SeedWatch {
     /// Looks often while this node has lost its seeds, and joins through those that have started without this cluster.
     async fn hurry(&self) {
         let pause = |membership: &MembershipState| {
-            membership.swim.hurried_seed_pause(self.state.now().saturating_sub(membership.seeds_lost?))
+            membership.swim.hurried_seed_pause(self.state.now().saturating_sub(membership.joining.seeds_lost()?))
         };
         loop {
             until(&self.membership, |membership| pause(membership).is_some()).await;
@@ -77,7 +78,7 @@ impl SeedWatch {
     }
 
     async fn look_for_lost(&self) {
-        if self.membership.borrow().seeds_lost.is_none() {
+        if self.membership.borrow().joining.seeds_lost().is_none() {
             return;
         }
         for (address, stated) in self.ask_all(true).await {
@@ -89,7 +90,8 @@ impl SeedWatch {
     }
 
     async fn ask_all(&self, are_lost: bool) -> impl Iterator<Item = (NodeAddr, Statement)> + use<> {
-        let seeds = Box::pin(self.state.seeds.nodes()).await;
+        let samples = (0..self.state.seeds.given().len()).map(|place| sample(&self.state, &self.membership, place));
+        let seeds: Vec<Seed> = join_all(samples).await.into_iter().flat_map(|(seeds, _)| seeds).collect();
         join_all(seeds.iter().map(|seed| self.ask(seed, are_lost))).await.into_iter().flatten()
     }
 
@@ -101,21 +103,36 @@ impl SeedWatch {
         if !is_open(&NodeAddr::new(seed.host(), seed.port())) {
             return None;
         }
-        let mut addresses = self.state.transport.resolve(seed.host(), seed.port()).await.ok()?;
-        addresses.retain(is_open);
-        self.state.chance(|chance| addresses.shuffle(chance));
-        for address in addresses.into_iter().take(MAX_CANDIDATES) {
-            let address = address.with_prefix(seed.prefix());
-            let ping = peer::Request { from: None, stated: Stated::default(), body: Body::Ping(Ping::default()) };
-            match self.state.ask(&address, ping.into(), PING_TIMEOUT).await {
-                Ok(peer::Answer::Pong(pong)) if pong.stated.name == self.state.settings.membership.cluster.as_str() => {
-                    return Some((address, pong.stated.statement));
-                }
-                Err(why) if why.lacks_method() => return Some((address, Statement::default())),
-                _ => {}
+        let (state, found) = (&self.state, seed.addresses(&*self.state.transport).await);
+        self.membership.borrow_mut().observe(state.now(), &Lead::Name(seed.to_string()), &found);
+        let mut found = found.ok()?;
+        found.retain(is_open);
+        state.chance(|chance| found.shuffle(chance));
+        for address in found.into_iter().take(MAX_CANDIDATES) {
+            let (node, stated) = at_address_or_name(seed, &address, async |node| self.ping(node).await).await;
+            self.membership.borrow_mut().observe(state.now(), &Lead::Address(address, seed.to_string()), &stated);
+            if let Ok(stated) = stated {
+                return Some((node, stated));
             }
         }
         None
+    }
+
+    /// Asks who answers at an address.
+    async fn ping(&self, node: &NodeAddr) -> Result<Statement, CallError> {
+        let ping = peer::Request { from: None, stated: Stated::default(), body: Body::Ping(Ping::default()) };
+        let (state, cluster) = (&self.state, self.state.settings.membership.cluster.as_str());
+        let Stated { statement, name, .. } = match state.ask(node, ping.into(), PING_TIMEOUT).await {
+            Ok(peer::Answer::Pong(pong)) => pong.stated,
+            Ok(_) => return Err(CallError::other("it is no node")),
+            Err(why) if why.lacks_method() => return Ok(Statement::default()),
+            Err(why) => return Err(why),
+        };
+        if statement.incarnation.life == state.standing.life() {
+            // a balancer may choose another node next time
+            state.transport.disconnect(node);
+        }
+        if name == cluster { Ok(statement) } else { Err(other_name(node, &name, cluster)) }
     }
 
     async fn take_answer(&self, address: &NodeAddr, stated: Statement) {
@@ -124,7 +141,7 @@ impl SeedWatch {
             // Delivery fails if the node has ended.
             SeedStanding::Failed(peer) => drop(self.handle.ask(Inputs::of([Input::Heard { peer, stated }])).await),
             SeedStanding::Apart => {
-                // Two nodes that have lost their members state no ids, and may remember different ones.
+                // Two nodes that have met nobody state no ids.
                 self.state.chance(|chance| self.membership.borrow_mut().swim.found_cluster(chance));
                 match join_through_address(&self.state, &self.handle, address, Through::SeedAgain).await {
                     Ok(others) => log::info!(

@@ -15,7 +15,7 @@ use chinwag_protocol::{
     group::{Group, GroupConfig},
     host,
     identity::{Gid, Nid, NodeAddr, Sid},
-    join::{Join, Settling, Start},
+    join::{self, Joining, Lead, SeedRow, Start},
     member_list::{Arrival, Handoff, MemberList, Removal, Removed},
     peer::Entry,
     swim::{self, Bulletin, ClusterId, Evidence, Input, Relation, Statement, Swim, Timer},
@@ -23,9 +23,10 @@ use chinwag_protocol::{
 use tokio::{
     sync::{Notify, broadcast, oneshot},
     task::AbortHandle,
+    time::timeout_at,
 };
 
-use super::{bursts::Bursts, wire};
+use super::bursts::Bursts;
 use crate::{
     cluster::{
         events::{Event, Events, Peer},
@@ -73,8 +74,29 @@ pub(super) async fn until(membership: &SharedMembership, mut holds: impl FnMut(&
     }
 }
 
+/// Waits for a time, or until the node is to [hurry](Joining::hurry).
+pub(super) async fn pause(state: &NodeState, membership: &SharedMembership, time: Duration) {
+    let hurries = membership.borrow().joining.hurries();
+    let hurried = until(membership, |membership| membership.joining.hurries() != hurries);
+    let _ = timeout_at(state.clock.after(time), hurried).await;
+}
+
 /// A task that is aborted when this is dropped.
 pub(crate) struct Task(pub AbortHandle);
+
+impl Task {
+    pub(super) fn spawn(work: impl Future<Output = ()> + 'static) -> Option<Task> {
+        Some(Task(crate::runtime::task::spawn(work).abort_handle()))
+    }
+}
+
+/// The tasks that carry out what [`Joining`] decides.
+#[derive(Default)]
+pub(super) struct JoinTasks {
+    pub steps: Option<Task>,
+    pub rounds: Option<Task>,
+    pub watch: Option<Task>,
+}
 
 impl Drop for Task {
     fn drop(&mut self) {
@@ -120,23 +142,8 @@ pub(crate) struct MembershipState {
     pub(super) entered_all: bool,
     /// The hash of the view and the cluster when this node last looked whether they have to be saved.
     pub(super) saved: (u64, Option<ClusterId>),
-    /// The seed that this node last asked to join through.
-    pub(super) seed: Option<Nid>,
-    /// How far this node has come with joining.
-    pub(super) join: Join<NodeAddr>,
-    /// Whether the node has created its groups, and has joined or has tried once.
-    pub(super) has_attempted: bool,
-    /// The node from which this one has last taken the members and their facts, and when that began, until it is settled.
-    pub(super) joined_through: Option<(NodeAddr, Duration)>,
-    /// The member that has last welcomed this node, until it is settled.
-    pub(super) welcomed_by: Option<NodeAddr>,
-    pub(super) settling: Settling,
-    /// What keeps this node from being settled, for the operator.
-    pub(super) waits_for: Option<String>,
-    /// The task that asks other nodes until this one is settled.
-    pub(super) asking: Option<Task>,
-    /// Since when none of the seeds is a member any more.
-    pub(super) seeds_lost: Option<Duration>,
+    pub(super) joining: Joining,
+    pub(super) tasks: JoinTasks,
     advanced: Rc<Notify>,
     /// Why this node has just declared a peer dead, until the event follows.
     pub(super) verdict: Cell<Option<(Nid, Evidence<Nid>)>>,
@@ -153,9 +160,6 @@ pub(crate) struct MembershipState {
     pub(super) ended: bool,
     /// The tasks that call subscribed functions, by the id of the subscription.
     pub(super) subscriptions: BTreeMap<String, Task>,
-    pub(super) joining: Option<Task>,
-    /// The task that watches the seeds.
-    pub(super) watching: Option<Task>,
     /// The changes of groups that wait for members that are away, and the task that delivers them.
     pub(super) handoff: Handoff,
     pub(super) delivering: Option<Task>,
@@ -182,15 +186,8 @@ impl MembershipState {
             warned_full: false,
             entered_all: false,
             saved: (0, None),
-            seed: None,
-            join: Join::new(start_of(state)),
-            has_attempted: false,
-            joined_through: None,
-            welcomed_by: None,
-            settling: Settling::new(!settings.seeds.is_empty(), remembers),
-            waits_for: None,
-            asking: None,
-            seeds_lost: None,
+            joining: Joining::new(start_of(state), remembers),
+            tasks: JoinTasks::default(),
             advanced: Rc::default(),
             verdict: Cell::default(),
             changes: RefCell::default(),
@@ -201,8 +198,6 @@ impl MembershipState {
             event_capacity: settings.events.clamp(1, 65_536),
             ended: false,
             subscriptions: BTreeMap::new(),
-            joining: None,
-            watching: None,
             handoff: Handoff::default(),
             delivering: None,
             relays: Limiter::new(defaults::RELAYS),
@@ -218,25 +213,36 @@ impl MembershipState {
         &self.list
     }
 
-    /// Makes a change that tasks [wait](until) for.
-    pub(super) fn advance(&mut self, change: impl FnOnce(&mut MembershipState)) {
-        change(self);
+    /// Gives the machine of joining an input, and wakes the tasks that [wait](until) for it.
+    pub(super) fn advance<T>(&mut self, input: impl FnOnce(&mut Joining) -> T) -> T {
+        let output = input(&mut self.joining);
         self.advanced.notify_waiters();
+        output
     }
 
     /// Notes that this node is settled.
     pub(super) fn settle(&mut self, now: Duration) {
-        self.settling.settle(now);
-        (self.joined_through, self.welcomed_by, self.waits_for, self.asking) = (None, None, None, None);
-        self.advance(|membership| membership.has_attempted = true);
+        self.tasks.rounds = None;
+        self.advance(|joining| joining.settle(now));
     }
 
     /// Notes whether this node has lost its seeds.
     pub(super) fn notice_lost_seeds(&mut self, state: &NodeState) {
-        let (now, has_lost) = (state.now(), self.swim.has_lost_seeds(&state.seeds.keys()));
-        if has_lost != self.seeds_lost.is_some() {
-            self.advance(|membership| membership.seeds_lost = has_lost.then_some(now));
+        if self.joining.note_lost_seeds(state.now(), self.swim.has_lost_seeds(&state.seeds.keys())) {
+            self.advanced.notify_waiters();
         }
+    }
+
+    /// Notes what a seed has answered outside of a round, and logs it if it has gone bad.
+    pub(super) fn observe<T>(&mut self, now: Duration, lead: &Lead, outcome: &Result<T, CallError>) {
+        if let Some(SeedRow { text, .. }) = self.joining.observe(now, lead, outcome.as_ref().map(drop)) {
+            log::warn!(target: "chinwag::membership", "this node cannot use {text}");
+        }
+    }
+
+    /// Returns the table of seeds.
+    pub(crate) fn seeds(&self, now: Duration) -> Vec<SeedRow> {
+        self.joining.seeds(now)
     }
 
     /// Checks that the sender of a request is a member of this cluster, or a node that may become one.
@@ -252,11 +258,11 @@ impl MembershipState {
     ) -> Result<(), CallError> {
         let own_cluster = &state.settings.membership.cluster;
         if !stated.is_passive() && name != own_cluster {
-            return Err(wire::stranger(format!("{} is in the cluster {own_cluster:?}, not {name:?}", state.me)));
+            return Err(join::other_name(&state.me, own_cluster, name));
         }
         match self.swim.relation(stated, merge) {
             Relation::Member => Ok(()),
-            Relation::Stranger => Err(wire::other_cluster(&state.me)),
+            Relation::Stranger => Err(join::other_cluster(&state.me)),
         }
     }
 
@@ -443,9 +449,9 @@ impl MembershipState {
     /// Returns how full each bounded collection is.
     pub(crate) fn load(&self, config: &swim::SwimConfig) -> [(&'static str, Fill); 5] {
         let (addresses, most_addresses) = self.list.addresses(&self.swim);
-        let gone = self.swim.peers().filter(|(_, status, _)| !status.is_present()).count();
+        let gone = self.swim.size() - self.swim.present();
         [
-            ("membership.members", Fill::new(self.swim.size(), config.members as usize)),
+            ("membership.members", Fill::new(self.swim.present(), config.members as usize)),
             ("membership.gone", Fill::new(gone, self.swim.most_remembered())),
             ("membership.addresses", Fill::new(addresses, most_addresses)),
             ("membership.relays", Fill::new(self.relays.held(), defaults::RELAYS)),
@@ -455,7 +461,7 @@ impl MembershipState {
 
     /// Ends the tasks that call other nodes.
     pub(super) fn end_tasks(&mut self) {
-        (self.joining, self.asking, self.watching, self.delivering) = (None, None, None, None);
+        (self.tasks, self.delivering) = Default::default();
     }
 
     /// Ends all activity: the timers, the tasks and the subscriptions.

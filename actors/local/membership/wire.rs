@@ -12,6 +12,8 @@ use chinwag_protocol::{
     value::{Object, Value},
 };
 
+pub(crate) use chinwag_protocol::join::STRANGER;
+
 /// The methods of membership, which `local.gossip` has in addition to its own.
 pub(crate) const METHODS: [&str; 7] = ["changes", "facts", "listing", "news", "ping", "relay", "sync"];
 
@@ -41,38 +43,11 @@ pub(crate) fn address(node: &NodeAddr) -> NodeAddr {
     node.bare()
 }
 
-/// The name of the error for a node of another cluster.
-pub(crate) const STRANGER: &str = "Stranger";
-
 /// The name of the error for a node that states this node's address, or an address at which another node answers.
 pub(crate) const ADDRESS_TAKEN: &str = "AddressTaken";
 
-pub(crate) fn stranger(why: impl fmt::Display) -> CallError {
-    CallError::new(ErrorKind::Other(STRANGER.to_owned()), why.to_string())
-}
-
-/// The error for a node of another cluster than `me`.
-pub(crate) fn other_cluster(me: &NodeAddr) -> CallError {
-    stranger(format!("{me} belongs to another cluster, and no merge was requested; --join or groups.put requests one"))
-}
-
 pub(crate) fn address_taken(why: impl fmt::Display) -> CallError {
     CallError::new(ErrorKind::Other(ADDRESS_TAKEN.to_owned()), why.to_string())
-}
-
-/// How the message of [`clock_ahead`] ends. Nodes of earlier releases mark that error in no other way.
-const AN_HOUR: &str = "at most an hour is accepted";
-
-/// The error for a newcomer whose life is too late.
-pub(super) fn clock_ahead(newcomer: &NodeAddr, seconds: u64) -> CallError {
-    CallError::new(
-        ErrorKind::BadArgument,
-        format!("the clock of {newcomer} is {seconds} s ahead of this node's; {AN_HOUR}"),
-    )
-}
-
-pub(super) fn is_clock_ahead(error: &CallError) -> bool {
-    error.kind == ErrorKind::BadArgument && error.message.ends_with(AN_HOUR)
 }
 
 /// Whether an error has this name.
@@ -149,7 +124,7 @@ mod tests {
         assert_eq!(ping_outcome(&failed(ErrorKind::Other("Error".into()))), Outcome::Answered(Statement::default()));
         assert_eq!(ping_outcome(&failed(ErrorKind::Unreachable)), Outcome::Lost);
         assert_eq!(ping_outcome(&failed(ErrorKind::DeadlineExceeded)), Outcome::Lost);
-        assert_eq!(ping_outcome(&Err(stranger("x"))), Outcome::Refused);
+        assert_eq!(ping_outcome(&failed(ErrorKind::Other(STRANGER.into()))), Outcome::Refused);
 
         let probed = Stated { statement: Statement::of(Incarnation::of_life(4)), ..Stated::default() };
         let reached = Relayed { stated: stated.clone(), reached: true, peer: Some(probed.clone()) };

@@ -105,8 +105,7 @@ impl ValuesPart {
         let state = &self.state;
         let time = SEED_TIME + self.doors.facts.time_to_reach(None);
         for seed in if state.settings.membership.on { state.seeds.nodes().await } else { Vec::new() } {
-            for address in state.transport.resolve(seed.host(), seed.port()).await.unwrap_or_default() {
-                let address = address.with_prefix(seed.prefix());
+            for address in seed.addresses(&*state.transport).await.unwrap_or_default() {
                 let ask =
                     |key: &str| state.call(&address, Call::new(Gid::local(), "status", "get", vec![key.into()]), time);
                 // a seed can state another address than the one that leads to it

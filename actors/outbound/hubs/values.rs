@@ -34,6 +34,7 @@ use crate::{
 pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid, saved: Saved) -> Arc<Hub<Values>> {
     let (hub, is_new) = doors.hubs.values.find_or(gid, || {
         let replica = Replica::new(new_writer(doors), doors.hubs.unsaved.is_some().then_some(saved))
+            .keeping_removals(doors.hubs.removal_time)
             .within(&doors.hubs.value_bytes);
         let mut schedule = Schedule::default();
         if doors.hubs.was_whole(gid).is_some() || doors.stage.borrow().overrides() > 0 {

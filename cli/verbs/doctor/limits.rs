@@ -45,7 +45,7 @@ fn remedy(limit: &str) -> &'static str {
             "Many large messages are under way. Send smaller ones, or fewer at a time."
         }
         "values.heldBytes" => {
-            "Remove keys, or divide the maps among several groups; `chinwag map ls GROUP` shows their sizes. Every member holds all of them, so more nodes do not help."
+            "Remove keys or counters, or divide the maps among several groups; `chinwag map ls GROUP` shows their sizes. Every member holds all of them, so more nodes do not help."
         }
         "values.totalBytes" => "Remove keys, raise --max-values on all members, or let fewer groups share a node.",
         "topics.ownBytes" | "topics.totalOwnBytes" => {

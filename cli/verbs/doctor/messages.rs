@@ -1,16 +1,15 @@
 //! Findings about messages that were missed, held up or refused.
 
 use chinwag::{
-    Value, WhenSlow,
+    WhenSlow,
     actors::metrics::{Metrics, SlowInTopic},
 };
 
 use super::findings::Findings;
 
 /// Examines the metrics of each member.
-pub(super) fn examine(members: Vec<(String, Value)>, findings: &mut Findings) {
+pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
     for (sid, metrics) in members {
-        let Ok(metrics) = metrics.deserialize::<Metrics>() else { continue };
         if let Some(gap) = metrics.message_failures.iter().find(|failures| failures.reason == "gap") {
             findings.wrong(
                 format!("{sid} has missed {} rumors since it started", gap.count),
@@ -44,6 +43,9 @@ pub(super) fn examine(members: Vec<(String, Value)>, findings: &mut Findings) {
                 true => {
                     "Repair the store or the handler; the host retries by itself. `chinwag entities show GROUP KIND KEY` lists the messages \
                      that an entity has yet to deliver, and `chinwag entities drop GROUP KIND KEY ID` gives one up."
+                }
+                false if part == "singleton actors" => {
+                    "Start or reconnect members of its group. It then runs again by itself."
                 }
                 false => "It is a part of the application, whose log may say more.",
             };

@@ -3,6 +3,8 @@
 mod findings;
 mod limits;
 mod messages;
+mod seeds;
+mod views;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,12 +12,12 @@ use std::{
 };
 
 use chinwag::{
-    CallError, ErrorKind, Gid, NodeAddr, Remote, Value,
+    CallError, ErrorKind, NodeAddr, Remote, Value,
     actors::load::{CERTIFICATE, Fill, is_expiring},
-    protocol::{group::Group, identity::Nid, value::Object},
+    protocol::{identity::Nid, value::Object},
 };
 use clap::Args;
-use futures_util::{StreamExt as _, stream};
+use futures_util::{StreamExt as _, future::join, stream};
 
 use self::findings::{Finding, Findings};
 use crate::{
@@ -49,6 +51,16 @@ const MOST_PAIRED: usize = 12;
 /// How long such a call may take, including the way to its caller. A guess: more than a probe has.
 const LINK: Duration = Duration::from_secs(2);
 
+/// The status of a member that counts as alive, and has not answered within that time. It is not waited for again.
+const SILENT: &str = "silent";
+
+/// How many members or groups a finding names.
+const NAMED: usize = 8;
+
+/// What to do about a member that does not answer.
+const HANGS: &str = "Look whether it is overloaded or hangs (`chinwag call local status get load --connect ADDRESS`), and whether a firewall \
+                     is between them.";
+
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   chinwag doctor
@@ -69,16 +81,22 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     let members = lifecycles(&client, cluster::members(&client).await?, &mut findings).await;
     about(&client, &members, &mut findings).await?;
     reachable(&client, &me, &members, &mut findings).await;
-    links(&client, &me, &members, &mut findings).await;
+    // both wait for members that do not answer
+    let mut later = Findings::default();
+    let ((), others) =
+        join(links(&client, &me, &members, &mut findings), shut_out(&client, &members, &mut later)).await;
+    findings.0.append(&mut later.0);
     // the advice for a member that has failed does not help one that runs
-    let others = shut_out(&client, &members, &mut findings).await;
     if others.len() == members.len() || others.iter().any(is_gone) {
         statuses(&others, &me, &mut findings);
     }
     let loads = of_each(&client, &members, "load").await;
     certificates(&loads, &mut findings);
-    messages::examine(of_each(&client, &members, "metrics").await, &mut findings);
-    views(&client, &me, &mut findings).await?;
+    let metrics = of_each(&client, &members, "metrics").await.into_iter();
+    let metrics = Vec::from_iter(metrics.filter_map(|(sid, metrics)| Some((sid, metrics.deserialize().ok()?))));
+    seeds::examine(&metrics, &mut findings);
+    messages::examine(&metrics, &mut findings);
+    views::examine(&client, &me, &members, &mut findings).await?;
     limits::examine(&loads, &mut findings);
     drop(shown);
     let is_well = findings.0.iter().all(|finding| finding.remedy.is_none());
@@ -153,12 +171,13 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     for (target, why) in &outcome.failed {
         let sid = target.sids.join(", ");
         match why.is_answer() && remedy_for_access(why).is_none() {
-            true => findings.wrong(format!("{sid} does not say its version"), "It is an older one, or of the JavaScript reference. Upgrade it."),
+            true => findings.wrong(
+                format!("{sid} does not say its version"),
+                "It is an older one, or of the JavaScript reference. Upgrade it.",
+            ),
             false => findings.wrong(
                 format!("{} cannot call {sid} at {}: {}", client.node, target.node, named(why)),
-                remedy_for_access(why).unwrap_or(
-                    "Look whether it is overloaded or hangs (`chinwag call local status get load --connect ADDRESS`), and whether a firewall is between them.",
-                ),
+                remedy_for_access(why).unwrap_or(HANGS),
             ),
         }
     }
@@ -202,7 +221,8 @@ async fn reachable(client: &Client, me: &NodeAddr, members: &[Member], findings:
 
 /// Whether there are two members that run, and of which one cannot call the other.
 async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mut Findings) {
-    let alive: Vec<&Member> = members.iter().filter(|member| member.status == "alive").collect();
+    let alive: Vec<&Member> =
+        members.iter().filter(|member| ["alive", SILENT].contains(&member.status.as_str())).collect();
     let mut quick = client.of(client.node.clone());
     quick.timeout = quick.timeout.min(LINK);
     let is_small = alive.len() <= MOST_PAIRED;
@@ -221,7 +241,8 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
         };
         (from, to, quick.ask_member(&member.node, &remote, arguments).await.err())
     });
-    let calls: Vec<_> = calls.buffered(cluster::CALLS).collect().await;
+    let mut calls: Vec<_> = calls.buffer_unordered(cluster::CALLS).collect().await;
+    calls.sort_by_key(|(from, to, _)| (&from.sid, &to.sid));
     let failed = || calls.iter().filter_map(|(from, to, why)| Some((*from, *to, why.as_ref()?)));
     // Other findings name a member that nobody reaches, and the calls of one that this node cannot ask show nothing.
     let runs = |member: &Member| !is_small || calls.iter().any(|(_, to, why)| to.sid == member.sid && why.is_none());
@@ -250,7 +271,8 @@ async fn links(client: &Client, me: &NodeAddr, members: &[Member], findings: &mu
 /// Returns the pairs of which the second has answered the last probe of the first only through other members.
 async fn indirect_pairs<'a>(client: &Client, alive: &[&'a Member]) -> Vec<(&'a Member, &'a Member)> {
     let by_key: BTreeMap<Nid, &Member> = alive.iter().map(|member| (member.node.key(), *member)).collect();
-    let (targets, list) = (alive.iter().map(|member| member.target()).collect(), Remote::new("membership", "list"));
+    let answering = alive.iter().filter(|member| member.status != SILENT);
+    let (targets, list) = (answering.map(|member| member.target()).collect(), Remote::new("membership", "list"));
     let (mut lists, mut pairs) = (std::pin::pin!(cluster::ask_each(client, targets, &list, &[])), Vec::new());
     // each list is dropped as it arrives, because together they grow with the square of the cluster
     while let Some((target, list)) = lists.next().await {
@@ -279,14 +301,29 @@ async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Fi
         findings.well(format!("{} at {} drains, and is about to end", target.sids.join(", "), target.node));
         members.retain(|member| !target.sids.contains(&member.sid));
     }
+    for (target, why) in failed.iter().filter(|(_, why)| why.kind == ErrorKind::DeadlineExceeded) {
+        findings.wrong(
+            format!("{} cannot call {} at {}: {}", client.node, target.sids.join(", "), target.node, named(why)),
+            HANGS,
+        );
+        members
+            .iter_mut()
+            .filter(|member| target.sids.contains(&member.sid))
+            .for_each(|member| member.status = SILENT.into());
+    }
     answers.sort_by(|(one, _), (other, _)| one.sids.cmp(&other.sids));
     for (target, lifecycle) in answers {
-        let Some(phase @ ("starting" | "catching up")) = lifecycle.get("phase").and_then(Value::as_str) else {
+        let Some(phase @ ("starting" | "catching up" | "draining")) = lifecycle.get("phase").and_then(Value::as_str)
+        else {
             continue;
         };
         let parts = lifecycle.get("waitsFor").and_then(Value::as_object).into_iter().flat_map(Object::iter);
         let waits: String =
             parts.filter_map(|(part, text)| Some(format!("; it waits for {} ({part})", text.as_str()?))).collect();
+        if phase == "draining" {
+            findings.well(format!("{} at {} drains{waits}", target.sids.join(", "), target.node));
+            continue;
+        }
         findings.wrong(
             format!("{} at {} is still {phase}{waits}", target.sids.join(", "), target.node),
             format!(
@@ -300,9 +337,18 @@ async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Fi
 }
 
 fn statuses(members: &[Member], me: &NodeAddr, findings: &mut Findings) {
-    let mut is_well = true;
+    let failed =
+        Vec::from_iter(members.iter().filter(|member| member.status == "failed").map(|member| member.sid.clone()));
+    let mut is_well = failed.len() <= NAMED;
+    if !is_well {
+        findings.wrong(
+            format!("{} members have failed: {}", failed.len(), some_of(&failed)),
+            "Start them again, or forget them: `chinwag leave --failed`. With `--older-than 1h`, that keeps the latest.",
+        );
+    }
     for Member { sid, node, status, .. } in members {
         let remedy = match status.as_str() {
+            "failed" if failed.len() > NAMED => continue,
             "failed" => format!("Start it again, or forget it: `chinwag leave {sid}`."),
             "unreachable" => format!(
                 "It was put into a group, and no member has ever heard from it. Start it, or remove it: `chinwag leave {sid}`."
@@ -323,60 +369,12 @@ fn statuses(members: &[Member], me: &NodeAddr, findings: &mut Findings) {
     }
 }
 
-/// Whether the members of each group see the same group as the node.
-async fn views(client: &Client, me: &NodeAddr, findings: &mut Findings) -> Result<(), Failure> {
-    let groups = client.ask("status", "get", vec!["groups".into()]).await?;
-    let mut agreeing = Vec::new();
-    for gid in groups.as_object().into_iter().flat_map(Object::keys) {
-        let Ok(gid) = Gid::new(gid) else { continue };
-        let mut targets = cluster::targets(client, &gid).await?;
-        let own: BTreeSet<Nid> = targets.iter().map(|target| target.node.key()).collect();
-        let sids: Vec<(Nid, String)> =
-            targets.iter().map(|target| (target.node.key(), target.sids.join(", "))).collect();
-        let sid_of = |nid: &Nid| {
-            sids.iter().find(|(own, _)| own == nid).map_or_else(|| nid.sid().to_string(), |(_, sid)| sid.clone())
-        };
-        targets.retain(|target| !target.node.is_same_node(me));
-        let (remote, arguments) = (Remote::new("groups", "get"), [gid.as_str().into()]);
-        let outcome = Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await;
-        let mut agrees = true;
-        for (target, view) in &outcome.done {
-            let seen: BTreeSet<Nid> = Group::from_peer(view)
-                .map(|group| group.iter().map(|(_, member)| member.nid).collect())
-                .unwrap_or_default();
-            let list = |nids: Vec<&Nid>| nids.into_iter().map(sid_of).collect::<Vec<String>>().join(", ");
-            let (lacks, more) = (list(own.difference(&seen).collect()), list(seen.difference(&own).collect()));
-            let mut differences = Vec::new();
-            differences.extend((!lacks.is_empty()).then(|| format!("does not see {lacks}")));
-            differences.extend((!more.is_empty()).then(|| format!("also sees {more}")));
-            if !differences.is_empty() {
-                agrees = false;
-                findings.wrong(
-                    format!("in the group {gid}, {} {}", target.sids.join(", "), differences.join(" and ")),
-                    format!("If this stays so for more than a minute, put the group again: `chinwag groups put {gid} NODE…`. A group with an \
-                             overlay differs on purpose."),
-                );
-            }
-        }
-        for (target, why) in outcome
-            .failed
-            .iter()
-            .filter(|(_, why)| why.is_answer() && why.kind != ErrorKind::Stopping && remedy_for_access(why).is_none())
-        {
-            agrees = false;
-            findings.wrong(
-                format!("{} is in the group {gid} and does not know it: {why}", target.sids.join(", ")),
-                format!("Tell it the group: `chinwag groups add {gid} {}`.", target.node),
-            );
-        }
-        if agrees {
-            agreeing.push(gid.to_string());
-        }
+/// Lists names, and counts those beyond the first few.
+fn some_of(names: &[String]) -> String {
+    match names.split_at_checked(NAMED) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
     }
-    if !agreeing.is_empty() {
-        findings.well(format!("all members see the same nodes in {}", agreeing.join(", ")));
-    }
-    Ok(())
 }
 
 /// What to do about a call that failed because of a certificate or a secret.

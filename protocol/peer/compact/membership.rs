@@ -13,14 +13,18 @@ use crate::{
     peer::{
         Answer, Body, Compared, Entry, MAX_GROUPS, MAX_HEARD, Method, Ping, Pong, Relay, Relayed, Reply, Request,
         Stated, Sync, fields,
+        membership::{MORE_GROUPS, divide, unite},
     },
     swim::{Claim, Incarnation, MAX_ENTRIES, MAX_PARTS, Update},
 };
 
 type Groups = Option<List<Gid, MAX_GROUPS>>;
 
+/// The further groups of the entry in a pong. They follow the answer, where earlier releases do not look.
+type MoreGroups = [List<Gid, MORE_GROUPS>; 2];
+
 fn groups_of(groups: &Option<Vec<Gid>>) -> Groups {
-    groups.clone().map(List)
+    divide(groups.clone()).0.map(List)
 }
 
 fn read_groups(groups: Groups) -> Option<Vec<Gid>> {
@@ -93,6 +97,9 @@ enum RequestForm<'a> {
 
 pub(super) fn write_request(Request { from, stated, body }: &Request) -> Option<Packed> {
     let form = match body {
+        // these are written as values
+        Body::Ping(Ping { about: Some(entry), .. }) if entry.has_many_groups() => return None,
+        Body::Sync(Sync { groups: Some(groups), .. }) if groups.len() > MAX_GROUPS => return None,
         Body::Ping(Ping { about, inquire, heard, welcome, kept, merge }) => RequestForm::Ping {
             about: about.as_deref().map(EntryForm::of),
             inquire: inquire.as_ref().map(Address::of),
@@ -152,6 +159,10 @@ enum AnswerForm<'a> {
 
 pub(super) fn write_answer(answer: &Answer) -> Option<Packed> {
     let (stated, form) = match answer {
+        Answer::Pong(Pong { stated, about: Some(entry) }) if entry.has_many_groups() => {
+            let more: MoreGroups = [&entry.groups, &entry.remembered].map(|groups| List(divide(groups.clone()).1));
+            return Some(pack(&(Head::of(stated), AnswerForm::Pong(Some(EntryForm::of(entry))), more)));
+        }
         Answer::Pong(Pong { stated, about }) => (stated, AnswerForm::Pong(about.as_deref().map(EntryForm::of))),
         Answer::Relayed(Relayed { stated, reached, peer }) => {
             (stated, AnswerForm::Relayed(*reached, peer.as_ref().map(Head::of)))
@@ -166,11 +177,18 @@ pub(super) fn write_answer(answer: &Answer) -> Option<Packed> {
 }
 
 pub(super) fn read_answer(method: Method, bytes: &[u8]) -> Reply {
-    let (head, form): (Head<'_>, _) = postcard::from_bytes(bytes).map_err(bad)?;
+    let ((head, form), rest): ((Head<'_>, _), _) = postcard::take_from_bytes(bytes).map_err(bad)?;
     let stated = head.read()?;
     Ok(match (method, form) {
         (Method::Ping, AnswerForm::Pong(about)) => {
-            Answer::Pong(Pong { stated, about: about.map(EntryForm::read).transpose()?.map(Box::new) })
+            let mut about = about.map(EntryForm::read).transpose()?.map(Box::new);
+            if let Some((entry, [groups, remembered])) =
+                about.as_mut().zip(postcard::from_bytes::<MoreGroups>(rest).ok())
+            {
+                entry.groups = unite(entry.groups.take(), groups.0);
+                entry.remembered = unite(entry.remembered.take(), remembered.0);
+            }
+            Answer::Pong(Pong { stated, about })
         }
         (Method::Relay, AnswerForm::Relayed(reached, peer)) => {
             Answer::Relayed(Relayed { stated, reached, peer: peer.map(Head::read).transpose()? })

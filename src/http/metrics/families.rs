@@ -174,8 +174,11 @@ impl Families {
         let failures = self.metrics.message_failures.iter().map(|failures| {
             (vec![("kind", failures.kind.clone()), ("reason", failures.reason.clone())], failures.count)
         });
+        // a monitoring system only notices that a count grows if it has seen the count before
+        let has_gap = self.metrics.message_failures.iter().any(|failures| failures.reason == "gap");
+        let no_gap = (!has_gap).then(|| (vec![("kind", "rumor".to_owned()), ("reason", "gap".to_owned())], 0));
         let help = "Rumors and one-way messages that this node could not perform or deliver, or whose handlers failed.";
-        counter(to, "chinwag_message_failures", help, None, failures)
+        counter(to, "chinwag_message_failures", help, None, failures.chain(no_gap))
     }
 
     fn zones(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {

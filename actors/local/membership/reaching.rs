@@ -1,0 +1,52 @@
+//! The way from a seed to the nodes that it stands for.
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind},
+    identity::{Nid, NodeAddr},
+    join::Lead,
+    swim::Status,
+};
+
+use super::state::SharedMembership;
+use crate::{settings::Seed, wiring::state::NodeState};
+
+/// Returns the nodes that are tried next for the seed at this place of the settings, and how many it stands for. While its function
+/// fails, they are drawn from its last result.
+pub(super) async fn sample(
+    state: &NodeState,
+    membership: &SharedMembership,
+    place: usize,
+) -> (Vec<Seed>, Result<usize, CallError>) {
+    let (nodes, failure) = state.seeds.nodes_of(place).await;
+    let (mut membership, listed) = (membership.borrow_mut(), failure.map_or(Ok(nodes.len()), Err));
+    if let Some(function) = state.seeds.given().get(place).filter(|seed| seed.is_function()) {
+        membership.observe(state.now(), &Lead::Name(function.to_string()), &listed);
+    }
+    let describe =
+        |(key, seed): &(Nid, Seed)| (seed.to_string(), membership.swim.status(key).is_some_and(Status::is_known));
+    let sample = state.chance(|chance| membership.joining.sample(&nodes, describe, chance));
+    let seeds = sample.iter().map(|(_, seed)| seed.clone()).collect();
+    state.seeds.note_sample(place, sample);
+    (seeds, listed)
+}
+
+/// Asks a seed at one of its addresses. Behind a NAT, a node does not know that address, and answers only to the name that it advertises.
+/// It is then asked by the name. Returns which of the two was used.
+pub(super) async fn at_address_or_name<T>(
+    seed: &Seed,
+    address: &NodeAddr,
+    ask: impl AsyncFn(&NodeAddr) -> Result<T, CallError>,
+) -> (NodeAddr, Result<T, CallError>) {
+    let is_turned_away = |answer: &Result<T, CallError>| {
+        answer.as_ref().is_err_and(|why| matches!(why.kind, ErrorKind::Unauthorized | ErrorKind::BadCall))
+    };
+    let (answer, name) = (ask(address).await, NodeAddr::new(seed.host(), seed.port()).with_prefix(seed.prefix()));
+    if is_turned_away(&answer) && !name.is_same_node(address) {
+        // in a box, because the task would otherwise hold the memory of two requests
+        let by_name = Box::pin(ask(&name)).await;
+        if !is_turned_away(&by_name) {
+            return (name, by_name);
+        }
+    }
+    (address.clone(), answer)
+}

@@ -1,0 +1,93 @@
+//! Whether a node may join through this one, and the errors that say why not.
+
+use std::time::Duration;
+
+use crate::{
+    call::{CallError, ErrorKind},
+    identity::{Nid, NodeAddr},
+    life::LIFE_AHEAD,
+    swim::{Relation, Statement, Swim},
+    value::Value,
+};
+
+/// The name of the error for a node of another cluster.
+pub const STRANGER: &str = "Stranger";
+
+/// How the refusal of a clock ends. Nodes of earlier releases mark that error in no other way.
+const AN_HOUR: &str = "at most an hour is accepted";
+
+/// The node through which another one wants to join.
+#[derive(Clone, Copy, Debug)]
+pub struct Host<'a> {
+    /// Its address.
+    pub node: &'a NodeAddr,
+    /// The name of its cluster.
+    pub cluster: &'a str,
+    /// The life in which its process has started.
+    pub started: u64,
+    /// Its members.
+    pub swim: &'a Swim<Nid>,
+}
+
+/// Checks whether a newcomer may join that has made a statement and has named a cluster. `merges` says whether it asks for a merge.
+///
+/// # Errors
+/// What the newcomer is told.
+pub fn check_newcomer(
+    Host { node: me, cluster, started, swim }: Host<'_>,
+    now: Duration,
+    newcomer: &NodeAddr,
+    (stated, name): (&Statement, &str),
+    merges: bool,
+) -> Result<(), CallError> {
+    let unreachable = |why: String| CallError::new(ErrorKind::Unreachable, why);
+    if name != cluster {
+        return Err(other_name(me, cluster, name));
+    }
+    if newcomer.is_same_node(me) {
+        // another process can state the same address, and has another life
+        let life = Value::Object([("life", started as f64)].into_iter().collect());
+        return Err(unreachable(format!("{newcomer} is this node itself")).caused_by(life));
+    }
+    if swim.has_left() {
+        return Err(unreachable(format!("{me} has left its cluster; join through another member")));
+    }
+    // A node that returns to its own cluster finds this one at the address of a former member.
+    if swim.relation(stated, merges) == Relation::Stranger {
+        return Err(other_cluster(me));
+    }
+    let (limits, known) = (swim.life_limits(now), swim.incarnation_of(&newcomer.key()));
+    // A member that had to contradict others has a later life, and may be restarted and join again.
+    let latest = if known.is_some_and(|known| known.life > limits.claimed) { limits.stated } else { limits.claimed };
+    if stated.incarnation.life > latest {
+        let seconds = stated.incarnation.life.saturating_sub(limits.claimed) / 1_000 + LIFE_AHEAD.as_secs();
+        let why = format!("the clock of {newcomer} is {seconds} s ahead of this node's; {AN_HOUR}");
+        return Err(CallError::new(ErrorKind::BadArgument, why));
+    }
+    if known.is_none() && swim.is_full() {
+        let members = swim.present();
+        return Err(CallError::over_limit(format!(
+            "{me} has {members} other members, and takes no more (--max-members)"
+        )));
+    }
+    Ok(())
+}
+
+fn stranger(why: String) -> CallError {
+    CallError::new(ErrorKind::Other(STRANGER.to_owned()), why)
+}
+
+/// Returns the error for a node whose cluster has another name than that of `me`.
+pub fn other_name(me: &NodeAddr, own: &str, name: &str) -> CallError {
+    stranger(format!("{me} is in the cluster {own:?}, not {name:?}"))
+}
+
+/// Returns the error for a node whose cluster has another id than that of `me`.
+pub fn other_cluster(me: &NodeAddr) -> CallError {
+    stranger(format!("{me} belongs to another cluster, and no merge was requested; --join or groups.put requests one"))
+}
+
+/// Returns whether a newcomer was refused because its clock is ahead.
+pub fn is_clock_ahead(error: &CallError) -> bool {
+    error.kind == ErrorKind::BadArgument && error.message.ends_with(AN_HOUR)
+}

@@ -1,0 +1,478 @@
+//! [`Joining`]: all that one node knows of its way into a cluster.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use rand::seq::SliceRandom as _;
+
+use super::{
+    Finding, Join, LINGER, Lead, Outcome, Reason, Report, SAMPLE, SeedRow, SeedState, Settling, Stage, Start, Step,
+    table::{Row, Table},
+};
+use crate::{
+    Chance,
+    call::{CallError, ErrorKind},
+    identity::{Nid, NodeAddr},
+};
+
+/// The most seeds of other nodes that are asked in a round. A guess: nodes of one cluster have mostly the same seeds.
+const MAX_LEADS: usize = 64;
+
+/// How often a new node asks a foreign address that leads to itself, and after what pause. It may be that of a balancer. If that chooses
+/// at random between this node and one member, it misses the member once in 65,536 starts.
+const REFLECTIONS: u32 = 16;
+const REFLECTION_PAUSE: Duration = Duration::from_millis(10);
+
+/// What a node does about an answer in a round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Heard {
+    /// Join through the node that has answered.
+    Settled,
+    /// Close the connection, because it leads to this node. With a pause, ask again after it.
+    Myself(Option<Duration>),
+    /// Look up these seeds, too, if there are any.
+    Seeds(Vec<String>),
+}
+
+/// The round that is under way.
+#[derive(Debug, Default)]
+struct Round {
+    began: Duration,
+    /// The names that are looked up in it.
+    names: BTreeSet<String>,
+    /// How many of these are seeds of other nodes.
+    leads: usize,
+    /// The names whose lookups have failed.
+    failed: BTreeSet<String>,
+}
+
+/// What matters until a node is settled.
+#[derive(Debug, Default)]
+struct Unsettled {
+    round: Round,
+    /// The node from which this one has last taken the members and their facts, and when that began.
+    joined_through: Option<(NodeAddr, Duration)>,
+    /// The member that has last welcomed this node.
+    welcomed_by: Option<NodeAddr>,
+    waits_for: Option<String>,
+}
+
+/// How far one node has come, from its seeds to "settled".
+#[derive(Debug)]
+pub struct Joining {
+    steps: Join<NodeAddr>,
+    settling: Settling,
+    unsettled: Box<Unsettled>,
+    table: Table,
+    /// The number of the latest round, from 1.
+    rounds: u32,
+    has_attempted: bool,
+    /// The node that this one has last asked to admit it.
+    asked: Option<Nid>,
+    seeds_lost: Option<Duration>,
+    hurries: u32,
+}
+
+impl Joining {
+    /// Creates the state of a node at its start.
+    pub fn new(start: Start<NodeAddr>, remembers_members: bool) -> Joining {
+        let settling = Settling::new(matches!(start, Start::Seeds { count: 1.., .. }), remembers_members);
+        let (unsettled, table, rounds, has_attempted, asked, seeds_lost, hurries) = Default::default();
+        Joining {
+            steps: Join::new(start),
+            settling,
+            unsettled,
+            table,
+            rounds,
+            has_attempted,
+            asked,
+            seeds_lost,
+            hurries,
+        }
+    }
+
+    /// Returns the part that decides through whom the node joins.
+    pub const fn steps(&self) -> &Join<NodeAddr> {
+        &self.steps
+    }
+
+    /// Returns the part that decides when it is settled.
+    pub const fn settling(&self) -> &Settling {
+        &self.settling
+    }
+
+    /// Whether the node is settled.
+    pub fn is_settled(&self) -> bool {
+        self.settling.stage() == Stage::Settled
+    }
+
+    /// Whether the node has joined, has tried once, or has nobody to ask.
+    pub const fn has_attempted(&self) -> bool {
+        self.has_attempted
+    }
+
+    /// Returns what has kept the node from being settled in its last round.
+    pub fn waits_for(&self) -> Option<&str> {
+        self.unsettled.waits_for.as_deref()
+    }
+
+    /// Returns the table of seeds, the gravest first. A settled node lists only those that it has asked in vain within a minute.
+    pub fn seeds(&self, now: Duration) -> Vec<SeedRow> {
+        self.table.shown(now)
+    }
+
+    /// Returns the next step, as [`Join::next`] does.
+    pub fn next(
+        &mut self,
+        now: Duration,
+        members: impl Iterator<Item = NodeAddr>,
+        chance: &mut Chance,
+    ) -> Step<NodeAddr> {
+        let step = self.steps.next(now, members, chance);
+        self.has_attempted |= matches!(step, Step::Failed { .. } | Step::Done | Step::Groups(_));
+        step
+    }
+
+    /// Notes that there is no step to take.
+    pub const fn skip_steps(&mut self) {
+        self.has_attempted = true;
+    }
+
+    /// Takes the outcome of a step.
+    pub fn report(&mut self, step: &Step<NodeAddr>, outcome: Outcome) {
+        self.steps.report(step, outcome);
+    }
+
+    /// Takes a welcome, as [`Join::welcome`] does.
+    pub fn welcome(&mut self, by: NodeAddr, lacks_groups: bool) {
+        if !self.is_settled() {
+            self.unsettled.welcomed_by = Some(by.clone());
+        }
+        self.steps.welcome(by, lacks_groups);
+    }
+
+    /// Returns the member that has last welcomed this node, until it is settled.
+    pub const fn welcomed_by(&self) -> Option<&NodeAddr> {
+        self.unsettled.welcomed_by.as_ref()
+    }
+
+    /// Ends the pauses between the looks at the seeds, because these have changed.
+    pub const fn hurry(&mut self) {
+        self.steps.hurry();
+        self.hurries = self.hurries.wrapping_add(1);
+    }
+
+    /// Returns a number that changes when the pauses are to end.
+    pub const fn hurries(&self) -> u32 {
+        self.hurries
+    }
+
+    /// Returns the nodes of a list that are tried next: all, or a [`SAMPLE`]. Half of it are those at which a node is most likely to
+    /// run, and the others are drawn at random. `describe` returns the name of a node, and whether it is a member.
+    pub fn sample<T: Clone>(&self, list: &[T], describe: impl Fn(&T) -> (String, bool), chance: &mut Chance) -> Vec<T> {
+        if list.len() <= SAMPLE {
+            return list.to_vec();
+        }
+        let (mut nodes, promising) = (Vec::from_iter(list), self.table.promising());
+        nodes.shuffle(chance);
+        nodes.sort_by_cached_key(|node| match describe(node) {
+            (_, true) => 0,
+            (name, false) => promising.get(name.as_str()).map_or(2, |is_silent| u8::from(*is_silent)),
+        });
+        nodes[SAMPLE / 2..].shuffle(chance);
+        nodes.into_iter().take(SAMPLE).cloned().collect()
+    }
+
+    /// Notes that the node asks this one to admit it.
+    pub const fn ask_for_admission(&mut self, node: Nid) {
+        self.asked = Some(node);
+    }
+
+    /// Whether this is the node that was last asked for admission.
+    pub fn has_asked(&self, node: &Nid) -> bool {
+        self.asked.as_ref() == Some(node)
+    }
+
+    /// Notes that the node has taken the members and their facts from a node, in an exchange that `began` at some time.
+    pub fn joined_through(&mut self, node: NodeAddr, began: Duration) {
+        if !self.is_settled() {
+            self.unsettled.joined_through = Some((node, began));
+        }
+    }
+
+    /// Takes the node of the last exchange and the time of its beginning, to ask whether it [was settled](Joining::was_settled).
+    pub const fn take_exchange(&mut self) -> Option<(NodeAddr, Duration)> {
+        self.unsettled.joined_through.take()
+    }
+
+    /// Returns whether a node that gives this answer was settled some time `ago`.
+    pub fn was_settled(report: &Result<Report, CallError>, ago: Duration) -> bool {
+        match report {
+            Ok(report) => report.stage == Stage::Settled && Duration::from_micros(report.micros) >= ago,
+            Err(why) => why.lacks_method(),
+        }
+    }
+
+    /// Notes that other nodes can reach this one from now on.
+    pub fn begin(&mut self, now: Duration) {
+        self.settling.begin(now);
+    }
+
+    /// Begins a round.
+    pub fn begin_round(&mut self, now: Duration) {
+        self.table.retain(now, |_, _| true);
+        (self.rounds, self.unsettled.round) = (self.rounds + 1, Round { began: now, ..Round::default() });
+    }
+
+    /// Returns whether a lead is to be looked up or asked, because this round has not done so.
+    pub fn follows(&mut self, now: Duration, lead: &Lead) -> bool {
+        if let Lead::Name(name) = lead
+            && !self.unsettled.round.names.insert(name.clone())
+        {
+            return false;
+        }
+        std::mem::replace(&mut self.table.row(now, lead).round, self.rounds) != self.rounds
+    }
+
+    /// Takes the number of nodes or addresses that a name stands for.
+    pub fn looked_up(&mut self, now: Duration, name: &Lead, found: Result<usize, &CallError>) {
+        let (row, failed) = (self.table.row(now, name), &mut self.unsettled.round.failed);
+        row.round = self.rounds;
+        match found {
+            Err(why) if why.kind != ErrorKind::Unreachable => {
+                row.set(SeedState::Unresolved, format!(": {why}"));
+                failed.insert(name.to_string());
+            }
+            // two functions can have one name
+            _ if failed.contains(&name.to_string()) => {}
+            Ok(1..) => self.table.remove(name),
+            _ => _ = row.set(SeedState::Refused, ", which has no address"),
+        }
+    }
+
+    /// Notes that an address is that of this node.
+    pub fn is_myself(&mut self, now: Duration, lead: &Lead) {
+        self.table.row(now, lead).set(SeedState::Myself, ", which is this node");
+    }
+
+    /// Takes the answer to `gossip.settled`. `me` is this node, and the name of its cluster.
+    pub fn hear(
+        &mut self,
+        now: Duration,
+        lead: &Lead,
+        report: Result<Report, CallError>,
+        me: (&NodeAddr, &str),
+    ) -> Heard {
+        let is_new = self.settling.stage() == Stage::New;
+        let (state, details, seeds) = match report {
+            Err(why) if why.lacks_method() => (SeedState::Settled, String::new(), Vec::new()),
+            Err(why) if why.is_refusal() => (SeedState::Refused, ", which refuses the connection".into(), Vec::new()),
+            Err(why) => (SeedState::of_error(&why), format!(", which does not answer: {why}"), Vec::new()),
+            Ok(Report { name, .. }) if name != me.1 => {
+                (SeedState::Foreign, format!(", which is in the cluster {name:?}"), Vec::new())
+            }
+            Ok(Report { stage: Stage::Settled, .. }) => (SeedState::Settled, String::new(), Vec::new()),
+            Ok(report) if report.from.parse().is_ok_and(|from: NodeAddr| from.is_same_node(me.0)) => {
+                self.is_myself(now, lead);
+                let row = self.table.row(now, lead);
+                row.reflections = row.reflections.saturating_add(1);
+                return Heard::Myself((is_new && row.reflections < REFLECTIONS).then_some(REFLECTION_PAUSE));
+            }
+            Ok(Report { stage: Stage::New, seeds, .. }) => (SeedState::New, ", which is new, too".into(), seeds),
+            Ok(Report { stage: Stage::Left, seeds, .. }) => (SeedState::Refused, ", which has left".into(), seeds),
+            Ok(Report { seeds, .. }) => {
+                (SeedState::Silent, ", which is still looking for its former members".into(), seeds)
+            }
+        };
+        let (has_changed, is_seed) = (self.table.row(now, lead).set(state, details), matches!(lead, Lead::Address(..)));
+        if state == SeedState::Settled {
+            return Heard::Settled;
+        }
+        if has_changed && is_seed && state == SeedState::New && !self.steps.is_welcomed() {
+            self.hurry();
+        }
+        // A member may have been restarted with the seeds of another cluster.
+        let Round { names, leads, .. } = &mut self.unsettled.round;
+        let unknown = seeds.into_iter().filter(|seed| is_new && is_seed && !names.contains(seed));
+        let seeds: Vec<String> = unknown.take(MAX_LEADS - *leads).collect();
+        *leads += seeds.len();
+        Heard::Seeds(seeds)
+    }
+
+    /// Takes the outcome of joining through a settled node. Returns whether this node has its members and their facts now.
+    pub fn admitted(
+        &mut self,
+        now: Duration,
+        (lead, node): (&Lead, &NodeAddr),
+        outcome: Result<(), CallError>,
+    ) -> bool {
+        let (state, why) = match outcome {
+            Ok(()) => {
+                if self.steps.tries_seeds() {
+                    self.steps.report(&Step::Member(node.clone(), Reason::Join), Outcome::Answered);
+                }
+                if self.take_exchange().is_some_and(|(through, _)| through.is_same_node(node)) {
+                    return true;
+                }
+                (SeedState::Silent, "it has not told what the members offer".to_owned())
+            }
+            // a passive member holds nothing
+            Err(why) if why.lacks_method() => (SeedState::Refused, why.to_string()),
+            Err(why) => (SeedState::of_error(&why), why.to_string()),
+        };
+        self.table.row(now, lead).set(state, format!(", through which it cannot join: {why}"));
+        false
+    }
+
+    /// Ends a round. Returns the pause until the next one, or `None` if the node is settled.
+    pub fn end_round(&mut self, now: Duration, has_company: bool) -> Option<Duration> {
+        let gravest = self.table.gravest(self.rounds).map(Row::shown);
+        let (finding, mut text) = gravest.map_or((Finding::Own, String::new()), |row| (row.state.finding(), row.text));
+        let began = self.unsettled.round.began;
+        // new nodes start one cluster, and not one each
+        let pause = if finding == Finding::New && !has_company {
+            text += ", and has not admitted this node";
+            self.settling.end_round(now, began, Finding::Silent).map(|pause| pause.min(LINGER))
+        } else {
+            self.settling.end_round(now, began, finding)
+        };
+        self.unsettled.waits_for = Some(text);
+        pause
+    }
+
+    /// Notes that the node is settled.
+    pub fn settle(&mut self, now: Duration) {
+        self.settling.settle(now);
+        (*self.unsettled, self.has_attempted) = (Unsettled::default(), true);
+        let is_alone = !self.steps.is_welcomed();
+        let matters = |state: SeedState| state.is_wrong() || is_alone && state == SeedState::Refused;
+        self.table.retain(now, |lead, state| !matches!(lead, Lead::Member(_)) && matters(state));
+    }
+
+    /// Takes what a settled node finds when it tries or watches a seed. Returns the row if it has just become one for an operator.
+    pub fn observe(&mut self, now: Duration, lead: &Lead, outcome: Result<(), &CallError>) -> Option<SeedRow> {
+        if !self.is_settled() {
+            return None;
+        }
+        self.table.retain(now, |_, _| true);
+        let Err(why) = outcome else {
+            self.table.remove(lead);
+            return None;
+        };
+        let state = match lead {
+            Lead::Name(_) if why.kind == ErrorKind::Unreachable => SeedState::Refused,
+            Lead::Name(_) => SeedState::Unresolved,
+            _ => SeedState::of_error(why),
+        };
+        let row = self.table.row(now, lead);
+        (row.set(state, format!(": {why}")) && state.is_wrong()).then(|| row.shown())
+    }
+
+    /// Notes that the node leaves, as [`Settling::leave`] does.
+    pub fn leave(&mut self) {
+        self.settling.leave();
+        self.unsettled.joined_through = None;
+    }
+
+    /// Returns since when the node has [lost its seeds](crate::swim::Swim::has_lost_seeds).
+    pub const fn seeds_lost(&self) -> Option<Duration> {
+        self.seeds_lost
+    }
+
+    /// Notes whether it has. Returns whether that is news.
+    pub fn note_lost_seeds(&mut self, now: Duration, has_lost: bool) -> bool {
+        let is_news = has_lost != self.seeds_lost.is_some();
+        if is_news {
+            self.seeds_lost = has_lost.then_some(now);
+        }
+        is_news
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LATE: Duration = Duration::from_secs(10);
+
+    fn newcomer() -> (Joining, NodeAddr) {
+        (Joining::new(Start::Seeds { count: 1, has_names: true }, false), NodeAddr::new("me.test", 1))
+    }
+
+    fn lead(ip: &str, name: &str) -> Lead {
+        Lead::Address(NodeAddr::new(ip, 1), name.to_owned())
+    }
+
+    fn report(stage: Stage, from: &str) -> Result<Report, CallError> {
+        Ok(Report { stage, micros: 0, from: from.to_owned(), name: String::new(), seeds: Vec::new() })
+    }
+
+    fn silence() -> Result<Report, CallError> {
+        Err(CallError::new(ErrorKind::DeadlineExceeded, "no answer"))
+    }
+
+    /// Returns whether a new node starts a cluster after a round with these answers.
+    fn starts_cluster(answers: Vec<(Lead, Result<Report, CallError>)>, has_company: bool) -> bool {
+        let (mut joining, me) = newcomer();
+        joining.begin_round(LATE);
+        for (lead, answer) in answers {
+            assert!(joining.follows(LATE, &lead) && !joining.follows(LATE, &lead));
+            joining.hear(LATE, &lead, answer, (&me, ""));
+        }
+        joining.end_round(LATE, has_company).is_none()
+    }
+
+    #[test]
+    fn a_silent_address_keeps_a_node_waiting_unless_its_name_answers_in_the_other_family() {
+        let refusal = || Err(CallError::refused("nobody"));
+        assert!(starts_cluster(vec![(lead("::2", "a"), silence()), (lead("10.0.0.2", "a"), refusal())], false));
+        for answers in [
+            vec![(lead("::2", "a"), silence()), (lead("10.0.0.2", "b"), refusal())],
+            vec![(lead("10.0.0.3", "a"), silence()), (lead("10.0.0.2", "a"), refusal())],
+            vec![(lead("::2", "a"), silence()), (lead("10.0.0.2", "a"), silence())],
+            vec![(lead("::2", "a"), silence()), (lead("::3", "a"), silence()), (lead("10.0.0.2", "a"), refusal())],
+        ] {
+            assert!(!starts_cluster(answers, false));
+        }
+    }
+
+    #[test]
+    fn a_node_that_has_found_a_new_one_starts_a_cluster_only_together_with_it() {
+        for has_company in [false, true] {
+            let answers = vec![(lead("10.0.0.2", "a"), report(Stage::New, "10.0.0.2:1"))];
+            assert_eq!(starts_cluster(answers, has_company), has_company);
+        }
+    }
+
+    #[test]
+    fn an_address_that_leads_to_the_node_itself_is_asked_again_and_not_for_ever() {
+        let ((mut joining, me), balancer) = (newcomer(), lead("10.0.0.9", "seeds"));
+        joining.begin_round(LATE);
+        let mut hear = || joining.hear(LATE, &balancer, report(Stage::New, "me.test:1"), (&me, ""));
+        assert!((1..REFLECTIONS).all(|_| hear() == Heard::Myself(Some(REFLECTION_PAUSE))));
+        assert_eq!(hear(), Heard::Myself(None));
+    }
+
+    #[test]
+    fn a_sample_of_a_long_list_has_the_seeds_that_answer_and_in_time_all_others() {
+        let ((mut joining, me), mut chance) = (newcomer(), Chance::new(1));
+        joining.hear(LATE, &lead("10.0.0.2", "7"), report(Stage::New, "10.0.0.2:1"), (&me, ""));
+        let (list, mut tried) = (Vec::from_iter(0..200), BTreeSet::new());
+        for _ in 0..200 {
+            let sample = joining.sample(&list, |node| (node.to_string(), *node == 9), &mut chance);
+            assert!(sample.len() == SAMPLE && sample.contains(&7) && sample.contains(&9), "{sample:?}");
+            tried.extend(sample);
+        }
+        assert_eq!(tried.len(), list.len());
+    }
+
+    #[test]
+    fn a_settled_node_says_once_that_a_seed_has_gone_bad_and_lists_it_until_it_works() {
+        let ((mut joining, _), file, why) = (newcomer(), Lead::Name("file a".into()), CallError::other("bad line"));
+        joining.settle(LATE);
+        let said = [(); 2].map(|()| joining.observe(LATE, &file, Err(&why)).map(|row| row.state));
+        assert_eq!(said, [Some(SeedState::Unresolved), None]);
+        assert!(joining.seeds(LATE)[0].text.starts_with("the seed file a: "));
+        joining.observe(LATE, &file, Ok(()));
+        assert_eq!(joining.seeds(LATE), []);
+    }
+}

@@ -1,0 +1,201 @@
+//! What a node knows of each of its seeds.
+
+use std::{cmp::Reverse, collections::BTreeMap, fmt, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Finding, MAX_CANDIDATES, STRANGER, is_clock_ahead};
+use crate::{
+    call::{CallError, ErrorKind},
+    identity::NodeAddr,
+};
+
+/// How many nodes of a list are tried in turn, or watched, at a time. Whether a cluster runs is judged by the whole list.
+pub const SAMPLE: usize = 2 * MAX_CANDIDATES;
+
+/// For how long a row holds. A guess: a seed that still matters has been asked again several times by then.
+const LIFE: Duration = Duration::from_secs(60);
+
+/// The most rows that are shown, the gravest first.
+const MOST_SHOWN: usize = 64;
+
+/// What a seed has last answered, from the harmless to the grave.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum SeedState {
+    /// It is this node.
+    Myself,
+    /// It is a member that knows what came before it.
+    Settled,
+    /// Nobody is there: the connection is refused, the name has no address, or the node has left.
+    Refused,
+    /// It is a new node, too.
+    New,
+    /// It has not answered yet.
+    Untried,
+    /// There was no useful answer.
+    Silent,
+    /// Its name, its file or its function gives an error, so nobody knows which nodes it stands for.
+    Unresolved,
+    /// It has another secret, or is in a cluster with another name.
+    Foreign,
+    /// It is a member, and refuses this node's clock.
+    WrongClock,
+}
+
+impl SeedState {
+    /// Returns whether an operator has to do something about such a seed.
+    pub const fn is_wrong(self) -> bool {
+        matches!(self, SeedState::Unresolved | SeedState::Foreign | SeedState::WrongClock)
+    }
+
+    pub(super) fn of_error(why: &CallError) -> SeedState {
+        match &why.kind {
+            _ if why.is_refusal() => SeedState::Refused,
+            _ if is_clock_ahead(why) => SeedState::WrongClock,
+            ErrorKind::Unauthorized => SeedState::Foreign,
+            ErrorKind::Other(name) if name == STRANGER => SeedState::Foreign,
+            _ => SeedState::Silent,
+        }
+    }
+
+    pub(super) const fn finding(self) -> Finding {
+        match self {
+            SeedState::Myself | SeedState::Settled => Finding::Own,
+            SeedState::Refused => Finding::Nobody,
+            SeedState::New => Finding::New,
+            SeedState::Untried | SeedState::Silent | SeedState::Unresolved | SeedState::Foreign => Finding::Silent,
+            SeedState::WrongClock => Finding::Refused,
+        }
+    }
+}
+
+/// A seed and its state, for operators.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SeedRow {
+    /// What it has last answered.
+    pub state: SeedState,
+    /// Its name and the details, in words that can follow "waits for".
+    pub text: String,
+}
+
+/// A way to a cluster.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Lead {
+    /// A seed that has yet to be looked up: a host, a file or a function.
+    Name(String),
+    /// One address of the seed with this name.
+    Address(NodeAddr, String),
+    /// A member that is no seed.
+    Member(NodeAddr),
+}
+
+impl Lead {
+    /// One address has one row, however the node has come to it.
+    fn key(&self) -> Key {
+        match self {
+            Lead::Name(name) => (false, name.clone()),
+            Lead::Address(node, _) | Lead::Member(node) => (true, node.to_string()),
+        }
+    }
+}
+
+impl fmt::Display for Lead {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = if matches!(self, Lead::Member(_)) { "member" } else { "seed" };
+        write!(f, "the {kind} {}", self.key().1)
+    }
+}
+
+/// Whether the text is an address, and the text.
+type Key = (bool, String);
+
+#[derive(Debug)]
+pub(super) struct Row {
+    lead: Lead,
+    pub state: SeedState,
+    /// The words that follow those for the lead.
+    details: String,
+    /// When it was last asked or has answered.
+    at: Duration,
+    /// The round in which it was last asked.
+    pub round: u32,
+    /// How often it has led to this node.
+    pub reflections: u32,
+}
+
+impl Row {
+    /// Takes an answer. Returns whether the state is another one than before.
+    pub(super) fn set(&mut self, state: SeedState, details: impl Into<String>) -> bool {
+        self.details = details.into();
+        std::mem::replace(&mut self.state, state) != state
+    }
+
+    pub(super) fn shown(&self) -> SeedRow {
+        SeedRow { state: self.state, text: format!("{}{}", self.lead, self.details) }
+    }
+
+    /// Returns the seed that this is an address of, and whether that is one of IPv6.
+    fn family(&self) -> Option<(&str, bool)> {
+        let Lead::Address(node, name) = &self.lead else { return None };
+        Some((name, node.ip().contains(':')))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Table(BTreeMap<Key, Row>);
+
+impl Table {
+    /// Returns the row of a lead that is asked, or answers, at `now`.
+    pub(super) fn row(&mut self, now: Duration, lead: &Lead) -> &mut Row {
+        let (state, details) = (SeedState::Untried, ", which has not answered yet".to_owned());
+        let row = self.0.entry(lead.key());
+        let row = row.or_insert_with(|| Row { lead: lead.clone(), state, details, at: now, round: 0, reflections: 0 });
+        row.at = now;
+        row
+    }
+
+    pub(super) fn remove(&mut self, lead: &Lead) {
+        self.0.remove(&lead.key());
+        crate::release_if_empty(&mut self.0);
+    }
+
+    /// Keeps the rows of seeds with some states, unless they are outdated.
+    pub(super) fn retain(&mut self, now: Duration, keeps: impl Fn(&Lead, SeedState) -> bool) {
+        self.0.retain(|_, row| now < row.at + LIFE && keeps(&row.lead, row.state));
+        crate::release_if_empty(&mut self.0);
+    }
+
+    pub(super) fn shown(&self, now: Duration) -> Vec<SeedRow> {
+        let mut rows = Vec::from_iter(self.0.values().filter(|row| now < row.at + LIFE));
+        rows.sort_by_key(|row| Reverse(row.state));
+        rows.into_iter().take(MOST_SHOWN).map(Row::shown).collect()
+    }
+
+    /// Returns the gravest row of a round. If a network drops IPv6 or IPv4, all addresses of that family are silent. They do not count if
+    /// the same name has as many of the other family, because they are then those of the same hosts.
+    pub(super) fn gravest(&self, round: u32) -> Option<&Row> {
+        let rows = || self.0.values().filter(|row| row.round == round);
+        // the addresses of each family, and those of them that are not silent
+        let mut families = BTreeMap::<_, (usize, usize)>::new();
+        for (family, row) in rows().filter_map(|row| Some((row.family()?, row))) {
+            let (all, heard) = families.entry(family).or_default();
+            (*all, *heard) = (*all + 1, *heard + usize::from(row.state != SeedState::Silent));
+        }
+        let is_dropped = |(name, is_v6): (&str, bool)| {
+            let [own, other] = [is_v6, !is_v6].map(|is_v6| families.get(&(name, is_v6)).copied().unwrap_or_default());
+            own.1 == 0 && other.1 > 0 && other.0 >= own.0
+        };
+        rows().filter(|row| !row.family().is_some_and(is_dropped)).min_by_key(|row| Reverse(row.state))
+    }
+
+    /// Returns the names of the seeds at which a node may run, and for each whether it is silent.
+    pub(super) fn promising(&self) -> BTreeMap<&str, bool> {
+        let may_run = |row: &&Row| matches!(row.state, SeedState::Settled | SeedState::New | SeedState::Silent);
+        let rows = self.0.values().filter(may_run);
+        rows.filter_map(|row| Some((row.family()?.0, row.state == SeedState::Silent))).collect()
+    }
+}
