@@ -37,16 +37,16 @@ groups:
           summary: "{{ $labels.part }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
           description: "At 100%, the node refuses more. docs/limits.md says what each part is."
       - alert: ChinwagRumorsMissed
-        # the second line is for a node that has a gap when it is first asked
+        # the second part is for a node that has just started, and has a gap when it is first asked
         expr: |
           sum by (instance) (increase(chinwag_message_failures_total{reason="gap"}[5m])) > 0
-            or sum by (instance) (chinwag_message_failures_total{reason="gap"} unless chinwag_message_failures_total offset 5m) > 0
+            or sum by (instance) (chinwag_message_failures_total{reason="gap"} and on (instance) time() - process_start_time_seconds < 300) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has missed rumors"
           description: "It was slow or cut off for longer than its members retain them. Its log names their groups and origins."
       - alert: ChinwagTopicGaps
-        expr: increase(chinwag_topic_gaps_total[5m]) > 0 or (chinwag_topic_gaps_total unless chinwag_topic_gaps_total offset 5m) > 0
+        expr: increase(chinwag_topic_gaps_total[5m]) > 0 or (chinwag_topic_gaps_total and on (instance) time() - process_start_time_seconds < 300) > 0
         labels: { severity: warning }
         annotations:
           summary: "Subscribers on {{ $labels.instance }} have missed messages"

@@ -54,6 +54,7 @@ struct Unsettled {
     /// The member that has last welcomed this node.
     welcomed_by: Option<NodeAddr>,
     waits_for: Option<String>,
+    awaited: Option<NodeAddr>,
 }
 
 /// How far one node has come, from its seeds to "settled".
@@ -118,6 +119,12 @@ impl Joining {
     /// Returns the table of seeds, the gravest first. A settled node lists only those that it has asked in vain within a minute.
     pub fn seeds(&self, now: Duration) -> Vec<SeedRow> {
         self.table.shown(now)
+    }
+
+    /// Returns the address of the silent seed that the node waits for. A node that joins through this one waits for it, too, and may be
+    /// unable to find it by its name.
+    pub fn awaited(&self) -> Option<String> {
+        self.unsettled.awaited.as_ref().map(NodeAddr::to_string)
     }
 
     /// Returns the next step, as [`Join::next`] does.
@@ -263,6 +270,7 @@ impl Joining {
         me: (&NodeAddr, &str),
     ) -> Heard {
         let is_new = self.settling.stage() == Stage::New;
+        let is_mute = report.as_ref().is_err_and(|why| !why.is_answer() && !why.is_refusal());
         let (state, details, seeds) = match report {
             Err(why) if why.lacks_method() => (SeedState::Settled, String::new(), Vec::new()),
             Err(why) if why.is_refusal() => (SeedState::Refused, ", which refuses the connection".into(), Vec::new()),
@@ -284,6 +292,7 @@ impl Joining {
             }
         };
         let (has_changed, is_seed) = (self.table.row(now, lead).set(state, details), matches!(lead, Lead::Address(..)));
+        self.table.row(now, lead).is_mute = is_mute;
         if state == SeedState::Settled {
             return Heard::Settled;
         }
@@ -325,7 +334,9 @@ impl Joining {
 
     /// Ends a round. Returns the pause until the next one, or `None` if the node is settled.
     pub fn end_round(&mut self, now: Duration, has_company: bool) -> Option<Duration> {
-        let gravest = self.table.gravest(self.rounds).map(Row::shown);
+        let gravest = self.table.gravest(self.rounds);
+        self.unsettled.awaited = gravest.and_then(Row::silent_address);
+        let gravest = gravest.map(Row::shown);
         let (finding, mut text) = gravest.map_or((Finding::Own, String::new()), |row| (row.state.finding(), row.text));
         let began = self.unsettled.round.began;
         // new nodes start one cluster, and not one each
@@ -423,15 +434,18 @@ mod tests {
 
     #[test]
     fn a_silent_address_keeps_a_node_waiting_unless_its_name_answers_in_the_other_family() {
-        let refusal = || Err(CallError::refused("nobody"));
-        assert!(starts_cluster(vec![(lead("::2", "a"), silence()), (lead("10.0.0.2", "a"), refusal())], false));
+        let (refusal, new) = (|| Err(CallError::refused("nobody")), || report(Stage::New, "10.0.0.2:1"));
+        let (v6, v4) = (|| lead("::2", "a"), || lead("10.0.0.2", "a"));
+        assert!(starts_cluster(vec![(v6(), silence()), (v4(), new())], true));
         for answers in [
-            vec![(lead("::2", "a"), silence()), (lead("10.0.0.2", "b"), refusal())],
-            vec![(lead("10.0.0.3", "a"), silence()), (lead("10.0.0.2", "a"), refusal())],
-            vec![(lead("::2", "a"), silence()), (lead("10.0.0.2", "a"), silence())],
-            vec![(lead("::2", "a"), silence()), (lead("::3", "a"), silence()), (lead("10.0.0.2", "a"), refusal())],
+            vec![(v6(), silence()), (lead("10.0.0.2", "b"), new())],
+            vec![(lead("10.0.0.3", "a"), silence()), (v4(), new())],
+            vec![(v6(), silence()), (v4(), silence())],
+            vec![(v6(), refusal()), (v4(), silence())],
+            vec![(v6(), report(Stage::Returning, "[::2]:1")), (v4(), new())],
+            vec![(v6(), silence()), (lead("::3", "a"), silence()), (v4(), new())],
         ] {
-            assert!(!starts_cluster(answers, false));
+            assert!(!starts_cluster(answers, true));
         }
     }
 

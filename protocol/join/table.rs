@@ -125,17 +125,24 @@ pub(super) struct Row {
     pub round: u32,
     /// How often it has led to this node.
     pub reflections: u32,
+    /// Whether nothing at all has come back to the last question.
+    pub is_mute: bool,
 }
 
 impl Row {
     /// Takes an answer. Returns whether the state is another one than before.
     pub(super) fn set(&mut self, state: SeedState, details: impl Into<String>) -> bool {
-        self.details = details.into();
+        (self.details, self.is_mute) = (details.into(), false);
         std::mem::replace(&mut self.state, state) != state
     }
 
     pub(super) fn shown(&self) -> SeedRow {
         SeedRow { state: self.state, text: format!("{}{}", self.lead, self.details) }
+    }
+
+    pub(super) fn silent_address(&self) -> Option<NodeAddr> {
+        let Lead::Address(node, _) = &self.lead else { return None };
+        (self.state == SeedState::Silent).then(|| node.clone())
     }
 
     /// Returns the seed that this is an address of, and whether that is one of IPv6.
@@ -153,7 +160,15 @@ impl Table {
     pub(super) fn row(&mut self, now: Duration, lead: &Lead) -> &mut Row {
         let (state, details) = (SeedState::Untried, ", which has not answered yet".to_owned());
         let row = self.0.entry(lead.key());
-        let row = row.or_insert_with(|| Row { lead: lead.clone(), state, details, at: now, round: 0, reflections: 0 });
+        let row = row.or_insert_with(|| Row {
+            lead: lead.clone(),
+            state,
+            details,
+            at: now,
+            round: 0,
+            reflections: 0,
+            is_mute: false,
+        });
         row.at = now;
         row
     }
@@ -175,19 +190,19 @@ impl Table {
         rows.into_iter().take(MOST_SHOWN).map(Row::shown).collect()
     }
 
-    /// Returns the gravest row of a round. If a network drops IPv6 or IPv4, all addresses of that family are silent. They do not count if
-    /// the same name has as many of the other family, because they are then those of the same hosts.
+    /// Returns the gravest row of a round. A network may drop IPv6 or IPv4: nothing comes back in that family, and nodes answer in the
+    /// other. Such addresses do not count if their name has as many of the other family, because they are then those of the same hosts.
     pub(super) fn gravest(&self, round: u32) -> Option<&Row> {
         let rows = || self.0.values().filter(|row| row.round == round);
-        // the addresses of each family, and those of them that are not silent
-        let mut families = BTreeMap::<_, (usize, usize)>::new();
-        for (family, row) in rows().filter_map(|row| Some((row.family()?, row))) {
-            let (all, heard) = families.entry(family).or_default();
-            (*all, *heard) = (*all + 1, *heard + usize::from(row.state != SeedState::Silent));
+        let (mut addresses, mut is_heard, mut has_node) = (BTreeMap::<_, usize>::new(), [false; 2], [false; 2]);
+        for ((name, is_v6), row) in rows().filter_map(|row| Some((row.family()?, row))) {
+            *addresses.entry((name, is_v6)).or_default() += 1;
+            is_heard[usize::from(is_v6)] |= !row.is_mute;
+            has_node[usize::from(is_v6)] |= matches!(row.state, SeedState::Myself | SeedState::New);
         }
         let is_dropped = |(name, is_v6): (&str, bool)| {
-            let [own, other] = [is_v6, !is_v6].map(|is_v6| families.get(&(name, is_v6)).copied().unwrap_or_default());
-            own.1 == 0 && other.1 > 0 && other.0 >= own.0
+            let has_twins = addresses.get(&(name, !is_v6)) >= addresses.get(&(name, is_v6));
+            has_twins && !is_heard[usize::from(is_v6)] && has_node[usize::from(!is_v6)]
         };
         rows().filter(|row| !row.family().is_some_and(is_dropped)).min_by_key(|row| Reverse(row.state))
     }

@@ -45,7 +45,7 @@ pub use handoff::{Delivery, GroupChange, Handoff};
 use crate::{
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr, Sid},
-    peer::Entry,
+    peer::{Entry, MAX_GROUPS},
     swim::{Incarnation, Input, Status, Swim},
 };
 
@@ -162,6 +162,9 @@ pub struct MemberList {
     /// The group `all`, as the machine knows it.
     all: Option<Arc<Group>>,
     removed: BTreeMap<Nid, Removed>,
+    /// The numbers of the removals that this node has seen, and the last number.
+    removals: BTreeMap<Nid, u64>,
+    last_removal: u64,
     /// The peers that were away when an operator ended their membership of a group. They may still think that they are in it.
     excluded: BTreeSet<(Nid, Gid)>,
 }
@@ -203,6 +206,11 @@ impl MemberList {
             self.noted.push(nid);
             let Some(groups) = groups else { continue };
             let before = self.declared.get(&nid).filter(|before| before.life == life || !self.is_too_late(before.life));
+            if groups.len() == MAX_GROUPS
+                && before.is_some_and(|said| said.life == life && said.groups.len() > MAX_GROUPS)
+            {
+                continue;
+            }
             let declared = Declared { life, groups, remembered };
             if before.is_none_or(|before| before.life < life || (before.life == life && *before != declared)) {
                 let said = |gid: &Gid| before.is_some_and(|said| said.life == life && said.groups.contains(gid));
@@ -261,9 +269,10 @@ impl MemberList {
         has_left || self.excluded.contains(&(*nid, gid.clone()))
     }
 
-    /// Returns whether a peer has said which groups it was started in, in this life.
+    /// Returns whether a peer has said which groups it was started in, in this life. A list that an earlier release may have
+    /// shortened does not count.
     pub fn has_declared(&self, nid: &Nid, life: u64) -> bool {
-        self.declared.get(nid).is_some_and(|declared| declared.life == life)
+        self.declared.get(nid).is_some_and(|declared| declared.life == life && declared.groups.len() != MAX_GROUPS)
     }
 
     /// Returns whether a peer was started in a group only because it remembers the group.
@@ -433,6 +442,8 @@ impl MemberList {
                     && !self.only_remembers(nid, gid)
             };
             let heard = groups.iter().any(|of| !of.gid.is_all() && !is_started_in(&of.gid));
+            self.last_removal += 1;
+            self.removals.extend(heard.then_some((*nid, self.last_removal)));
             self.removed.insert(*nid, Removed { node, groups, told, heard });
         }
         left
@@ -442,7 +453,12 @@ impl MemberList {
         // Peers that the machine has forgotten, and those that an operator removed since, do not return. A peer that an
         // operator has put again does come back into its other groups once it answers. A peer that is alive is about to
         // come back: the message that says so says this, too.
-        let mut room = 0..MAX_REMOVED;
+        let forgotten = self.removed.iter().filter(|(nid, removed)| removed.heard && swim.status(nid).is_none());
+        let mut forgotten = Vec::from_iter(forgotten.map(|(nid, _)| (self.removals.get(nid), *nid)));
+        forgotten.sort_unstable();
+        for (_, oldest) in forgotten.into_iter().rev().skip(MAX_REMOVED) {
+            self.removed.remove(&oldest);
+        }
         self.removed.retain(|nid, removed| match swim.status(nid) {
             Some(Status::Expelled) => false,
             Some(Status::Left) => {
@@ -452,8 +468,9 @@ impl MemberList {
                 true
             }
             Some(_) => true,
-            None => removed.heard && room.next().is_some(),
+            None => removed.heard,
         });
+        self.removals.retain(|nid, _| self.removed.contains_key(nid));
         self.excluded.retain(|(nid, _)| swim.status(nid).is_some());
     }
 

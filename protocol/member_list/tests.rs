@@ -280,7 +280,7 @@ fn peers_that_are_expected_are_bounded() {
     let gone = [(2..2_000).map(node).collect(), Group::default()];
     town.list.expect(&config, &gone, &me, &mut town.groups, &town.swim);
     assert_eq!(town.list.removed.len(), MAX_REMOVED);
-    assert_eq!(town.list.removed_from(&gid("x"), &config)[0].len(), PAGE);
+    assert_eq!(town.list.removed_from(&gid("x"), &config)[0].len(), MAX_REMOVED);
 }
 
 #[test]

@@ -358,6 +358,8 @@ mod tests {
         // the link to this node breaks
         let middle = nodes / 2;
         let mut scenario = Scenario {
+            absent_seeds: 0,
+            max_members: None,
             nodes,
             overlay: Overlay::Line,
             loss: 0.1,

@@ -166,9 +166,9 @@ const INCIDENTS: [(&str, &[(&str, &str)]); 20] = [
     ("NotReady", &[("phase=\"starting\"", "1x60")]),
     ("NodeFull", &[("chinwag_load_ratio{part=\"calls\"", "0.9x60")]),
     ("RumorsMissed", &[("reason=\"gap\"", "0x9 1x50")]),
-    ("RumorsMissed", &[("reason=\"gap\"", "_x9 1x50")]),
+    ("RumorsMissed", &[("reason=\"gap\"", "_x9 1x50"), ("process_start_time_seconds", "_x9 530x50")]),
     ("TopicGaps", &[("chinwag_topic_gaps_total", "0x9 1x50")]),
-    ("TopicGaps", &[("chinwag_topic_gaps_total", "_x9 1x50")]),
+    ("TopicGaps", &[("chinwag_topic_gaps_total", "_x9 1x50"), ("process_start_time_seconds", "_x9 530x50")]),
     ("TopicSlowed", &[("chinwag_topic_slowing_subscribers", "1x60")]),
     ("ValuesDiffer", &[("chinwag_value_repairs_total", "0+1x60")]),
     ("CertificateExpires", &[("certificate_remaining", "3600-60x60"), ("certificate_lifetime", "86400x60")]),
@@ -191,7 +191,7 @@ async fn each_alert_fires_on_the_series_that_a_node_writes() {
     let text = scrape(node.server().address(), &format!("Authorization: Bearer {CLUSTER}\r\n")).1;
     node.stop().await;
     let mut written =
-        Vec::from_iter(text.lines().filter(|line| line.starts_with("chinwag_")).flat_map(|line| line.rsplit_once(' ')));
+        Vec::from_iter(text.lines().filter(|line| !line.starts_with('#')).flat_map(|line| line.rsplit_once(' ')));
     // only a node with TLS has these
     let certificate = ["chinwag_certificate_remaining_seconds", "chinwag_certificate_lifetime_seconds"];
     written.extend(certificate.into_iter().filter(|name| names(&text).contains(*name)).map(|name| (name, "86400")));

@@ -212,7 +212,10 @@ fn with_more_than_half_as_the_least_number_only_the_larger_side_keeps_an_instanc
             let overlap = net.now() - began;
             net.advance(Duration::from_secs(60)).await;
             assert!(instances.running().len() == 1 && runs_on(many[0]));
-            let troubles = async |node: usize| net.node(node).metrics().await.unwrap().troubles;
+            let troubles = async |node: usize| {
+                let metrics = net.node(node).status().get("metrics").await.unwrap();
+                metrics.deserialize::<chinwag::actors::metrics::Metrics>().unwrap().troubles
+            };
             assert!(troubles(few[0]).await.values().any(|why| why.contains("it needs 3 members")));
             assert!(troubles(many[0]).await.is_empty());
             overlap

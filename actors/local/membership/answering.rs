@@ -234,7 +234,7 @@ impl Membership {
     /// Answers whether this node is settled.
     pub(super) fn report(&self) -> Result<Value, CallError> {
         let (state, membership) = (&self.state, self.membership.borrow());
-        let seeds = state.seeds.names();
+        let seeds = membership.joining.awaited().into_iter().chain(state.seeds.names()).collect();
         let (from, name) = (state.me.bare().to_string(), self.cluster_name().to_owned());
         let report = membership.joining.settling().report(state.now(), membership.swim.has_left(), from, name, seeds);
         Ok(Value::from_serialize(&report)?)

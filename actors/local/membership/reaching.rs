@@ -1,13 +1,13 @@
 //! The way from a seed to the nodes that it stands for.
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
-    identity::{Nid, NodeAddr},
-    join::Lead,
+    call::{Call, CallError, ErrorKind},
+    identity::{Gid, Nid, NodeAddr},
+    join::{Lead, Report},
     swim::Status,
 };
 
-use super::state::SharedMembership;
+use super::{join_through::SEED_TIMEOUT, state::SharedMembership, wire};
 use crate::{settings::Seed, wiring::state::NodeState};
 
 /// Returns the nodes that are tried next for the seed at this place of the settings, and how many it stands for. While its function
@@ -30,23 +30,28 @@ pub(super) async fn sample(
     (seeds, listed)
 }
 
+/// Asks a node whether it is settled.
+pub(super) async fn question(state: &NodeState, node: &NodeAddr) -> Result<Report, CallError> {
+    let reply = state.call(node, Call::new(Gid::local(), "gossip", wire::SETTLED, Vec::new()), SEED_TIMEOUT);
+    Ok(reply.await?.into_value().deserialize()?)
+}
+
 /// Asks a seed at one of its addresses. Behind a NAT, a node does not know that address, and answers only to the name that it advertises.
 /// It is then asked by the name. Returns which of the two was used.
 pub(super) async fn at_address_or_name<T>(
-    seed: &Seed,
-    address: &NodeAddr,
+    state: &NodeState,
+    (seed, address): (&Seed, &NodeAddr),
     ask: impl AsyncFn(&NodeAddr) -> Result<T, CallError>,
 ) -> (NodeAddr, Result<T, CallError>) {
-    let is_turned_away = |answer: &Result<T, CallError>| {
-        answer.as_ref().is_err_and(|why| matches!(why.kind, ErrorKind::Unauthorized | ErrorKind::BadCall))
-    };
     let (answer, name) = (ask(address).await, NodeAddr::new(seed.host(), seed.port()).with_prefix(seed.prefix()));
-    if is_turned_away(&answer) && !name.is_same_node(address) {
-        // in a box, because the task would otherwise hold the memory of two requests
-        let by_name = Box::pin(ask(&name)).await;
-        if !is_turned_away(&by_name) {
-            return (name, by_name);
-        }
+    let is_turned_away =
+        answer.as_ref().is_err_and(|why| matches!(why.kind, ErrorKind::Unauthorized | ErrorKind::BadCall));
+    // the name may lead to this node, too, which accepts its own secret however wrong that is
+    let is_other = |report: Report| report.from.parse().is_ok_and(|from: NodeAddr| !from.is_same_node(&state.me));
+    // in boxes, because the task would otherwise hold the memory of several requests
+    if is_turned_away && !name.is_same_node(address) && Box::pin(question(state, &name)).await.is_ok_and(is_other) {
+        let answer = Box::pin(ask(&name)).await;
+        return (name, answer);
     }
     (address.clone(), answer)
 }

@@ -5,21 +5,20 @@
 use std::{rc::Rc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallError},
+    call::CallError,
     identity::{Gid, NodeAddr},
     join::{Heard, Joining, Lead, Reason, Report, SAMPLE, Stage},
     swim::Status,
 };
 use futures_util::{StreamExt as _, future::LocalBoxFuture, stream::FuturesUnordered};
 use rand::seq::{IteratorRandom as _, SliceRandom as _};
-use tokio::time::timeout_at;
+use tokio::{sync::oneshot, time::timeout_at};
 
 use super::{
     actor::{ActorHandle, Membership},
     join_through::{SEED_TIMEOUT, Through, join_through_address, join_through_member},
-    reaching::at_address_or_name,
+    reaching::{at_address_or_name, question},
     state::{SharedMembership, Task, until},
-    wire,
 };
 use crate::{
     settings::Seed,
@@ -69,11 +68,6 @@ impl Errands {
         }
         self.open.next().await
     }
-}
-
-async fn question(state: &NodeState, node: &NodeAddr) -> Result<Report, CallError> {
-    let reply = state.call(node, Call::new(Gid::local(), "gossip", wire::SETTLED, Vec::new()), SEED_TIMEOUT);
-    Ok(reply.await?.into_value().deserialize()?)
 }
 
 struct Rounds {
@@ -144,8 +138,11 @@ impl Rounds {
                 continue;
             }
             self.tell(|joining, now| joining.follows(now, &Lead::Name(seed.to_string())));
-            let state = state.clone();
-            errands.add(async move { Found::Nodes(seed, state.seeds.nodes_of(place).await) });
+            // The steps wait for a call that is under way, so it must go on while this task waits for the steps.
+            let (state, (tell, told)) = (state.clone(), oneshot::channel());
+            crate::runtime::task::spawn(async move { drop(tell.send(state.seeds.nodes_of(place).await)) });
+            let ended = |_| (Rc::default(), Some(CallError::stopping("the node has ended")));
+            errands.add(async move { Found::Nodes(seed, told.await.unwrap_or_else(ended)) });
         }
         let (all, membership) = (state.groups.borrow().get(&Gid::all()).unwrap_or_default(), self.membership.borrow());
         let members = all.iter().map(|(_, member)| member).filter(|member| {
@@ -186,7 +183,8 @@ impl Rounds {
             if !pause.is_zero() {
                 state.clock.sleep(pause).await;
             }
-            let (node, report) = at_address_or_name(&asked.0, &node, async |node| question(&state, node).await).await;
+            let (node, report) =
+                at_address_or_name(&state, (&asked.0, &node), async |node| question(&state, node).await).await;
             Found::Report(asked, node, report)
         });
     }
