@@ -40,13 +40,13 @@ groups:
         # the second part is for a node that has just started, and has a gap when it is first asked
         expr: |
           sum by (instance) (increase(chinwag_message_failures_total{reason="gap"}[5m])) > 0
-            or sum by (instance) (chinwag_message_failures_total{reason="gap"} and on (instance) time() - process_start_time_seconds < 300) > 0
+            or sum by (instance) (chinwag_message_failures_total{reason="gap"} and on (instance) time() - chinwag_start_time_seconds < 300) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has missed rumors"
           description: "It was slow or cut off for longer than its members retain them. Its log names their groups and origins."
       - alert: ChinwagTopicGaps
-        expr: increase(chinwag_topic_gaps_total[5m]) > 0 or (chinwag_topic_gaps_total and on (instance) time() - process_start_time_seconds < 300) > 0
+        expr: increase(chinwag_topic_gaps_total[5m]) > 0 or (chinwag_topic_gaps_total and on (instance) time() - chinwag_start_time_seconds < 300) > 0
         labels: { severity: warning }
         annotations:
           summary: "Subscribers on {{ $labels.instance }} have missed messages"

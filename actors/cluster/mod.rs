@@ -8,3 +8,4 @@ pub(crate) mod listing;
 pub(crate) mod numbers;
 pub(crate) mod offered;
 pub(crate) mod providers;
+pub(crate) mod zone_meter;

@@ -31,6 +31,7 @@ use chinwag_protocol::{
 };
 
 use crate::{
+    cluster::zone_meter::ZoneMeter,
     cluster::{
         facts::{Facts, tag_key},
         hub::Hubs,
@@ -73,7 +74,7 @@ use crate::{
         thread_bound::ThreadBound,
     },
     service::Scope,
-    telemetry::{reports::Reports, zone_meter::ZoneMeter},
+    telemetry::reports::Reports,
     wiring::{
         caller::Caller,
         doors::{Doors, MembershipDoor, PostQueue, RoutesDoor, Threads},

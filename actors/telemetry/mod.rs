@@ -3,4 +3,3 @@
 pub mod meters;
 pub mod metrics;
 pub(crate) mod reports;
-pub(crate) mod zone_meter;

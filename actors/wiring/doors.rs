@@ -22,6 +22,7 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::messages::Dispatch;
 use crate::{
+    cluster::zone_meter::ZoneMeter,
     cluster::{calls::Calls, facts::Facts, hub::Hubs, offered::Offers},
     limits::budgets::Budgets,
     platform::transport::Transport,
@@ -34,7 +35,7 @@ use crate::{
         supervise::{Deliver, Delivery},
         thread_bound::ThreadBound,
     },
-    telemetry::{reports::Reports, zone_meter::ZoneMeter},
+    telemetry::reports::Reports,
     wiring::{
         group_changes::GroupChanges,
         messages::{

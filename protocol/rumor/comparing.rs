@@ -74,7 +74,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn compare_with(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
         self.schedule.compared = micros(turn.now);
         self.number += 1;
-        self.comparison = self.number;
+        self.comparison = self.number as u32;
         let after = self.resume.as_deref().cloned();
         self.request_page(peer, after, turn.out);
     }
@@ -119,7 +119,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     pub(super) fn request_page(&self, to: P, after: Option<Id<P>>, out: &mut Vec<Output<P, M>>) {
-        let token = Token { number: self.comparison };
+        let token = Token { number: self.number };
         out.push(Output::Send { token, to, request: Request::Compare { hash: self.store.hash(), after } });
     }
 
@@ -130,7 +130,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.tick_within(turn, 0.9..1.0);
                 if let Some(next) = self.compare(turn, from, page) {
                     self.number += 1;
-                    self.comparison = self.number;
+                    self.comparison = self.number as u32;
                     self.request_page(from, Some(next), turn.out);
                 }
             }

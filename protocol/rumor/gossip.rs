@@ -39,8 +39,8 @@ pub struct Gossip<P, M> {
     pub(super) sequence: u64,
     /// The number of the last request that was sent.
     pub(super) number: u64,
-    /// The number of the comparison under way. An older one does not go on to its next page.
-    pub(super) comparison: u64,
+    /// The lower half of the number of the comparison under way. An older one does not go on to its next page.
+    pub(super) comparison: u32,
     /// The id after which the next comparison begins, if the last one was interrupted. Otherwise, with many pages and
     /// some loss, no comparison would reach the end.
     pub(super) resume: Option<Box<Id<P>>>,
@@ -419,7 +419,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Input::Answer { token, from, mut answer } => {
                 if let Some(sent) = self.finish(token, turn.now, turn.out) {
                     self.answered(turn, token, sent, answer);
-                } else if token.number == self.comparison {
+                } else if token.number as u32 == self.comparison {
                     self.compared(turn, from, answer);
                 } else if !self.entry_answer(turn, token, Some(&mut answer)) {
                     self.compared_late(turn, from, answer);
@@ -428,7 +428,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Input::Failure { token } => {
                 if let Some(sent) = self.finish(token, turn.now, turn.out) {
                     self.failed(turn, token, sent);
-                } else if token.number == self.comparison {
+                } else if token.number as u32 == self.comparison {
                     self.comparison = 0;
                     self.schedule.failed();
                 } else {

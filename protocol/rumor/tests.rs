@@ -393,11 +393,11 @@ fn malformed_input_does_not_panic() {
         held: vec![Stretch::Numbered { origin: 7, incarnation: 1, first: 0, last: u64::MAX }],
         next: Some(numbered(0, 0, 0)),
     };
-    let token = Token { number: node.comparison };
+    let token = Token { number: node.comparison.into() };
     driver.tell(&mut node, Input::Answer { token, from: 3, answer: Answer::Differs(endless) });
     assert!(node.load().wanted <= 8192);
     let backwards = Page { after: Some(numbered(9, 9, 9)), next: Some(numbered(1, 1, 1)), ..Page::default() };
-    let token = Token { number: node.comparison };
+    let token = Token { number: node.comparison.into() };
     driver.tell(&mut node, Input::Answer { token, from: 3, answer: Answer::Differs(backwards) });
     for answer in [Answer::Same, Answer::Fresh, Answer::Busy, Answer::Rumors { rumors: vec![], more: true }] {
         let token = Token { number: 999_999 };

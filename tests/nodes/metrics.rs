@@ -166,9 +166,9 @@ const INCIDENTS: [(&str, &[(&str, &str)]); 20] = [
     ("NotReady", &[("phase=\"starting\"", "1x60")]),
     ("NodeFull", &[("chinwag_load_ratio{part=\"calls\"", "0.9x60")]),
     ("RumorsMissed", &[("reason=\"gap\"", "0x9 1x50")]),
-    ("RumorsMissed", &[("reason=\"gap\"", "_x9 1x50"), ("process_start_time_seconds", "_x9 530x50")]),
+    ("RumorsMissed", &[("reason=\"gap\"", "_x9 1x50"), ("chinwag_start_time_seconds", "_x9 530x50")]),
     ("TopicGaps", &[("chinwag_topic_gaps_total", "0x9 1x50")]),
-    ("TopicGaps", &[("chinwag_topic_gaps_total", "_x9 1x50"), ("process_start_time_seconds", "_x9 530x50")]),
+    ("TopicGaps", &[("chinwag_topic_gaps_total", "_x9 1x50"), ("chinwag_start_time_seconds", "_x9 530x50")]),
     ("TopicSlowed", &[("chinwag_topic_slowing_subscribers", "1x60")]),
     ("ValuesDiffer", &[("chinwag_value_repairs_total", "0+1x60")]),
     ("CertificateExpires", &[("certificate_remaining", "3600-60x60"), ("certificate_lifetime", "86400x60")]),
@@ -185,7 +185,8 @@ const INCIDENTS: [(&str, &[(&str, &str)]); 20] = [
 #[tokio::test]
 async fn each_alert_fires_on_the_series_that_a_node_writes() {
     let folder = Folder::new("alerts");
-    let builder = Node::builder().port(0).secret(CLUSTER).data_dir(folder.path()).part("entities.doc", |_| Host);
+    let builder =
+        Node::builder().port(0).secret(CLUSTER).min_members(2).data_dir(folder.path()).part("entities.doc", |_| Host);
     let node = builder.start().await.unwrap();
     let _ = node.call(Gid::local(), "nobody", "nothing", ()).await.unwrap_err();
     let text = scrape(node.server().address(), &format!("Authorization: Bearer {CLUSTER}\r\n")).1;

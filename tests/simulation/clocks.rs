@@ -125,6 +125,15 @@ async fn are_whole(machines: &[Machine], case: &str) {
         until(&what, async || sees(one, "web", other.nid()).await).await;
         assert!(timeout(BOUND, one.ready()).await.is_ok(), "{case}: {:?}", one.waits_for());
     }
+    // A member that has refused a node a moment ago counts as silent until its next answer, and a subscription meanwhile gets a gap.
+    for (one, other) in pairs() {
+        let mut answers = one.group("web").topic::<u16>("contact").messages().await.unwrap();
+        let end = Instant::now() + BOUND;
+        while timeout(Duration::from_millis(20), answers.next()).await != Ok(Some(Ok(other.addr().port()))) {
+            assert!(Instant::now() < end, "{case}: {} does not hear {}", one.addr(), other.addr());
+            other.group("web").topic::<u16>("contact").publish(other.addr().port()).await.unwrap();
+        }
+    }
     let round = machines[0].began.elapsed().as_millis() as u64;
     let room = |machine: &Machine| machine.node().group("web").topic::<String>("room");
     let (mut subscriptions, mut sent) = (Vec::new(), Vec::new());

@@ -72,21 +72,26 @@ fn a_newcomer_with_a_long_list_of_seeds_is_ready_only_with_the_values() {
 #[test]
 fn nodes_share_more_groups_than_one_list_of_a_message_holds() {
     let groups = Vec::from_iter((0..sized(300, 4_000)).map(|number| Gid::new(format!("tenant-{number}")).unwrap()));
-    let realistic = Simulation::realistic(1).nodes(1).beside([1, 1]).seeds([]).without_scripts();
-    run(realistic.disk(Disk::new(2, Latency::Constant(1))), async |net| {
-        let until_shared = async || {
-            for gid in groups.iter().rev() {
-                until_together(net, gid.as_str(), &[0, 1, 2], BOUND).await;
-            }
-        };
+    let until_shared = async |net: &Net| {
+        for gid in groups.iter().rev() {
+            until_together(net, gid.as_str(), &[0, 1, 2], BOUND).await;
+        }
+    };
+    let three = || Simulation::realistic(1).nodes(3).seeds([0]).without_scripts();
+    run(three(), async |net| {
         (0..3).for_each(|node| net.join(node, &[0], &groups));
-        until_shared().await;
-        net.stop(2);
-        until_together(net, "all", &[0, 1], BOUND).await;
-        // it only remembers the groups now
-        net.join(2, &[0], &[]);
-        until_shared().await;
+        until_shared(net).await;
     });
+    let restarted = three().disk(Disk::new(2, Latency::Constant(1))).run(async |net| {
+        for (node, gid) in (0..3).flat_map(|node| groups.iter().map(move |gid| (node, gid))) {
+            net.node(node).groups().put(gid.as_str(), [0, 1, 2].map(|member| net.addr(member))).await.unwrap();
+        }
+        net.stop(2);
+        net.advance(Duration::from_secs(3)).await;
+        net.restart(2);
+        until_shared(&net).await;
+    });
+    restarted.unwrap();
 }
 
 #[test]
@@ -116,9 +121,8 @@ fn departed_members_make_room_and_a_full_cluster_says_that_it_is() {
 #[test]
 fn an_absent_member_keeps_its_groups_while_more_nodes_pass_than_are_remembered() {
     let small = simulation(1, 15, |settings| settings.detection.remembered = 4);
-    run(small.disk(Disk::new(2, Latency::Constant(1))), async |net| {
-        start(net, 0..3, 0).await;
-        until_together(net, "g", &[0, 1, 2], BOUND).await;
+    let running = small.nodes(3).seeds([0]).disk(Disk::new(2, Latency::Constant(1))).run(async |net| {
+        let net = &net;
         for node in 0..3 {
             net.node(node).groups().put("shop", [0, 1, 2].map(|member| net.addr(member))).await.unwrap();
         }
@@ -128,9 +132,10 @@ fn an_absent_member_keeps_its_groups_while_more_nodes_pass_than_are_remembered()
             net.stop(node);
             net.advance(Duration::from_secs(2)).await;
         }
-        start(net, [2], 0).await;
+        net.restart(2);
         until_together(net, "shop", &[0, 1, 2], BOUND).await;
     });
+    running.unwrap();
 }
 
 #[test]

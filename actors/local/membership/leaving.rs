@@ -22,9 +22,10 @@ use super::{
 };
 use crate::wiring::state::NodeState;
 
-/// How many members are asked whether they stay, at a time and in all. Guesses: if all members stop together, each asks that many in vain.
-const ASKED_AT_ONCE: usize = 16;
-const MOST_ASKED: usize = 128;
+/// How many members are asked whether they stay: the oldest few, which a scale-down usually keeps, and some at random for each doubling of
+/// the cluster. Guesses: if all members stop together, each asks that many in vain.
+const OLDEST: usize = 4;
+const PER_DOUBLING: usize = 3;
 
 impl Membership {
     /// Leaves. Completes when the first peers have the farewell, at the latest after [`FAREWELL`].
@@ -96,14 +97,14 @@ impl Membership {
             if staying(&state, first).await.is_some() {
                 return;
             }
-            let mut others = Vec::from_iter(others.into_iter().map(|(_, member)| member));
-            state.chance(|chance| others.shuffle(chance));
-            for some in others.chunks(ASKED_AT_ONCE).take(MOST_ASKED / ASKED_AT_ONCE) {
-                if let Some(member) = staying(&state, some.iter().copied().filter(|member| takes_part(member))).await
-                    && state.ask(&member.node, ping.clone(), FAREWELL).await.is_ok()
-                {
-                    return;
-                }
+            let mut others =
+                Vec::from_iter(others.into_iter().map(|(_, member)| member).filter(|member| takes_part(member)));
+            others.sort_by_cached_key(|member| shared.borrow().swim.incarnation_of(&member.nid));
+            state.chance(|chance| others.get_mut(OLDEST..).unwrap_or_default().shuffle(chance));
+            others.truncate(OLDEST + PER_DOUBLING * all.len().max(1).ilog2() as usize);
+            if let Some(member) = staying(&state, others.into_iter()).await {
+                // if this fails, the members remove this node as one that has failed
+                let _ = state.ask(&member.node, ping, FAREWELL).await;
             }
         }
     }

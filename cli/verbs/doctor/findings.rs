@@ -1,5 +1,13 @@
 //! What the doctor has found.
 
+use chinwag::{CallError, ErrorKind};
+
+/// The status of a member that counts as alive, and has not answered within that time. It is not waited for again.
+pub(super) const SILENT: &str = "silent";
+
+/// How many members or groups a finding names.
+pub(super) const NAMED: usize = 8;
+
 /// What was looked at.
 pub(super) struct Finding {
     pub what: String,
@@ -17,5 +25,28 @@ impl Findings {
 
     pub(super) fn wrong(&mut self, what: impl Into<String>, remedy: impl Into<String>) {
         self.0.push(Finding { what: what.into(), remedy: Some(remedy.into()) });
+    }
+}
+
+/// Lists names, and counts those beyond the first few.
+pub(super) fn some_of(names: &[String]) -> String {
+    match names.split_at_checked(NAMED) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}
+
+/// What to do about a call that failed because of a certificate or a secret.
+pub(super) fn remedy_for_access(why: &CallError) -> Option<&'static str> {
+    match why.kind {
+        ErrorKind::Unauthorized => Some(
+            "The nodes have different secrets. If one was down while the secret was changed, copy the secret file of another member to \
+             it, and restart it.",
+        ),
+        // the error has crossed the wire, where only its text tells a refused handshake from a closed port
+        ErrorKind::Unreachable if why.message.contains("certificate") => {
+            Some("Renew or correct the certificate. The node reads the new files by itself.")
+        }
+        _ => None,
     }
 }

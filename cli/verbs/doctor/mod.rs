@@ -19,7 +19,7 @@ use chinwag::{
 use clap::Args;
 use futures_util::{StreamExt as _, future::join, stream};
 
-use self::findings::{Finding, Findings};
+use self::findings::{Finding, Findings, NAMED, SILENT, remedy_for_access, some_of};
 use crate::{
     client::{Client, ConnectArgs, Failure, named, print, print_styled},
     cluster::{self, Member, Outcome, Target},
@@ -50,12 +50,6 @@ const MOST_PAIRED: usize = 12;
 
 /// How long such a call may take, including the way to its caller. A guess: more than a probe has.
 const LINK: Duration = Duration::from_secs(2);
-
-/// The status of a member that counts as alive, and has not answered within that time. It is not waited for again.
-const SILENT: &str = "silent";
-
-/// How many members or groups a finding names.
-const NAMED: usize = 8;
 
 /// What to do about a member that does not answer.
 const HANGS: &str = "Look whether it is overloaded or hangs (`chinwag call local status get load --connect ADDRESS`), and whether a firewall \
@@ -366,29 +360,6 @@ fn statuses(members: &[Member], me: &NodeAddr, findings: &mut Findings) {
     if is_well {
         let alive = members.iter().filter(|member| member.status == "alive").count();
         findings.well(format!("{alive} of {} members are alive, and none has failed", members.len()));
-    }
-}
-
-/// Lists names, and counts those beyond the first few.
-fn some_of(names: &[String]) -> String {
-    match names.split_at_checked(NAMED) {
-        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
-        _ => names.join(", "),
-    }
-}
-
-/// What to do about a call that failed because of a certificate or a secret.
-fn remedy_for_access(why: &CallError) -> Option<&'static str> {
-    match why.kind {
-        ErrorKind::Unauthorized => Some(
-            "The nodes have different secrets. If one was down while the secret was changed, copy the secret file of another member to \
-             it, and restart it.",
-        ),
-        // the error has crossed the wire, where only its text tells a refused handshake from a closed port
-        ErrorKind::Unreachable if why.message.contains("certificate") => {
-            Some("Renew or correct the certificate. The node reads the new files by itself.")
-        }
-        _ => None,
     }
 }
 

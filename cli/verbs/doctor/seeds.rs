@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chinwag::actors::metrics::Metrics;
 use chinwag_protocol::{join::SeedState, lifecycle::Phase};
 
-use super::{findings::Findings, some_of};
+use super::findings::{Findings, some_of};
 
 /// Examines the table of seeds of each member.
 pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {

@@ -7,7 +7,7 @@ use chinwag::{
     protocol::{group::Group, identity::Nid, value::Object},
 };
 
-use super::{SILENT, findings::Findings, remedy_for_access, some_of};
+use super::findings::{Findings, SILENT, remedy_for_access, some_of};
 use crate::{
     client::{Client, Failure},
     cluster::{self, Member, Outcome, Target},

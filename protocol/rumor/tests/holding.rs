@@ -158,7 +158,7 @@ fn the_comparing_node_offers_what_the_peer_lacks() {
     let (_, _, compare) = sends(&driver.tell(&mut one, Input::Timer(Timer::Tick))).remove(0);
     let compare = (Token { number: 0 }, 1, compare);
     let (differs, _) = driver.ask(&mut two, 0, compare.2);
-    let token = Token { number: one.comparison };
+    let token = Token { number: one.comparison.into() };
     let out = driver.tell(&mut one, Input::Answer { token, from: 1, answer: differs });
     let (_, 1, Request::Offer(ids)) = sends(&out).remove(0) else { panic!("{out:?}") };
     assert_eq!(ids[..], [numbered(7, 1, 1), numbered(7, 1, 4), Id::Opaque("abc".into())]);

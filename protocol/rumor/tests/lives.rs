@@ -68,7 +68,7 @@ fn a_settled_rumor_that_a_comparison_offers_is_reissued_if_stale() {
     }
     let (_, _, compare) = sends(&driver.tell(&mut origin, Input::Timer(Timer::Tick))).remove(0);
     let (differs, _) = driver.ask(&mut knowing, 0, compare);
-    let token = Token { number: origin.comparison };
+    let token = Token { number: origin.comparison.into() };
     // the page shows lives of the origin later than its own
     let out = driver.tell(&mut origin, Input::Answer { token, from: 1, answer: differs });
     assert_eq!(origin.incarnation(), 15);
@@ -120,7 +120,7 @@ fn a_fresh_rumor_keeps_its_id_if_it_is_offered_with_a_stale_one() {
     }
     let (_, _, compare) = sends(&driver.tell(&mut origin, Input::Timer(Timer::Tick))).remove(0);
     let (answer, _) = driver.ask(&mut node(1), 0, compare);
-    let token = Token { number: origin.comparison };
+    let token = Token { number: origin.comparison.into() };
     let offer =
         sends(&driver.tell(&mut origin, Input::Answer { token, from: 1, answer })).into_iter().find(is_offer).unwrap();
     let out = driver.answer(&mut origin, &offer, Answer::Stale { incarnation: 15 });

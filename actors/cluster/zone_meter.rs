@@ -8,8 +8,8 @@ use std::{
 
 use chinwag_protocol::{identity::Nid, zone::Zone};
 
-use super::metrics::ZoneBytes;
-use crate::{cluster::facts::Facts, platform::transport::CountBytes};
+use super::facts::Facts;
+use crate::{platform::transport::CountBytes, telemetry::metrics::ZoneBytes};
 
 /// The most zones that count apart. Further ones count with the nodes that have none. A guess: no cloud has more.
 const MAX_ZONES: usize = 128;
