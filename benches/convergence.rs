@@ -60,11 +60,11 @@ fn measure(options: Options) -> Report {
         &["loss", "protocol", "reached %", "complete", "latencies", "requests", "payload kB"],
         &protocols(2 * runs),
     );
-    report.line("one rumor to 100 nodes, 25 ms a message; latencies until the last living node has it");
+    report.line("one rumor to 100 realistic nodes, 25 ms a message; latencies until the last living node has it");
     report.table(
         "faults",
         &["fault", "200 bytes: median", "90th percentile", "4 kB: median", "90th percentile"],
-        &with_faults(2 * runs),
+        &with_faults(runs / 5 + 10),
     );
     report.line("25 nodes, 100 ms a message, 100 operations a second for 20 s, half of them local reads; answers count as messages");
     let broadcasts = [("log", None), ("all", None), ("log", Some(60)), ("log", Some(80))].map(broadcasts);
@@ -114,8 +114,9 @@ fn with_faults(runs: u64) -> Vec<Vec<Cell>> {
             Fault::Loss(percent) => format!("{percent}% loss"),
             Fault::Silent(percent) => format!("{percent}% silent"),
         };
-        let times = [200, 4_096]
-            .map(|bytes| Percentiles::of(&faults::latencies(Simulation::new, fault, bytes, runs)).expect("times"));
+        let times = [200, 4_096].map(|bytes| {
+            Percentiles::of(&faults::latencies(Simulation::realistic, fault, bytes, runs)).expect("times")
+        });
         [words(name)]
             .into_iter()
             .chain(times.iter().flat_map(|times| [figure(times.p50, 0), figure(times.p90, 0)]))

@@ -78,6 +78,9 @@ impl Advertised {
     pub(crate) fn address(self, own_port: u16) -> Result<NodeAddr, String> {
         match self {
             Advertised::Address(address) => Ok(address),
+            Advertised::Chosen(_, None) if own_port == 0 => {
+                Err("--advertise with a subnet or an interface needs a fixed --port, or :PORT behind it".to_owned())
+            }
             Advertised::Chosen(choice, port) => {
                 Ok(NodeAddr::new(choice.address()?.to_string(), port.unwrap_or(own_port)))
             }

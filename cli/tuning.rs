@@ -57,7 +57,7 @@ pub(crate) struct TuningArgs {
     /// How many members that it has never heard from the node asks at a time, and between two probes if they do not answer [default: 64]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     asks: Option<u32>,
-    /// Most members that the node knows; it ignores further ones [default: 262144]
+    /// Most other members that the node has; it refuses further newcomers [default: 262144]
     #[arg(long, value_name = "N", hide_short_help = true, help_heading = DETECTION)]
     max_members: Option<u32>,
     /// Most failed and departed members that the node remembers [default: 1024]

@@ -32,7 +32,7 @@ fn addresses(text: &str) -> Result<Vec<String>, String> {
             let is_address =
                 |seed: &Seed| !seed.lacks_port() || seed.host().contains('.') || seed.host().parse::<IpAddr>().is_ok();
             let seed = Seed::parse_lenient(word).ok().filter(is_address);
-            let seed = seed.ok_or_else(|| format!("line {number} has no HOST:PORT"))?;
+            let seed = seed.ok_or_else(|| format!("line {number} has no HOST:PORT, IP address or name with a dot"))?;
             addresses.push(if seed.lacks_port() && seed.host().contains(':') {
                 format!("[{seed}]")
             } else {
@@ -138,6 +138,6 @@ mod tests {
         assert_eq!(read.unwrap(), ["a:1", "b:2", "[::1]:3/shop", "c:4"]);
         let bare = addresses("# old\r10.0.0.1\rdns+b.example:2 # two\rc.example fd00::1\r");
         assert_eq!(bare.unwrap(), ["10.0.0.1", "b.example:2", "c.example", "[fd00::1]"]);
-        assert_eq!(addresses("a:1\nsecret\n").unwrap_err(), "line 2 has no HOST:PORT");
+        assert_eq!(addresses("a:1\nsecret\n").unwrap_err(), "line 2 has no HOST:PORT, IP address or name with a dot");
     }
 }

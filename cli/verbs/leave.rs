@@ -88,9 +88,11 @@ async fn forget_failed(client: &Client, age: Option<Duration>, json: bool) -> Re
         }
         (target, answer)
     });
-    Outcome::of(removing.buffer_unordered(CALLS))
-        .await
-        .report(&format!("have forgotten {} that had failed", failed.len()), json)
+    let outcome = Outcome::of(removing.buffer_unordered(CALLS)).await;
+    if json {
+        print_json(&serde_json::json!({"forgotten": failed.len()}))?;
+    }
+    outcome.report(&format!("have forgotten {} that had failed", failed.len()), json)
 }
 
 /// Whether a member has the service `membership`. A reference node exits if it is asked for a service that it lacks.

@@ -375,7 +375,12 @@ impl Joining {
             _ => SeedState::of_error(why),
         };
         let row = self.table.row(now, lead);
-        (row.set(state, format!(": {why}")) && state.is_wrong()).then(|| row.shown())
+        let before = row.shown();
+        row.set(state, format!(": {why}"));
+        // other errors can have another text each time
+        Some(row.shown())
+            .filter(|row| row.state != before.state || state == SeedState::Unresolved && *row != before)
+            .filter(|_| state.is_wrong())
     }
 
     /// Notes that the node leaves, as [`Settling::leave`] does.

@@ -147,7 +147,7 @@ impl GossipPart {
                     Ok(answer) if answer.clone().into_value().as_f64().is_none() => return true,
                     Ok(_) => false,
                     // membership finds out whether the member has ended, or only the link is cut
-                    Err(why) if why.is_refusal() => !self.state.settings.membership.on,
+                    Err(why) if why.is_refusal() => !self.is_watched(&nid),
                     // it stops, is not in the group, or cannot tell
                     Err(why) => why.kind == ErrorKind::Stopping || why.is_answer() && why.kind != ErrorKind::Busy,
                 };
@@ -159,6 +159,11 @@ impl GossipPart {
             }
             self.state.clock.sleep(PAUSE).await;
         }
+    }
+
+    fn is_watched(&self, member: &Nid) -> bool {
+        self.state.settings.membership.on
+            && self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(member))
     }
 
     /// Draws a member that does not drain and is not being asked.

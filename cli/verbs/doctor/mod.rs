@@ -321,7 +321,7 @@ async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Fi
         findings.wrong(
             format!("{} at {} is still {phase}{waits}", target.sids.join(", "), target.node),
             format!(
-                "Start or reconnect what it waits for. If that is gone for ever, let the node go on without what was held there: \
+                "Start, reconnect or correct what it waits for. If that is gone for ever, let the node go on without what was held there: \
                  `chinwag call local status ready --connect {}`.",
                 target.node
             ),
@@ -333,8 +333,9 @@ async fn lifecycles(client: &Client, mut members: Vec<Member>, findings: &mut Fi
 fn statuses(members: &[Member], me: &NodeAddr, findings: &mut Findings) {
     let failed =
         Vec::from_iter(members.iter().filter(|member| member.status == "failed").map(|member| member.sid.clone()));
-    let mut is_well = failed.len() <= NAMED;
-    if !is_well {
+    // a member that does not answer has a finding already
+    let mut is_well = failed.len() <= NAMED && members.iter().all(|member| member.status != SILENT);
+    if failed.len() > NAMED {
         findings.wrong(
             format!("{} members have failed: {}", failed.len(), some_of(&failed)),
             "Start them again, or forget them: `chinwag leave --failed`. With `--older-than 1h`, that keeps the latest.",
