@@ -339,6 +339,9 @@ impl Joining {
         let gravest = gravest.map(Row::shown);
         let (finding, mut text) = gravest.map_or((Finding::Own, String::new()), |row| (row.state.finding(), row.text));
         let began = self.unsettled.round.began;
+        if (finding <= Finding::Nobody || finding == Finding::New && has_company) && self.steps.stop_waiting() {
+            self.hurry();
+        }
         // new nodes start one cluster, and not one each
         let pause = if finding == Finding::New && !has_company {
             text += ", and has not admitted this node";

@@ -318,6 +318,11 @@ impl<P: Clone + PartialEq> Join<P> {
         }
     }
 
+    /// Notes that no seed is silent, which a sample of a long list cannot show. Returns whether the node has waited for one.
+    pub const fn stop_waiting(&mut self) -> bool {
+        std::mem::replace(&mut self.waits_for_seeds, false)
+    }
+
     /// Ends the pause before the next round.
     pub const fn hurry(&mut self) {
         self.next_round = Duration::ZERO;
