@@ -92,7 +92,6 @@ struct Setback {
 }
 
 /// What a stream does next.
-#[expect(clippy::large_enum_variant, reason = "it is returned, and never stored")]
 enum Next {
     Send(Ticket, Call, Packed),
     Follow(Following, Call, Packed),

@@ -23,13 +23,16 @@ const FRESH: Duration = Duration::from_secs(1);
 /// The nodes that a seed has last stood for, with their keys, and why nobody knows whether it still does.
 pub(crate) type Listed = (Rc<[(Nid, Seed)]>, Option<CallError>);
 
+/// Until when the answer of a function is used, and the answer.
+type Found = (Option<Instant>, Listed);
+
 /// The seeds of a node.
 pub(crate) struct Seeds {
     given: Box<[Seed]>,
     own_port: u16,
     clock: Clock,
-    /// By the place among the seeds: what a function has answered, and until when that is used. It runs once at a time.
-    found: Box<[Mutex<(Option<Instant>, Listed)>]>,
+    /// By the place among the seeds: what a function has answered. It runs once at a time.
+    found: Box<[Mutex<Found>]>,
     /// By the same place: the nodes that were last tried, which are all unless there are many.
     samples: RefCell<Vec<Vec<(Nid, Seed)>>>,
 }

@@ -16,6 +16,9 @@ use super::{
     wants::Wants,
 };
 
+/// An offer for a peer in another zone: its time, the peer, and the rumors.
+type FarOffer<P> = (Birth, P, Arc<[Id<P>]>);
+
 /// How many times the limit on requests can be under way beside it, to peers that are behind. A guess: two seconds of a quick stream.
 pub(super) const STUCK_SHARE: usize = 2;
 
@@ -39,7 +42,7 @@ pub(super) struct Traffic<P> {
     pub(super) young: Vec<(Id<P>, u8)>,
     pub(super) next_round: Birth,
     /// The offers into other zones that wait, each with its time.
-    pub(super) far_offers: Vec<(Birth, P, Arc<[Id<P>]>)>,
+    pub(super) far_offers: Vec<FarOffer<P>>,
     /// The memory that the messages in both queues take.
     pub(super) queue_bytes: usize,
     /// When the timer for the rumors and receipts that are awaited expires, if it is running.

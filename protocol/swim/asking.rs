@@ -192,7 +192,7 @@ impl<P: PeerId> Swim<P> {
             self.asking.due.pop_first();
             let is_unheard = matches!(self.status(&peer), Some(Status::Pending | Status::Unreachable));
             // A peer that this node knows from its requests alone is asked, too, because the others lack news of it.
-            if !is_unheard && !(self.is_unannounced(&peer) && self.is_member(&peer)) {
+            if !(is_unheard || self.is_unannounced(&peer) && self.is_member(&peer)) {
                 continue;
             }
             self.asking.budget.1 += 1;

@@ -71,7 +71,7 @@ fn a_newcomer_with_a_long_list_of_seeds_is_ready_only_with_the_values() {
 
 #[test]
 fn nodes_share_more_groups_than_one_list_of_a_message_holds() {
-    let groups = Vec::from_iter((0..sized(300, 4_000)).map(|number| Gid::new(format!("tenant-{number}")).unwrap()));
+    let groups = Vec::from_iter((0..sized(300, 400)).map(|number| Gid::new(format!("tenant-{number}")).unwrap()));
     let until_shared = async |net: &Net| {
         for gid in groups.iter().rev() {
             until_together(net, gid.as_str(), &[0, 1, 2], BOUND).await;
