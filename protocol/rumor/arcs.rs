@@ -266,7 +266,8 @@ mod tests {
         ) {
             let (ring, unfit) = (Ring::from_iter(members).dealt_to(zones), Vec::from_iter(unfit));
             let arc = Handover { first: ends.0, last: ends.1, skipped: Vec::new(), view: 0, repeats: 0 };
-            let view = RingView { members: &ring, linked: Some(&Ring::from_iter(linked)), silent: &BTreeSet::new() };
+            let linked = Ring::from_iter(linked);
+            let view = RingView { members: &ring, linked: Some(&linked), silent: &BTreeSet::new() };
             let parts = arc.split((&view, me), (fanout, true), &unfit, &mut Chance::new(seed));
             for (peer, part) in &parts {
                 prop_assert!(part.serves(ring.position_of(*peer)) && !unfit.contains(peer));
@@ -283,7 +284,8 @@ mod tests {
             zones in 1_u32..40, fanout in 2_usize..9, origin in 0_u32..200, seed: u64,
         ) {
             let (ring, mut chance) = (Ring::from_iter(members.clone()).dealt_to(zones), Chance::new(seed));
-            let view = RingView { members: &ring, linked: Some(&Ring::from_iter(linked)), silent: &BTreeSet::new() };
+            let linked = Ring::from_iter(linked);
+            let view = RingView { members: &ring, linked: Some(&linked), silent: &BTreeSet::new() };
             let mut waiting = vec![(origin, Handover::whole(&ring, origin, &mut chance))];
             let (mut reached, mut entered) = (vec![origin], vec![origin % zones]);
             while let Some((me, mut arc)) = waiting.pop() {
