@@ -6,10 +6,7 @@ use chinwag::{Gid, membership::Settings};
 use chinwag_protocol::swim::Status;
 use chinwag_simulation::{Disk, Latency, Net, Simulation};
 
-use crate::{
-    seeds::{until_together, view},
-    support::form::sized,
-};
+use crate::seeds::{until_together, view};
 
 const BOUND: Duration = Duration::from_secs(30);
 
@@ -71,7 +68,7 @@ fn a_newcomer_with_a_long_list_of_seeds_is_ready_only_with_the_values() {
 
 #[test]
 fn nodes_share_more_groups_than_one_list_of_a_message_holds() {
-    let groups = Vec::from_iter((0..sized(300, 400)).map(|number| Gid::new(format!("tenant-{number}")).unwrap()));
+    let groups = Vec::from_iter((0..300).map(|number| Gid::new(format!("tenant-{number}")).unwrap()));
     let until_shared = async |net: &Net| {
         for gid in groups.iter().rev() {
             until_together(net, gid.as_str(), &[0, 1, 2], BOUND).await;

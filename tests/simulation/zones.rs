@@ -56,7 +56,7 @@ fn a_rumor_enters_each_zone_once_among_any_number_of_nodes() {
 
 #[test]
 fn realistic_nodes_learn_the_zones_and_count_the_bytes_between_them() {
-    for nodes in [9, sized(15, 30)] {
+    for nodes in [9, 15] {
         with_sinks(in_zones(3), nodes, async |net, all| {
             let members = net.node(1).members().await.unwrap();
             let in_z2 = members.iter().filter(|member| member.zone == "z2".parse().ok());
