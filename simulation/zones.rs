@@ -45,7 +45,7 @@ impl fmt::Display for Zones {
 }
 
 impl Zones {
-    /// Returns zones whose nodes all state theirs.
+    /// Returns zones in which every node states its zone.
     pub const fn new(count: usize, latency: Latency) -> Zones {
         Zones { count, latency, stated: None }
     }

@@ -72,7 +72,7 @@ pub struct Metrics {
     pub troubles: BTreeMap<String, String>,
     /// How many nodes have each status, this node included. Statuses have the names that `membership.list` returns.
     pub members: BTreeMap<String, u64>,
-    /// What the seeds have last answered, the gravest first. A node that has joined lists only those that it has asked in vain.
+    /// What the seeds have last answered, the most serious first. A node that has joined lists only those that have failed.
     #[serde(default)]
     pub seeds: Vec<chinwag_protocol::join::SeedRow>,
     /// What happened to members.

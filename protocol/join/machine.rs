@@ -116,7 +116,7 @@ impl Joining {
         self.unsettled.waits_for.as_deref()
     }
 
-    /// Returns the table of seeds, the gravest first. A settled node lists only those that it has asked in vain within a minute.
+    /// Returns the table of seeds, the most serious first. A settled node lists only those that have failed in the last minute.
     pub fn seeds(&self, now: Duration) -> Vec<SeedRow> {
         self.table.shown(now)
     }

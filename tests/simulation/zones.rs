@@ -1,4 +1,4 @@
-//! Zones: a rumor enters each once, a replicated write outlives its own, and calls for any member stay in theirs.
+//! Zones: a rumor enters each zone once, a replicated write survives the loss of a zone, and `any` prefers the caller's zone.
 
 use std::time::Duration;
 

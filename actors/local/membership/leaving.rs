@@ -23,7 +23,7 @@ use super::{
 use crate::wiring::state::NodeState;
 
 /// How many members are asked whether they stay: the oldest few, which a scale-down usually keeps, and some at random for each doubling of
-/// the cluster. Guesses: if all members stop together, each asks that many in vain.
+/// the cluster. Guesses: if all members stop together, each sends that many requests.
 const OLDEST: usize = 4;
 const PER_DOUBLING: usize = 3;
 
