@@ -21,7 +21,7 @@ impl OwnOptions for Only {
 
     fn take(&mut self, option: &str, arguments: &mut Arguments<'_>) -> Result<bool, String> {
         if option == "--only" {
-            self.0 = Some(arguments.next().ok_or("--only takes a part of a row's name")?.to_owned());
+            *self = Only(Some(arguments.next().ok_or("--only takes a part of a row's name")?.to_owned()));
         }
         Ok(option == "--only")
     }

@@ -154,6 +154,10 @@ fn a_node_that_waits_for_a_silent_seed_is_found_and_the_advice_works() {
     let advice = format!("call local status ready --connect {at}");
     finds(&node, &at, &format!("it waits for the seed {seed}, which does not answer"), &advice);
     assert_eq!(typed(&advice, 80).code, Some(0));
+    finds(&node, &at, "has started a cluster of its own", "start the others");
+    let port = silent.local_addr().unwrap().port().to_string();
+    drop(silent);
+    let _seed = Process::start(&["--port", &port, "--join", &at]);
     is_well(&at);
 }
 
