@@ -183,6 +183,11 @@ pub(crate) fn millis(value: f64) -> String {
     }
 }
 
+/// Returns whether an entry of a node's load is a limit, and so a reason for a warning when it is full.
+pub(crate) fn is_limit(entry: &chinwag::Value) -> bool {
+    entry.get("limit") != Some(&false.into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -100,6 +100,9 @@ const CACHES: [&str; 14] = [
 /// Returns whether an entry of the [`Load`] is a limit: the node refuses or delays work when it is full. Only then is its
 /// [share](Fill::share) a reason for an alarm. The other entries are caches, counts and times.
 ///
+/// This goes by the name alone. The node itself says what an entry is, also one of a part: in `limit` of its answer, and in
+/// [`Metrics::not_limits`](crate::metrics::Metrics::not_limits).
+///
 /// ```
 /// # use chinwag_actors::prelude as chinwag;
 /// use chinwag::actors::load::is_limit;
@@ -107,11 +110,12 @@ const CACHES: [&str; 14] = [
 /// assert!(!is_limit("gossip.retained"));
 /// ```
 pub fn is_limit(name: &str) -> bool {
-    !CACHES.contains(&name)
-        && !name.contains(".cached")
-        && !name.ends_with(".trouble")
-        && !name.starts_with("data.")
-        && !["unauthorizedRequests", CERTIFICATE].contains(&name)
+    is_limit_of_node(name) && !name.contains(".cached") && !name.ends_with(".trouble")
+}
+
+/// Does the same for an entry that is not that of a part.
+pub(crate) fn is_limit_of_node(name: &str) -> bool {
+    !CACHES.contains(&name) && !name.starts_with("data.") && !["unauthorizedRequests", CERTIFICATE].contains(&name)
 }
 
 /// The entry of the [`Load`] that has the seconds for which the node's certificate is still valid, out of those of its lifetime.

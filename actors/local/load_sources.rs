@@ -1,6 +1,7 @@
 //! Collects how full the bounded parts of a node are.
 
 use std::{
+    collections::BTreeSet,
     rc::{Rc, Weak},
     sync::Arc,
 };
@@ -14,7 +15,7 @@ use super::{gossip::GossipState, membership::PublishedMembership};
 use crate::{
     dispatch::table::Table,
     lifecycle::{PartReport, part::Parts},
-    limits::load::{Fill, Load, is_limit},
+    limits::load::{Fill, Load, is_limit_of_node},
     outbound::lanes::Lanes,
     runtime::owner::Published,
     wiring::{doors::Doors, state::NodeState},
@@ -38,8 +39,8 @@ impl LoadSources {
         parts.borrow().iter().map(|(name, part)| (name.to_string(), part.report())).collect()
     }
 
-    /// Reads the load. Of a figure that every group has, the fullest group counts.
-    pub(crate) fn read(&self, state: &NodeState) -> Load {
+    /// Reads the load, and the names of its entries that are no limits. Of a figure that every group has, the fullest group counts.
+    pub(crate) fn read(&self, state: &NodeState) -> (Load, BTreeSet<String>) {
         let mut load = Load::new();
         let (edge, relayed) = state.admission.under_way();
         let mut put = |name: &str, fill: Fill| {
@@ -91,23 +92,27 @@ impl LoadSources {
         for (name, fill) in state.saving.iter().flat_map(|saving| saving.load()) {
             put(name, fill);
         }
+        let mut not_limits: BTreeSet<String> = load.keys().filter(|name| !is_limit_of_node(name)).cloned().collect();
         for (part, report) in self.reports() {
-            for (name, held, most) in report.held.into_iter().chain(report.trouble.map(|_| ("trouble", 1, 1))) {
-                put(&format!("{part}.{name}"), Fill::new(held, most));
+            for (name, fill, is_limit) in report.load() {
+                let name = format!("{part}.{name}");
+                not_limits.extend((!is_limit).then(|| name.clone()));
+                load.insert(name, fill);
             }
         }
-        load
+        (load, not_limits)
     }
 
     /// Reads the load as the answer of `status.get("load")`.
     pub(crate) fn to_value(&self, state: &NodeState) -> Value {
+        let (load, not_limits) = self.read(state);
         let entry = |name: &str, fill: &Fill| {
             let mut entry = Object::from_iter([("held", fill.held), ("most", fill.most)]);
-            if !is_limit(name) {
+            if not_limits.contains(name) {
                 entry.insert("limit", false);
             }
             Value::Object(entry)
         };
-        Value::Object(self.read(state).iter().map(|(name, fill)| (name.as_str(), entry(name, fill))).collect())
+        Value::Object(load.iter().map(|(name, fill)| (name.as_str(), entry(name, fill))).collect())
     }
 }

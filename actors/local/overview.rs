@@ -48,6 +48,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         part_calls.extend(report.calls.map(|times| (part.clone(), times)));
         troubles.extend(report.trouble.map(|what| (part, what)));
     }
+    let (load, not_limits) = sources.read(state);
     Metrics {
         started: state.time_of_start,
         phase: Some(sources.doors.phase()),
@@ -67,7 +68,8 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         seeds,
         changes,
         scripts: state.scripts.interpreter.as_ref().map(|interpreter| interpreter.counts()).unwrap_or_default(),
-        load: sources.read(state),
+        load,
+        not_limits,
         heap_total: heap.map(|heap| heap.total),
         heap_used: heap.map(|heap| heap.used),
     }

@@ -3,7 +3,7 @@
 //! The node counts as it works, and puts the figures together when somebody asks. HTTP serves them at `/metrics`, in the format of
 //! Prometheus.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chinwag_protocol::lifecycle::Phase;
 pub use chinwag_protocol::{
@@ -81,6 +81,9 @@ pub struct Metrics {
     pub scripts: ScriptCounts,
     /// How full the bounded parts of the node are.
     pub load: Load,
+    /// The entries of `load` that are caches, counts, times or flags. A node of an earlier release does not say.
+    #[serde(default)]
+    pub not_limits: BTreeSet<String>,
     /// The memory that the allocator of the process holds, in bytes, if the platform says so.
     pub heap_total: Option<u64>,
     /// How much of it is in use.

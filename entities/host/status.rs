@@ -155,8 +155,8 @@ impl Status {
     pub(crate) fn report(&self, report: &mut PartReport) {
         report.holds("calls", self.calls.load(Relaxed), MOST_CALLS);
         report.holds("callBytes", self.call_bytes.load(Relaxed), MOST_CALL_BYTES);
-        report.holds("cached", self.cached.load(Relaxed), usize::MAX >> 11);
-        report.holds("cachedBytes", self.cached_bytes.load(Relaxed), self.memory);
+        report.caches("cached", self.cached.load(Relaxed), usize::MAX >> 11);
+        report.caches("cachedBytes", self.cached_bytes.load(Relaxed), self.memory);
         report.holds("watches", self.watches.load(Relaxed), MOST_LEASES);
         report.calls(self.times().clone());
         let counts = &self.counts;

@@ -1,12 +1,9 @@
 //! Findings about members that are close to a limit.
 
-use chinwag::{
-    Value,
-    actors::load::{Fill, is_limit},
-    protocol::value::Object,
-};
+use chinwag::{Value, actors::load::Fill, protocol::value::Object};
 
 use super::findings::Findings;
+use crate::listing::is_limit;
 
 /// The share of a limit from which on it is reported.
 const FULL: f64 = 0.9;
@@ -20,7 +17,7 @@ pub(super) fn examine(members: &[(String, Value)], findings: &mut Findings) {
             if name == "data.failing" && held > 0 {
                 let what = format!("the disk does not take the state of {sid}");
                 findings.wrong(what, "Look at its log, and at the disk of --data-dir.");
-            } else if most > 1 && held as f64 >= FULL * most as f64 && is_limit(name) {
+            } else if most > 1 && held as f64 >= FULL * most as f64 && is_limit(fill) {
                 findings.wrong(format!("{name} is at {held} of {most} on {sid}"), remedy(name));
             }
         }

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeMap, rc::Rc};
 
-use chinwag::{Remote, Value, actors::load::is_limit, protocol::value::Object};
+use chinwag::{Remote, Value, protocol::value::Object};
 use serde_json::json;
 use tokio::time::Instant;
 
 use crate::{
     client::{Client, Failure},
     cluster::{self, Member, Outcome},
-    listing::millis,
+    listing::{is_limit, millis},
 };
 
 /// The counts of one method: calls, errors, and calls by the time that they took.
@@ -28,6 +28,8 @@ pub(super) struct Counts {
     methods: BTreeMap<String, Counted>,
     /// What is held of everything that is bounded, and the most that can be.
     limits: Vec<(String, f64, f64)>,
+    /// Those of them that the node calls no limits.
+    not_limits: Vec<String>,
 }
 
 impl Counts {
@@ -53,14 +55,15 @@ impl Counts {
             }
         };
         let methods = metered.get("methods").and_then(Value::as_array);
-        let fills = load.as_object().into_iter().flat_map(Object::iter);
+        let fills = || load.as_object().into_iter().flat_map(Object::iter);
         Ok(Counts {
             at: Instant::now(),
             calls: calls.collect(),
             of: chosen.map(|member| member.sid.clone()),
             bounds: numbers(metered.get("bounds")),
             methods: methods.into_iter().flat_map(|methods| methods.iter().flatten()).map(method).collect(),
-            limits: fills.map(|(name, fill)| (name.to_owned(), number(fill, "held"), number(fill, "most"))).collect(),
+            not_limits: fills().filter(|(_, fill)| !is_limit(fill)).map(|(name, _)| name.to_owned()).collect(),
+            limits: fills().map(|(name, fill)| (name.to_owned(), number(fill, "held"), number(fill, "most"))).collect(),
             members,
         })
     }
@@ -144,8 +147,12 @@ impl Interval {
 
     /// What the node holds of each of its limits, and the most of it, the fullest first.
     pub(super) fn limits(&self) -> Vec<&(String, f64, f64)> {
-        let mut limits: Vec<_> =
-            self.now.limits.iter().filter(|(name, held, _)| *held > 0.0 && is_limit(name)).collect();
+        let mut limits: Vec<_> = self
+            .now
+            .limits
+            .iter()
+            .filter(|(name, held, _)| *held > 0.0 && !self.now.not_limits.contains(name))
+            .collect();
         limits.sort_by(|(_, held, most), (_, other_held, other_most)| {
             (other_held / other_most).total_cmp(&(held / most))
         });

@@ -6,7 +6,7 @@
 use std::fmt;
 
 use chinwag_actors::{
-    load::{CERTIFICATE, is_limit},
+    load::CERTIFICATE,
     meters::{BOUNDS, MeteredMethod},
     metrics::{Change, Metrics, TopicFigures, Traffic, ValueFigures},
 };
@@ -221,7 +221,7 @@ impl Families {
         gauge(to, "chinwag_load_entries", "How much each bounded part of the node holds.", None, held(false))?;
         let help = "The memory of each part of the node whose memory is bounded.";
         gauge(to, "chinwag_load", help, Some(Unit::Bytes), held(true))?;
-        let bounded = parts().filter(|(part, _)| is_limit(part));
+        let bounded = parts().filter(|(part, _)| !self.metrics.not_limits.contains(*part));
         let shares = bounded.map(|(part, fill)| (label(part), fill.share()));
         let help = "How near the node is to each of its limits. At 1, it refuses more. Caches are left out.";
         gauge(to, "chinwag_load", help, Some(Unit::Other("ratio".to_owned())), shares)
