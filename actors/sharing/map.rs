@@ -271,13 +271,24 @@ impl<K: DeserializeOwned, V: DeserializeOwned> Stream for MapChanges<K, V> {
     type Item = MapChange<K, V>;
 
     fn poll_next(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<MapChange<K, V>>> {
-        let MapChanges(Map(place, _), id) = &*self;
+        self.poll_with(task, |value| self.0.0.read(value))
+    }
+}
+
+impl<K: DeserializeOwned, V> MapChanges<K, V> {
+    /// Polls for the next change, whose value `read` gets as in [`Messages::poll_with`](super::Messages::poll_with).
+    pub fn poll_with<T>(
+        &self,
+        task: &mut Context<'_>,
+        read: impl Fn(&Packed) -> Result<T, CallError>,
+    ) -> Poll<Option<MapChange<K, T>>> {
+        let MapChanges(Map(place, _), id) = self;
         let Ok(hub) = place.hub() else { return Poll::Ready(None) };
         while let Some(difference) = ready!(hub.poll(*id, task, |values| values.replica.take_change(&place.name, *id)))
         {
             let change = match difference {
                 Difference::Added(key, value) | Difference::Changed(key, value) => {
-                    place.read_key(&key).and_then(|key| Ok(MapChange::Set(key, place.read(&value)?)))
+                    place.read_key(&key).and_then(|key| Ok(MapChange::Set(key, read(&value)?)))
                 }
                 Difference::Removed(key, _) => place.read_key(&key).map(MapChange::Removed),
             };

@@ -34,10 +34,15 @@ pub struct Present<S> {
     pub number: u64,
 }
 
-impl<S: DeserializeOwned> Present<S> {
+impl<S> Present<S> {
     /// Reads an entry. One of another type is reported.
-    pub(super) fn read(place: &NameInGroup<Topics>, (node, number): EntryId, presence: Presence) -> Option<Present<S>> {
-        let state = place.read(&presence.state).inspect_err(|why| place.report(why)).ok()?;
+    pub(super) fn read(
+        place: &NameInGroup<Topics>,
+        (node, number): EntryId,
+        presence: Presence,
+        read: impl Fn(&Packed) -> Result<S, CallError>,
+    ) -> Option<Present<S>> {
+        let state = read(&presence.state).inspect_err(|why| place.report(why)).ok()?;
         Some(Present { key: presence.key.into(), state, node, number })
     }
 }
@@ -137,13 +142,30 @@ impl<S: DeserializeOwned> Stream for PresenceChanges<S> {
     type Item = PresenceChange<S>;
 
     fn poll_next(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<PresenceChange<S>>> {
+        self.poll_with(task, |state| self.0.place.read(state))
+    }
+}
+
+impl<S> PresenceChanges<S> {
+    /// Polls for the next change, whose state `read` gets as in [`Messages::poll_with`](super::Messages::poll_with).
+    pub fn poll_with<T>(
+        &self,
+        task: &mut Context<'_>,
+        read: impl Fn(&Packed) -> Result<T, CallError>,
+    ) -> Poll<Option<PresenceChange<T>>> {
         let InTopic { place, id } = &self.0;
         let Ok(hub) = place.hub() else { return Poll::Ready(None) };
         while let Some(difference) = ready!(hub.poll(*id, task, |topics| topics.take_change(&place.name, *id))) {
             let change = match difference {
-                Difference::Added(id, presence) => Present::read(place, id, presence).map(PresenceChange::Joined),
-                Difference::Changed(id, presence) => Present::read(place, id, presence).map(PresenceChange::Updated),
-                Difference::Removed(id, presence) => Present::read(place, id, presence).map(PresenceChange::Left),
+                Difference::Added(id, presence) => {
+                    Present::read(place, id, presence, &read).map(PresenceChange::Joined)
+                }
+                Difference::Changed(id, presence) => {
+                    Present::read(place, id, presence, &read).map(PresenceChange::Updated)
+                }
+                Difference::Removed(id, presence) => {
+                    Present::read(place, id, presence, &read).map(PresenceChange::Left)
+                }
             };
             if change.is_some() {
                 return Poll::Ready(change);

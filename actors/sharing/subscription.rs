@@ -15,6 +15,7 @@ use actix::{Message, Recipient};
 use chinwag_protocol::{
     call::CallError,
     identity::Nid,
+    packed::Packed,
     topics::{Delivery, Topics, WhenSlow},
     value::{Text, Value},
 };
@@ -108,24 +109,34 @@ impl Messages<Value> {
     }
 }
 
-impl<M: DeserializeOwned> Stream for Messages<M> {
-    type Item = Result<M, Gap>;
-
-    fn poll_next(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<Result<M, Gap>>> {
+impl<M> Messages<M> {
+    /// Polls for the next message, which `read` gets as it has arrived. All subscribers on a node get the same bytes, so they can share
+    /// what they make of them. An error of `read` is a gap.
+    pub fn poll_with<T>(
+        &self,
+        task: &mut Context<'_>,
+        read: impl FnOnce(&Packed) -> Result<T, CallError>,
+    ) -> Poll<Option<Result<T, Gap>>> {
         let InTopic { place, id } = &self.0;
         let Ok(hub) = place.hub() else { return Poll::Ready(None) };
         let item = ready!(hub.poll(*id, task, |topics| topics.take(*id))).map(|delivery| match delivery {
-            Delivery::Message(message) => place.read(&message).map_err(|why| Gap {
-                publisher: None,
-                missed: Some(1),
-                unreadable: Some(why.message),
-            }),
+            Delivery::Message(message) => {
+                read(&message).map_err(|why| Gap { publisher: None, missed: Some(1), unreadable: Some(why.message) })
+            }
             Delivery::Gap(gap) => Err(Gap { publisher: gap.publisher, missed: gap.missed, unreadable: None }),
         });
         if let Some(Err(gap)) = &item {
             place.caller.doors().reports.gap(place, gap);
         }
         Poll::Ready(item)
+    }
+}
+
+impl<M: DeserializeOwned> Stream for Messages<M> {
+    type Item = Result<M, Gap>;
+
+    fn poll_next(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<Result<M, Gap>>> {
+        self.poll_with(task, |message| self.0.place.read(message))
     }
 }
 

@@ -237,8 +237,10 @@ impl<M> Topic<M> {
             topics.present(&place.name).map(|(id, presence)| (*id, presence.clone())).collect::<Vec<_>>()
         };
         let entries = place.hub().map(|hub| hub.with(read)).unwrap_or_default();
-        let mut present: Vec<Present<S>> =
-            entries.into_iter().filter_map(|(id, presence)| Present::read(place, id, presence)).collect();
+        let mut present: Vec<Present<S>> = entries
+            .into_iter()
+            .filter_map(|(id, presence)| Present::read(place, id, presence, |state| place.read(state)))
+            .collect();
         present.sort_by(|one, other| one.key.cmp(&other.key));
         present
     }

@@ -17,7 +17,12 @@ use chinwag_protocol::{
 };
 use tokio::sync::watch;
 
-use super::{gate::Gate, hosts::Hosts, slow::SlowClients, streams::resuming::Resumable};
+use super::{
+    gate::Gate,
+    hosts::Hosts,
+    slow::SlowClients,
+    streams::{encodings::Encodings, resuming::Resumable},
+};
 
 #[cfg(doc)]
 use chinwag_actors::handle::NodeHandle;
@@ -61,6 +66,8 @@ pub(crate) struct ServerState {
     pub heartbeat: Duration,
     /// The subscriptions of clients to topics.
     pub resumable: Resumable,
+    /// The JSON of the values that streams have just sent.
+    pub encodings: Encodings,
     /// Who has links to the node.
     pub callers: Callers,
     /// The number of ids that the node has given to requests.
@@ -87,6 +94,7 @@ impl ServerState {
             drained: watch::Sender::new(false),
             heartbeat: settings.membership.heartbeat,
             resumable: Resumable::default(),
+            encodings: Encodings::default(),
             callers: Callers::default(),
             served: AtomicU64::new(0),
         }

@@ -9,9 +9,13 @@ use futures_util::{StreamExt as _, stream};
 
 use super::{
     parameters::Parameters,
-    text::{Events, text},
+    response::is_event_source,
+    text::{Event, Events},
 };
-use crate::{http::request::Head, watchable};
+use crate::{
+    http::request::Head,
+    watchable::{self, SharedAnswer},
+};
 
 /// Watches the method of a call, and waits for the first answer.
 pub(super) async fn open(group: &Group, call: &Call, request: Head<'_>) -> Result<Events, CallError> {
@@ -21,21 +25,21 @@ pub(super) async fn open(group: &Group, call: &Call, request: Head<'_>) -> Resul
     let given = Parameters::of(request, &["key", "message"])?;
     let message = serde_json::from_str(given.get("message").unwrap_or("null"))
         .map_err(|why| CallError::new(ErrorKind::BadArgument, format!("the parameter message is no JSON: {why}")))?;
-    let mut answers = stream::poll_fn(service.watch(&call.method, given.required("key")?, message));
-    let first = match answers.next().await {
-        None => return Err(CallError::stopping("the node is stopping")),
-        // the `Err` of a handler is an answer, and the next change may bring another one
-        Some(Err(why)) if why.kind != ErrorKind::ActorError => return Err(why),
-        first => first,
-    };
-    let event = |answer: Result<Value, CallError>| match answer {
-        Ok(answer) => [("event", "answer".into()), ("answer", answer)],
-        Err(why) => [("event", "failed".into()), ("error", why.into())],
-    };
-    Ok(stream::iter(first)
-        .chain(answers)
-        .map(move |answer| text(Object::from_iter(event(answer)).into(), None))
-        .boxed_local())
+    let mut answers = stream::poll_fn(service.watch_shared(&call.method, given.required("key")?, message));
+    let first = answers.next().await.ok_or_else(|| CallError::stopping("the node is stopping"))??;
+    // The next version of the program may take the request. A browser would not ask again after a status.
+    let is_of_request =
+        |why: &&CallError| matches!(why.kind, ErrorKind::BadArgument | ErrorKind::UnknownMethod | ErrorKind::Forbidden);
+    if let Some(why) = first.error.as_deref().filter(is_of_request).filter(|_| !is_event_source(request)) {
+        return Err(why.clone());
+    }
+    let later = answers.map(|answer| answer.unwrap_or_else(|why| SharedAnswer::new(Err(why))));
+    Ok(stream::iter([first]).chain(later).map(event).boxed_local())
+}
+
+fn event(SharedAnswer { json, error }: SharedAnswer) -> Event {
+    let (name, field) = if error.is_some() { ("failed", "error") } else { ("answer", "answer") };
+    Event::with_json(&Object::from_iter([("event", name.into()), (field, Value::Null)]).into(), json, None)
 }
 
 async fn not_served(group: &Group, Call { gid, service, .. }: &Call) -> CallError {

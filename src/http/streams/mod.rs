@@ -15,14 +15,20 @@
 //!
 //! Once the head of the response has arrived, the client misses nothing. A stream ends when its node stops or leaves. The entries of a map and of
 //! presence begin with the event `reset` on every connection. `resuming.rs` says how the messages of a topic go on.
+//!
+//! A value is encoded once, however many clients get it. A client costs a copy of its bytes, and their write.
 
 mod answers;
+pub(super) mod encodings;
 mod parameters;
 mod response;
 pub(super) mod resuming;
 mod text;
 
-use std::{sync::Arc, task::Poll};
+use std::{
+    sync::Arc,
+    task::{Context, Poll},
+};
 
 use actix_web::{HttpResponse, http::Method};
 use chinwag_actors::handle::{Group, NodeHandle};
@@ -37,9 +43,10 @@ use futures_util::{StreamExt as _, stream};
 use percent_encoding::percent_decode_str;
 
 use self::{
+    encodings::Placeholder,
     parameters::Parameters,
     response::Reader,
-    text::{Events, text},
+    text::{Event, Events},
 };
 use super::{accepted::RequestGuard, gate::Admitted, request::Head, state::ServerState};
 
@@ -108,7 +115,7 @@ async fn open(
         Source::Membership => {
             let events = node.events_for(request.client()).await?;
             return Ok(stream::unfold(events, async |mut events| {
-                Some((text(events.next().await?.to_value(), None), events))
+                Some((Event::new(&events.next().await?.to_value(), None), events))
             })
             .boxed_local());
         }
@@ -135,7 +142,11 @@ async fn open(
     }
     let map = group.map::<String, Value>(Parameters::of(request, &["map"])?.required("map")?);
     map.caught_up().await?;
-    Ok(until_left(node, reset().chain(map.watch().map(|change| text(change.to_value(), None))).boxed_local()))
+    let changes = map.watch();
+    Ok(until_left(
+        node,
+        entries(state, move |task, read| changes.poll_with(task, read).map(|change| Some(change?.to_value()))),
+    ))
 }
 
 /// Ends a stream after its last events when the node leaves its cluster, so that the client goes on at another node.
@@ -175,11 +186,15 @@ async fn open_topic(group: &Group, request: Head<'_>, server: &ServerState) -> R
     if shows_presence {
         topic.caught_up().await?;
     }
-    let messages = server.resumable.follow(&topic, (group.gid()?.clone(), name.to_owned()), last).await?;
+    let messages =
+        server.resumable.follow(&topic, (group.gid()?.clone(), name.to_owned()), last, &server.encodings).await?;
     let tracked = if let Some(key) = given.get("track") { Some(topic.track(key, state).await?) } else { None };
     let changes = match shows_presence {
         false => stream::empty().boxed_local(),
-        true => reset().chain(topic.changes().map(|change| text(change.to_value(), None))).boxed_local(),
+        true => {
+            let changes = topic.changes::<Value>();
+            entries(server, move |task, read| changes.poll_with(task, read).map(|change| Some(change?.to_value())))
+        }
     };
     // the connection ends with the messages
     let events = stream::select(messages.map(Some).chain(stream::iter([None])), changes.map(Some));
@@ -187,6 +202,14 @@ async fn open_topic(group: &Group, request: Head<'_>, server: &ServerState) -> R
     Ok(events.boxed_local())
 }
 
-fn reset() -> Events {
-    stream::iter([text(Value::Object(Object::from_iter([("event", "reset")])), None)]).boxed_local()
+/// Returns `reset`, and then the changes of a map or of presence.
+fn entries(
+    server: &ServerState,
+    poll: impl Fn(&mut Context<'_>, Placeholder<'_>) -> Poll<Option<Value>> + 'static,
+) -> Events {
+    let (reset, encodings) =
+        (Event::new(&Object::from_iter([("event", "reset")]).into(), None), server.encodings.clone());
+    stream::iter([reset])
+        .chain(stream::poll_fn(move |task| encodings.poll_event(|read| poll(task, read), || None)))
+        .boxed_local()
 }

@@ -16,10 +16,10 @@ use chinwag_protocol::{
     value::{Object, Value},
     wire::Form,
 };
-use futures_util::{StreamExt as _, stream};
-use tokio::time::timeout;
+use futures_util::{FutureExt as _, StreamExt as _, stream};
+use tokio::{task::yield_now, time::timeout};
 
-use super::text::{Events, text};
+use super::text::{Event, Events};
 use crate::http::{
     accepted::RequestGuard,
     gate::{Credentials, bearer},
@@ -28,8 +28,8 @@ use crate::http::{
     state::ServerState,
 };
 
-/// The most events that leave in one write.
-const AT_ONCE: usize = 64;
+/// The bytes from which on no further event joins a write. The client then lets the other tasks of its thread run.
+const WRITE_BYTES: usize = 32 << 10;
 
 /// After how many milliseconds a browser that was refused asks again. The range keeps browsers apart.
 const RETRY: std::ops::Range<u32> = 1_000..3_000;
@@ -63,12 +63,28 @@ impl Reader {
     pub(super) fn respond(self, request: Head<'_>, events: Events) -> HttpResponse {
         request.connection().map(|connection| connection.watch(request.peer_addr()));
         let comment = || Bytes::from_static(b":\n\n");
-        let parts = stream::unfold((events.ready_chunks(AT_ONCE), self), move |(mut events, reader)| async move {
+        let parts = stream::unfold((events.fuse(), self, false), move |(mut events, reader, was_full)| async move {
+            if was_full {
+                yield_now().await;
+            }
             let part = match timeout(reader.state.heartbeat.max(Duration::from_millis(1)), events.next()).await {
-                Ok(events) => events?.concat().into(),
-                Err(_) => comment(),
+                Ok(first) => {
+                    let mut text = Vec::new();
+                    first?.append_to(&mut text);
+                    while text.len() < WRITE_BYTES
+                        && let Some(Some(event)) = events.next().now_or_never()
+                    {
+                        event.append_to(&mut text);
+                    }
+                    text.into()
+                }
+                Err(_) => {
+                    reader.state.encodings.expire();
+                    comment()
+                }
             };
-            reader.state.gate.still_admits(&reader.credentials).then_some((part, (events, reader)))
+            let is_full = part.len() >= WRITE_BYTES;
+            reader.state.gate.still_admits(&reader.credentials).then_some((part, (events, reader, is_full)))
         });
         // the comment makes the head leave at once
         head().streaming(stream::iter([comment()]).chain(parts).map(Ok::<_, Infallible>))
@@ -77,7 +93,9 @@ impl Reader {
 
 impl Drop for Reader {
     fn drop(&mut self) {
-        self.state.streams.0.fetch_sub(1, Ordering::Relaxed);
+        if self.state.streams.0.fetch_sub(1, Ordering::Relaxed) == 1 {
+            self.state.encodings.clear();
+        }
     }
 }
 
@@ -90,6 +108,12 @@ fn head() -> HttpResponseBuilder {
     head
 }
 
+/// Whether a request is that of a browser's `EventSource`, or of a client like it.
+pub(super) fn is_event_source(request: Head<'_>) -> bool {
+    let accepted = request.headers().get(header::ACCEPT).and_then(|types| types.to_str().ok()).unwrap_or_default();
+    accepted.to_ascii_lowercase().contains("text/event-stream")
+}
+
 /// Refuses a stream. An `EventSource` ends for good at any status but 200, so it gets a refusal that may pass as a stream with the one
 /// event `unavailable`.
 pub(in crate::http) fn refuse(request: Head<'_>, error: CallError) -> HttpResponse {
@@ -99,11 +123,11 @@ pub(in crate::http) fn refuse(request: Head<'_>, error: CallError) -> HttpRespon
         ErrorKind::Forbidden => StatusCode::FORBIDDEN,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };
-    let accepted = request.headers().get(header::ACCEPT).and_then(|types| types.to_str().ok()).unwrap_or_default();
-    if status == StatusCode::SERVICE_UNAVAILABLE && accepted.to_ascii_lowercase().contains("text/event-stream") {
+    if status == StatusCode::SERVICE_UNAVAILABLE && is_event_source(request) {
         let event = Object::from_iter([("event", Value::from("unavailable")), ("error", error.into())]);
-        let retry = format!("retry: {}\n", rand::random_range(RETRY));
-        return head().force_close().body([retry.as_bytes(), &text(event.into(), None)].concat());
+        let mut text = format!("retry: {}\n", rand::random_range(RETRY)).into_bytes();
+        Event::new(&event.into(), None).append_to(&mut text);
+        return head().force_close().body(text);
     }
     let mut response = response::refuse(status, error, Form::Plain);
     if status == StatusCode::FORBIDDEN && request.headers().contains_key(header::AUTHORIZATION) {

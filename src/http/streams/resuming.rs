@@ -11,17 +11,16 @@ use std::{
     time::Duration,
 };
 
-use actix_web::web::Bytes;
 use chinwag_actors::sharing::{Messages, Topic};
 use chinwag_protocol::{
     call::CallError,
     identity::Gid,
     value::{Object, Value},
 };
-use futures_util::{Stream, StreamExt as _};
+use futures_util::Stream;
 use tokio::runtime::Handle;
 
-use super::text::text;
+use super::{encodings::Encodings, text::Event};
 
 /// How long a subscription waits for its client. A guess: browsers connect again after three seconds.
 const LINGER: Duration = Duration::from_secs(30);
@@ -35,8 +34,9 @@ const MOST_LINGERING: usize = 16_384;
 struct Subscription {
     topic: (Gid, String),
     messages: Messages<Value>,
+    encodings: Encodings,
     /// The last events, of which the last one has the number `count`.
-    sent: VecDeque<Bytes>,
+    sent: VecDeque<Event>,
     bytes: usize,
     count: u64,
     /// Counts the connections. Only the latest gets events: the node may not have noticed yet that an earlier one has broken.
@@ -71,6 +71,7 @@ impl Resumable {
         topic: &Topic<Value>,
         name: (Gid, String),
         last: Option<&str>,
+        encodings: &Encodings,
     ) -> Result<Following, CallError> {
         if let Some(following) = last.and_then(|last| self.resume(&name, last)) {
             return Ok(following);
@@ -79,6 +80,7 @@ impl Resumable {
         let shared = Arc::new(Mutex::new(Subscription {
             topic: name,
             messages,
+            encodings: encodings.clone(),
             sent: VecDeque::new(),
             bytes: 0,
             count: 0,
@@ -87,8 +89,9 @@ impl Resumable {
         let name = format!("{:032x}", rand::random::<u128>());
         lock(&self.0).insert(name.clone(), shared.clone());
         // the gap comes before the new id, so that a client that has the id has also been told of the gap
-        let gap = last.map(|_| text(event("gap", Some(Value::Null)), None));
-        let first = gap.into_iter().chain([text(event("subscribed", None), Some(&format!("{name}-0")))]).collect();
+        let gap = last.map(|_| Event::new(&event("gap", Some(Value::Null)), None));
+        let first =
+            gap.into_iter().chain([Event::new(&event("subscribed", None), Some(&format!("{name}-0")))]).collect();
         Ok(Following { all: self.clone(), name, shared, connection: 0, first })
     }
 
@@ -103,7 +106,7 @@ impl Resumable {
         let kept = subscription.sent.len();
         let missed = behind.saturating_sub(kept as u64);
         // the events that are no longer kept can have been gaps themselves
-        let gap = (missed > 0).then(|| text(event("gap", Some(Value::Null)), None));
+        let gap = (missed > 0).then(|| Event::new(&event("gap", Some(Value::Null)), None));
         let first =
             gap.into_iter().chain(subscription.sent.range(kept - (behind - missed) as usize..).cloned()).collect();
         Some(Following {
@@ -130,13 +133,13 @@ pub(super) struct Following {
     name: String,
     shared: LockedSubscription,
     connection: u64,
-    first: VecDeque<Bytes>,
+    first: VecDeque<Event>,
 }
 
 impl Stream for Following {
-    type Item = Bytes;
+    type Item = Event;
 
-    fn poll_next(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
+    fn poll_next(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<Event>> {
         if let Some(event) = self.first.pop_front() {
             return Poll::Ready(Some(event));
         }
@@ -144,9 +147,12 @@ impl Stream for Following {
         if subscription.connection != self.connection {
             return Poll::Ready(None);
         }
-        let Some(item) = ready!(subscription.messages.poll_next_unpin(task)) else { return Poll::Ready(None) };
+        let Subscription { messages, encodings, count, .. } = &*subscription;
+        let id = || Some(format!("{}-{}", self.name, count + 1));
+        let polled =
+            encodings.poll_event(|read| messages.poll_with(task, read).map(|item| item.map(Messages::to_event)), id);
+        let Some(event) = ready!(polled) else { return Poll::Ready(None) };
         subscription.count += 1;
-        let event = text(Messages::to_event(item), Some(&format!("{}-{}", self.name, subscription.count)));
         while subscription.bytes > KEPT_BYTES {
             subscription.bytes -= subscription.sent.pop_front().map_or(subscription.bytes, |oldest| oldest.len());
         }

@@ -1,4 +1,4 @@
-//! Writes one server-sent event.
+//! [`Event`]: the text of one server-sent event.
 
 use actix_web::web::Bytes;
 use chinwag_protocol::{
@@ -7,18 +7,57 @@ use chinwag_protocol::{
 };
 use futures_util::stream::LocalBoxStream;
 
-/// The events of a stream, each as its text.
-pub(super) type Events = LocalBoxStream<'static, Bytes>;
+/// The events of a stream.
+pub(super) type Events = LocalBoxStream<'static, Event>;
 
-/// Returns the text of an event. JSON has no line breaks, so no value can end it.
-pub(super) fn text(event: Value, id: Option<&str>) -> Bytes {
-    let mut event = event.as_object().cloned().unwrap_or_default();
-    let name = event.get("event").and_then(Value::as_str).unwrap_or_default().to_owned();
-    event.extend(id.map(|id| ("id", id)));
-    let place = id.map(|id| format!("id: {id}\n")).unwrap_or_default();
-    match wire::encode_plain_within(&event.into(), Limits::default().written) {
-        Ok(json) => format!("event: {name}\n{place}data: {json}\n\n").into(),
-        // bytes take several times as much in JSON
-        Err(_) => text(Value::from_json(serde_json::json!({"event": "gap", "missed": 1, "sid": null})), id),
+/// An event. JSON has no line breaks, so no value can end it.
+#[derive(Clone)]
+pub(super) struct Event {
+    /// The text without the shared part, which belongs at `cut`.
+    own: Bytes,
+    cut: usize,
+    /// The JSON of a value that many clients get.
+    shared: Bytes,
+}
+
+impl Event {
+    /// Writes an object that has the name of its event in `event`.
+    pub(super) fn new(event: &Value, id: Option<&str>) -> Event {
+        Event::write(event, Bytes::new(), id)
+    }
+
+    /// Does the same for an object whose last field is `null`, and puts `json` in the place of that. `None` stands for too long a value.
+    pub(super) fn with_json(event: &Value, json: Option<Bytes>, id: Option<&str>) -> Event {
+        json.map_or_else(|| Event::too_long(id), |json| Event::write(event, json, id))
+    }
+
+    fn write(event: &Value, shared: Bytes, id: Option<&str>) -> Event {
+        let Ok(json) = wire::encode_plain_within(event, Limits::default().written) else { return Event::too_long(id) };
+        let open = json.strip_suffix(if shared.is_empty() { "}" } else { "null}" }).unwrap_or_default();
+        let name = event.get("event").and_then(Value::as_str).unwrap_or_default();
+        // an id has only digits, letters and a hyphen
+        let (own, end) = match id {
+            Some(id) => {
+                (["event: ", name, "\nid: ", id, "\ndata: ", open, ",\"id\":\"", id, "\"}\n\n"].concat(), id.len() + 11)
+            }
+            None => (["event: ", name, "\ndata: ", open, "}\n\n"].concat(), 3),
+        };
+        Event { cut: own.len() - end, own: own.into(), shared }
+    }
+
+    /// Bytes take several times as much in JSON.
+    fn too_long(id: Option<&str>) -> Event {
+        Event::new(&Value::from_json(serde_json::json!({"event": "gap", "missed": 1, "sid": null})), id)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.own.len() + self.shared.len()
+    }
+
+    pub(super) fn append_to(&self, text: &mut Vec<u8>) {
+        text.reserve(self.len());
+        [&self.own[..self.cut], &self.shared, &self.own[self.cut..]]
+            .into_iter()
+            .for_each(|part| text.extend_from_slice(part));
     }
 }
