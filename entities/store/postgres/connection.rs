@@ -1,30 +1,27 @@
-//! [`Connection`]: one connection to a primary, with its settings and its prepared statements.
+//! [`Connection`]: one connection to a primary, or to a pooler in front of it.
 
-use std::{collections::BTreeMap, error::Error, net::IpAddr, time::Duration};
+use std::{error::Error, net::IpAddr, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::{net::lookup_host, task::AbortHandle, time::timeout};
 use tokio_postgres::{
-    Client, Row, SimpleQueryMessage, SimpleQueryRow, Statement,
+    Client, Row, SimpleQueryMessage, SimpleQueryRow,
     config::SslMode,
     error::{DbError, SqlState},
-    types::{ToSql, Type},
 };
 
-use super::{tls::Tls, url::Target};
+use super::{
+    session::{Session, Values},
+    tls::Tls,
+    url::Target,
+};
 use crate::store::backend::StoreError;
 
-/// A statement that its host has given up must end, and so must a session whose host is out of reach. A statement that has waited for a
-/// row must see its new token. Each is planned once, and looks up its keys one by one, whatever the statistics say of the table.
-const SESSION: &str = "
-    SET statement_timeout = '3s'; SET lock_timeout = 0;
-    SELECT set_config('idle_session_timeout', '60s', false) WHERE current_setting('idle_session_timeout', true) IS NOT NULL;
-    SET default_transaction_isolation = 'read committed';
-    SET plan_cache_mode = force_generic_plan; SET jit = off;
-    SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off;
+/// The last column is the name of the application with which the server's process has begun. A pooler sets that of its client later.
+const SERVER: &str = "
     SELECT pg_is_in_recovery() OR current_setting('transaction_read_only')::boolean, current_setting('server_encoding'),
-        (SELECT oid FROM pg_database WHERE datname = current_database()), pg_backend_pid(),
-        (SELECT extract(epoch FROM backend_start) FROM pg_stat_get_activity(pg_backend_pid()))";
+        (SELECT oid FROM pg_database WHERE datname = current_database()), pg_backend_pid(), (random() * 2e9)::integer,
+        (SELECT setting FROM pg_settings WHERE name = 'application_name' AND source = 'client')";
 
 const SYSTEM: &str = "SELECT system_identifier FROM pg_control_system()";
 
@@ -33,8 +30,6 @@ const LOG_FILE: &str = "SELECT pg_walfile_name(pg_current_wal_lsn())";
 
 /// After how long the next address of a name is tried beside the first.
 const HEAD_START: Duration = Duration::from_millis(750);
-
-pub(super) type Values = Vec<(Box<dyn ToSql + Send + Sync>, Type)>;
 
 /// Why a statement has failed.
 pub(super) struct Fault {
@@ -84,7 +79,7 @@ pub(super) fn described(why: impl Error) -> StoreError {
 
 pub(super) struct Connection {
     client: Client,
-    statements: BTreeMap<&'static str, Statement>,
+    pub session: Session,
     task: AbortHandle,
     /// Whether it can take the next statement.
     pub is_idle: bool,
@@ -92,8 +87,6 @@ pub(super) struct Connection {
     pub place: Option<[u64; 2]>,
     /// The timeline of its server, or 0 if that does not state one.
     pub timeline: u32,
-    /// The id of its process in the server, and when that began.
-    pub process: [String; 2],
 }
 
 impl Drop for Connection {
@@ -138,7 +131,7 @@ impl Connection {
     }
 
     async fn open_at(target: &Target, address: Option<IpAddr>, tls: &Tls) -> Result<Connection, Fault> {
-        let mut config = target.config.clone();
+        let mut config = target.config_now();
         config.host(&target.host).port(target.port);
         address.map(|address| config.hostaddr(address).ssl_negotiation(tls.negotiation));
         let (first, second) = if address.is_some() { tls.modes } else { (SslMode::Disable, None) };
@@ -153,13 +146,15 @@ impl Connection {
             connected = Ok(instead);
         }
         let (client, socket) = connected?;
-        let (task, statements, process) = (tokio::spawn(socket).abort_handle(), BTreeMap::new(), Default::default());
-        let mut connection = Connection { client, statements, task, is_idle: false, place: None, timeline: 0, process };
-        connection.prepare().await.map(|()| connection)
+        let (task, session) = (tokio::spawn(socket).abort_handle(), Session::Pooled { mark: 0 });
+        let mut connection = Connection { client, session, task, is_idle: false, place: None, timeline: 0 };
+        let name = config.get_application_name().filter(|_| !target.is_pooler);
+        connection.prepare(name).await.map(|()| connection)
     }
 
-    async fn prepare(&mut self) -> Result<(), Fault> {
-        let stated = last_row(self.client.simple_query(SESSION).await?);
+    /// Checks the server. The session is the connection's own if it has begun with this name of the application.
+    async fn prepare(&mut self, name: Option<&str>) -> Result<(), Fault> {
+        let stated = last_row(self.client.simple_query(SERVER).await?);
         let column = |index: usize| stated.as_ref().and_then(|row| row.try_get(index).ok()?).unwrap_or_default();
         if column(0) != "f" {
             return Err(StoreError::new("it is a standby or read-only, and only a primary is used").into());
@@ -171,7 +166,12 @@ impl Connection {
         let file = self.ask_if_able(LOG_FILE).await?;
         self.timeline = file.and_then(|name| u32::from_str_radix(name.get(..8)?, 16).ok()).unwrap_or(0);
         self.place = system.zip(column(2).parse().ok()).map(|(system, database)| [system as u64, database]);
-        (self.process, self.is_idle) = ([3, 4].map(|index| column(index).to_owned()), true);
+        let [process, mark] = [3, 4].map(|index| column(index).parse().unwrap_or(0));
+        self.session = match name == Some(column(5)) {
+            true => Session::own(&self.client, process).await?,
+            false => Session::Pooled { mark },
+        };
+        self.is_idle = true;
         Ok(())
     }
 
@@ -188,27 +188,32 @@ impl Connection {
         self.client.is_closed()
     }
 
-    /// Runs one prepared statement, or without values a script.
-    pub(super) async fn query(&mut self, text: &'static str, values: Option<&Values>) -> Result<Vec<Row>, Fault> {
+    /// Runs one statement, or without values a script.
+    pub(super) async fn query(
+        &mut self,
+        text: &'static str,
+        values: Option<&Values>,
+        writes: bool,
+    ) -> Result<Vec<Row>, Fault> {
         self.is_idle = false;
-        let outcome = match values {
-            Some(values) => self.query_prepared(text, values).await,
-            None => self.client.batch_execute(text).await.map(|()| Vec::new()),
-        };
+        let outcome = self.session.query(&self.client, text, values, writes).await;
+        self.note(outcome)
+    }
+
+    /// Returns whether a query that needs no settings has a row.
+    pub(super) async fn has_row(&mut self, query: &str) -> Result<bool, Fault> {
+        self.is_idle = false;
+        let outcome = self.client.simple_query(query).await;
+        self.note(outcome).map(|messages| last_row(messages).is_some())
+    }
+
+    /// Notes whether the connection can go on after this outcome.
+    fn note<T>(&mut self, outcome: Result<T, tokio_postgres::Error>) -> Result<T, Fault> {
         let outcome = outcome.map_err(Fault::from);
         // the classes are for a broken connection, a plan that is outdated, a server that has become read-only, and one that shuts down
         let is_harmless =
             |fault: &Fault| !["08", "0A", "25", "57P"].iter().any(|class| fault.code().starts_with(class));
         self.is_idle = outcome.as_ref().err().is_none_or(|fault| fault.refusal.is_some() && is_harmless(fault));
         outcome
-    }
-
-    async fn query_prepared(&mut self, text: &'static str, values: &Values) -> Result<Vec<Row>, tokio_postgres::Error> {
-        if !self.statements.contains_key(text) {
-            let types: Vec<Type> = values.iter().map(|(_, of)| of.clone()).collect();
-            self.statements.insert(text, self.client.prepare_typed(text, &types).await?);
-        }
-        let values: Vec<&(dyn ToSql + Sync)> = values.iter().map(|(value, _)| &**value as _).collect();
-        self.client.query(&self.statements[text], &values).await
     }
 }

@@ -2,6 +2,7 @@
 
 mod connection;
 mod pool;
+mod session;
 mod statements;
 mod tls;
 mod url;
@@ -18,11 +19,12 @@ use tokio_postgres::{
 };
 
 use self::{
-    connection::{Fault, Values, described},
+    connection::{Fault, described},
     pool::{Access, Pool},
+    session::Values,
     statements::{COMMIT, COMMIT_WITH_ENTRIES, DUE, ENTRIES, KEYS, LOAD, PURGE, STORE, TABLES, TOKENS, UPGRADE},
     tls::Tls,
-    url::Options,
+    url::{Options, is_ambiguous},
 };
 use super::backend::{
     Backend, Change, DueRow, DueRows, Entry, ListedKey, Pending, Row, StoreError, Write, Written, check_version,
@@ -62,6 +64,8 @@ impl Postgres {
     pub(super) async fn open(url: &str) -> Result<Postgres, StoreError> {
         let late = |_| Err(StoreError::new(format!("it has not answered within {OPEN_TIME:?}")));
         let opened = timeout(OPEN_TIME, Postgres::connect(url)).await.unwrap_or_else(late);
+        let hidden = "its URL has an @ after the server, so the reason could show a part of the password; write @ as %40, / as %2F and ? as %3F";
+        let opened = opened.map_err(|why| if is_ambiguous(url) { StoreError::new(hidden) } else { why });
         opened.map_err(|why| StoreError::new(format!("the PostgreSQL store cannot be opened: {why}")))
     }
 

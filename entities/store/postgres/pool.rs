@@ -10,6 +10,9 @@
 //!
 //! The connection of such a write counts until it has its answer, or until the server says that it no longer works on it. One connection
 //! is kept from writes, for that question and for reads.
+//!
+//! Statements wait in line for a connection. The first one has another connection opened, and takes whichever is free first. So a server
+//! or a pooler that gives no more connections leaves the host those that it has.
 
 use std::{
     collections::BTreeSet,
@@ -20,13 +23,15 @@ use std::{
 
 use tokio::{
     runtime::{Builder, Handle},
-    sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch},
-    time::{Instant, sleep, timeout},
+    sync::{Mutex as FairMutex, Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch},
+    task::JoinSet,
+    time::{Instant, sleep, sleep_until, timeout},
 };
-use tokio_postgres::{Row, error::SqlState, types::Type};
+use tokio_postgres::{Row, error::SqlState};
 
 use super::{
-    connection::{Connection, Fault, Values},
+    connection::{Connection, Fault},
+    session::Values,
     tls::Tls,
     url::Target,
 };
@@ -35,7 +40,7 @@ use crate::store::backend::StoreError;
 /// After how long without an answer a server counts as silent. It is a little more than the `statement_timeout` of a session.
 const SILENCE: Duration = Duration::from_millis(3_500);
 
-/// How long a new connection may take until the next server is tried. A guess.
+/// How long a new connection may take until another one is opened, and the next server is tried. A guess.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(2);
 
 /// After how long without a statement a connection is closed. A guess.
@@ -43,10 +48,6 @@ const IDLE_TIME: Duration = Duration::from_secs(5);
 
 /// How often idle connections and silent writes are looked at.
 const PERIOD: Duration = Duration::from_secs(1);
-
-const IS_WORKING: &str = "
-    SELECT FROM pg_stat_get_activity($1::integer)
-    WHERE extract(epoch FROM backend_start)::text = $2 AND wait_event IS DISTINCT FROM 'ClientRead'";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
@@ -97,26 +98,52 @@ impl Home {
 
 struct Server {
     target: Target,
-    /// Each connection that is not idle has one of these, and one is opened only if none is idle.
+    /// Each connection has one of these, also while it is being opened.
     slots: Arc<Semaphore>,
     writers: Arc<Semaphore>,
     purges: Arc<Semaphore>,
     /// The one that was used last comes last, and is used next. The others can then be closed.
-    idle: Mutex<Vec<(Connection, Instant)>>,
+    idle: Mutex<Vec<(Counted, Instant)>>,
+    /// When a connection has last become idle.
+    answered: Mutex<Option<Instant>>,
+    /// Tells of a connection that has become idle, or has ended.
+    freed: Notify,
+    /// The first statement in line has the lock.
+    line: FairMutex<Openings>,
+}
+
+/// A connection with its slot.
+type Counted = (Connection, OwnedSemaphorePermit);
+
+/// The connections that are being opened.
+#[derive(Default)]
+struct Openings {
+    tasks: JoinSet<Result<(), Fault>>,
+    /// When the last one began, unless one has ended since.
+    began: Option<Instant>,
+}
+
+impl Server {
+    fn give_back(&self, counted: Option<Counted>) {
+        if let Some(idle) = counted.filter(|(connection, _)| connection.is_idle) {
+            *lock(&self.answered) = Some(Instant::now());
+            lock(&self.idle).push((idle, Instant::now()));
+        }
+        self.freed.notify_one();
+    }
 }
 
 /// A connection in use, which returns to its server when this is dropped.
 struct Lease {
     shared: Arc<Shared>,
     server: usize,
-    connection: Option<Connection>,
+    counted: Option<Counted>,
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        let idle = self.connection.take().filter(|connection| connection.is_idle);
-        lock(&self.shared.servers[self.server].idle).extend(idle.map(|connection| (connection, Instant::now())));
+        self.shared.servers[self.server].give_back(self.counted.take());
     }
 }
 
@@ -133,7 +160,8 @@ impl Pool {
         let server = |target: Target| {
             let [slots, writers, purges] =
                 [target.connections, target.connections - 1, 1].map(Semaphore::new).map(Arc::new);
-            Server { target, slots, writers, purges, idle: Mutex::default() }
+            let (idle, answered, freed, line) = Default::default();
+            Server { target, slots, writers, purges, idle, answered, freed, line }
         };
         let (servers, current, home) =
             (targets.into_iter().map(server).collect(), Default::default(), Mutex::default());
@@ -220,55 +248,83 @@ impl Shared {
     }
 
     async fn lease_at(self: &Arc<Shared>, server: usize, access: Access) -> Result<Lease, StoreError> {
-        let (Server { slots, writers, purges, .. }, mut _permits) = (&self.servers[server], Vec::new());
-        for (bound, applies) in [(purges, access == Access::Purge), (writers, access.writes()), (slots, true)] {
+        let (Server { writers, purges, .. }, mut _permits) = (&self.servers[server], Vec::new());
+        for (bound, applies) in [(purges, access == Access::Purge), (writers, access.writes())] {
             if applies {
                 _permits.extend(bound.clone().acquire_owned().await);
             }
         }
-        let mut lease = Lease { shared: self.clone(), server, connection: self.take_idle(server), _permits };
-        if lease.connection.is_some() {
-            return Ok(lease);
-        }
-        // a connection that takes longer than its statement waits serves the next one
-        let connecting = tokio::spawn(async move {
-            lease.connection = Some(lease.shared.connect(server).await?);
-            Ok(lease)
-        });
-        connecting.await.map_err(|_| ended())?
+        Ok(Lease { shared: self.clone(), server, counted: Some(self.wait_in_line(server).await?), _permits })
     }
 
-    fn take_idle(&self, server: usize) -> Option<Connection> {
+    async fn wait_in_line(self: &Arc<Shared>, server: usize) -> Result<Counted, StoreError> {
+        let Server { target, slots, freed, line, .. } = &self.servers[server];
+        let Openings { tasks, began } = &mut *line.lock().await;
+        // a failure that nobody has waited for may be long over
+        while tasks.try_join_next().is_some() {
+            *began = None;
+        }
+        let mut refusal = None::<(Fault, Instant)>;
+        loop {
+            if let Some(idle) = self.take_idle(server) {
+                return Ok(idle);
+            }
+            let has_none = slots.available_permits() + tasks.len() >= target.connections;
+            if let Some((fault, _)) = refusal.take_if(|(_, end)| has_none || *end <= Instant::now()) {
+                return Err(fault.why);
+            }
+            began.take_if(|began| began.elapsed() >= CONNECT_PATIENCE);
+            if began.is_none()
+                && refusal.is_none()
+                && let Ok(slot) = slots.clone().try_acquire_owned()
+            {
+                *began = Some(Instant::now());
+                tasks.spawn(self.clone().open(server, slot));
+            }
+            let next = refusal.as_ref().map(|(_, end)| *end).or(began.map(|began| began + CONNECT_PATIENCE));
+            tokio::select! {
+                biased;
+                Some(opened) = tasks.join_next() => {
+                    *began = None;
+                    match opened.map_err(|_| ended())? {
+                        Ok(()) => {}
+                        // a server that is full, or has another password, still serves the connections that are open
+                        Err(fault) if fault.refusal.is_some() => refusal = Some((fault, Instant::now() + PERIOD)),
+                        Err(fault) => return self.take_idle(server).ok_or(fault.why),
+                    }
+                }
+                () = freed.notified() => {}
+                () = sleep_until(next.unwrap_or_else(|| Instant::now() + PERIOD)) => {}
+            }
+        }
+    }
+
+    fn take_idle(&self, server: usize) -> Option<Counted> {
         let (home, mut idle) = (lock(&self.home), lock(&self.servers[server].idle));
-        let is_fit = |idle: &Connection| !idle.is_closed() && idle.place == home.place && !home.is_outdated(idle);
+        let is_fit = |(idle, _): &Counted| !idle.is_closed() && idle.place == home.place && !home.is_outdated(idle);
         std::iter::from_fn(|| idle.pop()).map(|(idle, _)| idle).find(is_fit)
     }
 
-    async fn connect(&self, server: usize) -> Result<Connection, StoreError> {
-        let Server { target, slots, .. } = &self.servers[server];
+    /// Adds an idle connection.
+    async fn open(self: Arc<Shared>, server: usize, slot: OwnedSemaphorePermit) -> Result<(), Fault> {
+        let (Server { target, answered, .. }, began) = (&self.servers[server], Instant::now());
         let mut opening = pin!(timeout(target.connect_time, Connection::open(target, &self.tls)));
         let opened = match timeout(CONNECT_PATIENCE, &mut opening).await {
             Ok(opened) => opened,
             Err(_) => {
-                self.leave(server);
+                if *lock(answered) < Some(began) {
+                    self.leave(server);
+                }
                 opening.await
             }
         };
-        let fault = match opened {
-            Ok(Ok(connection)) => return self.check_place(server, connection),
-            Ok(Err(fault)) => fault,
-            Err(_) => return Err(StoreError::new(format!("it has not answered within {:?}", target.connect_time))),
-        };
-        // a server that is full leaves the host the connections that it has
-        let (began, has_others) = (Instant::now(), || slots.available_permits() + 1 < target.connections);
-        while fault.is(&SqlState::TOO_MANY_CONNECTIONS) && began.elapsed() < PERIOD {
-            match self.take_idle(server) {
-                Some(idle) => return Ok(idle),
-                None if has_others() => sleep(Duration::from_millis(5)).await,
-                None => break,
-            }
+        let late = |_| StoreError::new(format!("it has not answered within {:?}", target.connect_time));
+        match opened.map_err(late) {
+            // a pooler that is full lets a connection wait, and serves the others
+            Err(_) if *lock(answered) > Some(Instant::now() - PERIOD) => {}
+            opened => self.servers[server].give_back(Some((self.check_place(server, opened??)?, slot))),
         }
-        Err(fault.why)
+        Ok(())
     }
 
     /// Takes another database only where it has replaced the known one. On another server of the URL it is a copy, which lacks writes.
@@ -294,18 +350,11 @@ impl Shared {
         Ok(connection)
     }
 
-    /// Ends once the server says that this process does not work on a statement.
-    async fn until_not_working(self: &Arc<Shared>, server: usize, process: [String; 2]) {
-        let values: Values = process.into_iter().map(|text| (Box::new(text) as _, Type::TEXT)).collect();
+    /// Ends once the server says that a query for the locks of a write has no row.
+    async fn until_not_working(self: &Arc<Shared>, server: usize, locks: &str) {
         let is_working = async || {
             let mut lease = self.lease_at(server, Access::Read).await.ok()?;
-            Some(
-                !timeout(SILENCE, lease.connection.as_mut()?.query(IS_WORKING, Some(&values)))
-                    .await
-                    .ok()?
-                    .ok()?
-                    .is_empty(),
-            )
+            timeout(SILENCE, lease.counted.as_mut()?.0.has_row(locks)).await.ok()?.ok()
         };
         while is_working().await != Some(false) {
             sleep(PERIOD).await;
@@ -315,9 +364,10 @@ impl Shared {
 
 impl Lease {
     async fn query(mut self, access: Access, text: &'static str, values: Option<Values>) -> Result<Vec<Row>, Fault> {
-        let (shared, server, connection) = (&self.shared, self.server, self.connection.as_mut().ok_or_else(ended)?);
-        let process = access.writes().then(|| connection.process.clone());
-        let mut running = pin!(connection.query(text, values.as_ref()));
+        let (shared, server) = (&self.shared, self.server);
+        let (connection, _) = self.counted.as_mut().ok_or_else(ended)?;
+        let locks = access.writes().then(|| connection.session.locks());
+        let mut running = pin!(connection.query(text, values.as_ref(), access.writes()));
         let give_up_server = || {
             lock(&shared.servers[server].idle).clear();
             shared.leave(server);
@@ -329,11 +379,11 @@ impl Lease {
             return outcome;
         }
         give_up_server();
-        if let Some(process) = process {
+        if let Some(locks) = locks {
             tokio::select! {
                 biased;
                 outcome = running => return outcome,
-                () = shared.until_not_working(server, process) => {}
+                () = shared.until_not_working(server, &locks) => {}
             }
         }
         Err(StoreError::new(format!("it has not answered within {SILENCE:?}")).into())

@@ -1,6 +1,6 @@
 //! The SQL of the store in PostgreSQL.
 //!
-//! Each operation is one statement outside of a transaction block, so a host that is paused holds no lock.
+//! Each operation is one statement, which the server commits without waiting for the host. So a host that is paused holds no lock.
 
 pub(super) const UPGRADE: &str =
     concat!("SET LOCAL statement_timeout = '10s';\n", include_str!("../upgrade/postgres.sql"));

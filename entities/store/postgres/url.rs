@@ -2,7 +2,13 @@
 //!
 //! An error names an option and never its value, which may be a part of a password.
 
-use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, str::FromStr, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    path::{Path, PathBuf},
+    str::FromStr,
+    time::Duration,
+};
 
 use percent_encoding::percent_decode_str;
 use tokio_postgres::{Config, config::ChannelBinding};
@@ -59,10 +65,25 @@ pub(super) struct Target {
     pub host: String,
     pub address: Option<IpAddr>,
     pub port: u16,
-    /// It has all but the above, and TLS.
-    pub config: Config,
+    /// It has all but the above, TLS, and a password from the file.
+    config: Config,
     pub connect_time: Duration,
     pub connections: usize,
+    /// Whether the URL says that the server is a pooler.
+    pub is_pooler: bool,
+    /// The file of passwords, and the host, the port, the database and the user that are looked up in it.
+    passwords: Option<(PathBuf, [String; 4])>,
+}
+
+impl Target {
+    /// Returns the configuration with the password that the file has now, unless it has one of its own.
+    pub(super) fn config_now(&self) -> Config {
+        let mut config = self.config.clone();
+        let passwords = self.passwords.as_ref().filter(|_| config.get_password().is_none());
+        let find = |(file, wanted): &(PathBuf, _)| find_password(&read_passwords(file)?, wanted);
+        passwords.and_then(find).map(|password| config.password(password));
+        config
+    }
 }
 
 fn decoded(text: &str) -> Result<String, StoreError> {
@@ -82,15 +103,33 @@ fn host_and_port(server: &str) -> (&str, &str) {
     }
 }
 
+/// Splits what follows `://` at the `@` that ends the user and the password.
+fn split_user(url: &str) -> (&str, &str) {
+    // Unlike libpq, this takes a password with a slash, where what precedes the slash is no host with a port.
+    let first = url.split('/').next().unwrap_or(url);
+    let is_port = |server| host_and_port(server).1.bytes().all(|byte| byte.is_ascii_digit());
+    let has_user = first.contains('@') || !first.split('?').next().unwrap_or(first).split(',').all(is_port);
+    let Some(at) = url.find('@').filter(|_| has_user) else { return ("", url) };
+    // It also takes one with an `@`, because no host has that.
+    let servers = url[at..].split(['/', '?']).next().unwrap_or_default();
+    let at = at + servers.rfind('@').unwrap_or(0);
+    (&url[..at], &url[at + 1..])
+}
+
+/// Whether what is read as the servers, the database or the options may be the rest of a password.
+pub(super) fn is_ambiguous(url: &str) -> bool {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let (user, rest) = split_user(rest);
+    let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let has_stray_sign =
+        |option: &str| option.contains('@') && !option.starts_with("user=") && !option.starts_with("password=");
+    (user.contains(':') || path.contains(':')) && (path.contains('@') || query.split('&').any(has_stray_sign))
+}
+
 impl Options {
     pub(super) fn read(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Options, StoreError> {
         let no_url = || StoreError::new("its URL begins with postgres:// or postgresql://");
-        let rest = url.split_once("://").ok_or_else(no_url)?.1;
-        // Unlike libpq, this takes a password with a slash, where what precedes the slash is no host with a port.
-        let first = rest.split('/').next().unwrap_or(rest);
-        let is_port = |server| host_and_port(server).1.bytes().all(|byte| byte.is_ascii_digit());
-        let has_user = first.contains('@') || !first.split('?').next().unwrap_or(first).split(',').all(is_port);
-        let (user, rest) = rest.split_once('@').filter(|_| has_user).unwrap_or(("", rest));
+        let (user, rest) = split_user(url.split_once("://").ok_or_else(no_url)?.1);
         let ((user, password), (rest, query)) =
             (user.split_once(':').unwrap_or((user, "")), rest.split_once('?').unwrap_or((rest, "")));
         let (servers, database) = rest.split_once('/').unwrap_or((rest, ""));
@@ -196,7 +235,8 @@ impl Options {
             return Err(StoreError::new("the options host, hostaddr and port must name the same number of servers"));
         }
         let file = self.take("passfile").map(PathBuf::from).or(self.home.as_ref().map(|home| home.join(".pgpass")));
-        let passwords = file.and_then(read_passwords).unwrap_or_default();
+        // hosted databases hand out URLs with this option of Prisma
+        let is_pooler = self.one_of("pgbouncer", &["true", "false"])? == Some("true");
         if let Some(name) = self.given.keys().next() {
             let variable =
                 VARIABLES.iter().find(|(_, option)| option == name).map(|(variable, _)| format!(" ({variable})"));
@@ -206,16 +246,23 @@ impl Options {
             )));
         }
         let target = |index: usize| {
-            let (address, mut config) = (addresses.get(index).copied().flatten(), config.clone());
+            let (address, config) = (addresses.get(index).copied().flatten(), config.clone());
             let port = ports.get(index).or(ports.first()).copied().flatten().unwrap_or(5432);
             let host = hosts.get(index).cloned().flatten().or(address.map(|address| address.to_string()));
             let user = config.get_user().unwrap_or_default();
             let wanted =
                 [host.as_deref().unwrap_or("localhost"), &port.to_string(), config.get_dbname().unwrap_or(user), user];
-            if let Some(password) = find_password(&passwords, wanted).filter(|_| config.get_password().is_none()) {
-                config.password(password);
+            let passwords = file.clone().map(|file| (file, wanted.map(str::to_owned)));
+            Target {
+                host: host.unwrap_or_else(default_host),
+                address,
+                port,
+                config,
+                connect_time,
+                connections,
+                is_pooler,
+                passwords,
             }
-            Target { host: host.unwrap_or_else(default_host), address, port, config, connect_time, connections }
         };
         Ok((0..count).map(target).collect())
     }
@@ -223,10 +270,10 @@ impl Options {
 
 fn default_host() -> String {
     let folders = ["/var/run/postgresql", "/tmp"].into_iter().filter(|_| cfg!(unix));
-    folders.into_iter().find(|folder| std::path::Path::new(folder).is_dir()).unwrap_or("localhost").to_owned()
+    folders.into_iter().find(|folder| Path::new(folder).is_dir()).unwrap_or("localhost").to_owned()
 }
 
-fn read_passwords(file: PathBuf) -> Option<String> {
+fn read_passwords(file: &Path) -> Option<String> {
     #[cfg(unix)]
     if std::os::unix::fs::MetadataExt::mode(&file.metadata().ok()?) & 0o077 != 0 {
         log::warn!("{} is not used, because others may read it", file.display());
@@ -236,7 +283,7 @@ fn read_passwords(file: PathBuf) -> Option<String> {
 }
 
 /// Finds the first line `host:port:database:user:password` that matches.
-fn find_password(lines: &str, wanted: [&str; 4]) -> Option<String> {
+fn find_password(lines: &str, wanted: &[String; 4]) -> Option<String> {
     lines.lines().filter(|line| !line.starts_with('#')).find_map(|line| {
         let (mut fields, mut characters) = (vec![String::new()], line.chars());
         while let Some(character) = characters.next() {
@@ -258,7 +305,8 @@ mod tests {
     fn targets(url: &str, variables: &[(&str, &str)]) -> Result<Vec<String>, String> {
         let variable = |name: &str| variables.iter().find(|(own, _)| *own == name).map(|(_, value)| value.to_string());
         let targets = Options::read(url, variable).and_then(Options::into_targets).map_err(|why| why.to_string())?;
-        let shown = |Target { host, port, config, .. }: Target| {
+        let shown = |target: Target| {
+            let (Target { host, port, .. }, config) = (&target, target.config_now());
             let password = String::from_utf8_lossy(config.get_password().unwrap_or_default());
             format!(
                 "{}:{password}@{host} {port}/{}",
@@ -276,6 +324,8 @@ mod tests {
         let variables = [("PGPASSWORD", "env"), ("PGHOST", "h"), ("PGPORT", "9"), ("PGUSER", "bob")];
         let cases = [
             ("postgres://ada:p%40?@a:1,[::1]/s%20p", &variables[..], &["ada:p@?@a 1/s p", "ada:p@?@::1 5432/s p"][..]),
+            ("postgres://ada:p@s@s@a/shop", &[], &["ada:p@s@s@a 5432/shop"]),
+            ("postgres://ada:p@a?user=b@c", &[], &["b@c:p@a 5432/?"]),
             ("postgresql:///shop", &variables, &["bob:env@h 9/shop"]),
             ("postgres://ada:x/y@a/shop?host=%2Frun&port=2", &[], &["ada:x/y@/run 2/shop"]),
             ("postgres://a/shop?user=ada@b&target_session_attrs=standby", &[], &["ada@b:@a 5432/shop"]),

@@ -6,6 +6,8 @@ DO $upgrade$ BEGIN
     -- Calls wait while this waits for an open transaction, so it rather fails.
     PERFORM set_config('lock_timeout', '2s', true);
     PERFORM set_config('search_path', relnamespace::regnamespace::text, true) FROM pg_class WHERE oid = 'chinwag_entities'::regclass;
+    -- A table that is published takes no update without this. Hosts lock the tables in this order, too.
+    ALTER TABLE chinwag_store REPLICA IDENTITY FULL;
     DROP TRIGGER IF EXISTS chinwag_entities_edited ON chinwag_entities;
     DROP FUNCTION IF EXISTS chinwag_new_token();
 

@@ -23,12 +23,12 @@ use crate::{
     waiting::until,
 };
 
-async fn count(client: &Client, rows: &str) -> i64 {
+pub(crate) async fn count(client: &Client, rows: &str) -> i64 {
     client.query_one(&format!("SELECT count(*) FROM {rows}"), &[]).await.unwrap().get(0)
 }
 
 /// Sets a setting of the server, and waits until sessions have it.
-async fn reload(client: &Client, name: &str, value: &str) {
+pub(crate) async fn reload(client: &Client, name: &str, value: &str) {
     client.batch_execute(&format!("ALTER SYSTEM SET {name} = '{value}'")).await.unwrap();
     client.batch_execute("SELECT pg_reload_conf()").await.unwrap();
     until(name, async || {
@@ -37,7 +37,7 @@ async fn reload(client: &Client, name: &str, value: &str) {
     .await;
 }
 
-fn insert(key: &str) -> Change {
+pub(crate) fn insert(key: &str) -> Change {
     let token = key.bytes().fold(0_i64, |token, byte| token.wrapping_mul(257).wrapping_add(byte.into()));
     Change { key: key.into(), expected: None, row: Arc::new(Row { token, calls: "{}".into(), ..Row::default() }) }
 }
@@ -104,28 +104,41 @@ async fn a_row_that_an_operator_has_locked_holds_up_no_other_key() {
 #[tokio::test]
 async fn commits_that_wait_for_a_standby_are_not_cancelled_count_among_the_connections_and_give_them_back() {
     let Some(postgres) = Postgres::start().await else { return };
-    let (store, operator) =
-        (Store::open(&(postgres.url() + "?max_connections=4")).await.unwrap(), postgres.client().await);
-    let of_host =
-        async |state| count(&operator, &format!("pg_stat_activity WHERE application_name = 'chinwag' {state}")).await;
+    let Some(pooler) = postgres.pooler("pool_mode=transaction").await else { return };
+    let operator = postgres.client().await;
+    // in this role, the host does not see the activity of its own sessions
+    let role = "CREATE ROLE shop; GRANT ALL ON SCHEMA public TO shop; ALTER ROLE test SET role = shop";
+    operator.batch_execute(role).await.unwrap();
+    let open =
+        async |url: &str, name| Store::open(&format!("{url}?max_connections=4&application_name={name}")).await.unwrap();
+    let stores = [open(&postgres.url(), "chinwag").await, open(&pooler.url, "chinwag-pooled").await];
+    let of_host = async |state| {
+        count(&operator, &format!("pg_stat_activity WHERE application_name LIKE 'chinwag%' {state}")).await
+    };
     reload(&operator, "synchronous_standby_names", "away").await;
     let commit = async |key: u32| {
-        timeout(Duration::from_millis(200), store.backend().commit("k", &[insert(&key.to_string())])).await
+        let backend = stores[key as usize % 2].backend();
+        timeout(Duration::from_millis(200), backend.commit("k", &[insert(&key.to_string())])).await
     };
     // the server begins to wait a moment after the reload
-    let (key, has_waited) = (std::cell::Cell::new(0), async || of_host("AND wait_event = 'SyncRep'").await == 3);
-    until("three commits wait", async || commit(key.replace(key.get() + 1)).await.is_err() && has_waited().await).await;
+    let (key, has_waited) = (std::cell::Cell::new(0), async || of_host("AND wait_event = 'SyncRep'").await == 6);
+    until("three commits of each store wait", async || {
+        commit(key.replace(key.get() + 1)).await.is_err() && has_waited().await
+    })
+    .await;
     let before = count(&operator, "chinwag_entities").await;
     until("the host has asked about them", async || {
-        assert!(commit(key.replace(key.get() + 1)).await.is_err() && of_host("").await <= 4);
-        of_host("AND wait_event = 'SyncRep' AND query_start < now() - interval '6s'").await == 3
+        assert!(commit(key.replace(key.get() + 1)).await.is_err() && of_host("").await <= 8);
+        of_host("AND wait_event = 'SyncRep' AND query_start < now() - interval '6s'").await == 6
     })
     .await;
     assert_eq!(count(&operator, "chinwag_entities").await, before);
-    until("reads go on", async || store.backend().load("k", &["a".into()]).await.is_ok()).await;
+    for store in &stores {
+        until("reads go on", async || store.backend().load("k", &["a".into()]).await.is_ok()).await;
+    }
     reload(&operator, "synchronous_standby_names", "").await;
-    until("the idle connections are closed", async || of_host("").await == 0).await;
-    assert_eq!(count(&operator, "chinwag_entities").await, before + 3);
+    until("the idle connections are closed", async || of_host("AND application_name = 'chinwag'").await == 0).await;
+    assert_eq!(count(&operator, "chinwag_entities").await, before + 6);
 }
 
 #[tokio::test]

@@ -141,6 +141,27 @@ impl Postgres {
         );
     }
 
+    /// Starts PgBouncer in front of this server, with these settings. Returns `None` if it is not installed.
+    pub(crate) async fn pooler(&self, settings: &str) -> Option<Pooler> {
+        let program = ["pgbouncer", "/usr/sbin/pgbouncer"]
+            .into_iter()
+            .find(|program| Command::new(program).arg("-V").output().is_ok());
+        needs::has("pgbouncer", program.is_some());
+        let (port, own) = (free_port(), self.port);
+        let listening = format!("listen_addr=127.0.0.1\nlisten_port={port}\nunix_socket_dir=\nauth_type=any");
+        self.put(
+            "pooler.ini",
+            &format!("[databases]\n*=host=127.0.0.1 port={own} user=test\n[pgbouncer]\n{listening}\n{settings}\n"),
+        );
+        let mut command = Command::new(program?);
+        let process =
+            command.arg(self.folder.path().join("pooler.ini")).uid(self.user).stderr(Stdio::null()).spawn().unwrap();
+        let pooler = Pooler { process, url: format!("postgres://test@127.0.0.1:{port}/postgres") };
+        until("PgBouncer runs", async || tokio_postgres::connect(&pooler.url, tokio_postgres::NoTls).await.is_ok())
+            .await;
+        Some(pooler)
+    }
+
     /// Starts a standby of this server.
     pub(crate) async fn standby(&self) -> Postgres {
         let (programs, folder, user) = (self.programs.clone(), tempfile::tempdir().unwrap(), self.user);
@@ -158,5 +179,17 @@ impl Postgres {
 impl Drop for Postgres {
     fn drop(&mut self) {
         self.crash();
+    }
+}
+
+pub(crate) struct Pooler {
+    process: Child,
+    pub url: String,
+}
+
+impl Drop for Pooler {
+    fn drop(&mut self) {
+        // errors mean that it has ended
+        let _ = (self.process.kill(), self.process.wait());
     }
 }
