@@ -33,7 +33,7 @@ use std::{
 
 use actix::{Actor, Context, Handler, Message};
 use chinwag_protocol::{
-    call::{Answer, CallContext, CallError, FromArguments, Reply, TraceParent},
+    call::{Answer, CallContext, CallError, FromArguments, Reply, Rights, TraceParent},
     identity::Gid,
     value::{Text, Value},
 };
@@ -172,6 +172,20 @@ impl Scope {
     }
 
     /// The context of the call that is answered. `None` while the state of a service is constructed.
+    /// What the caller of the answered call may do. A call of this program has all rights.
+    ///
+    /// ```
+    /// # use chinwag_actors::prelude as chinwag;
+    /// use chinwag::Scope;
+    /// use chinwag_protocol::call::Rights;
+    /// fn is_from_a_node(scope: &Scope) -> bool {
+    ///     scope.rights().has(Rights::PROTOCOL)
+    /// }
+    /// ```
+    pub fn rights(&self) -> Rights {
+        self.node.caller().rights()
+    }
+
     fn context(&self) -> Option<&CallContext> {
         self.node.caller().served()
     }

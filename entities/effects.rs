@@ -1,6 +1,12 @@
 //! [`Effects`]: what a handler asks for beside its state, and the calls that it awaits.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use chinwag::{CallError, ErrorKind, Group, actors::sharing::Publication};
 use serde::Serialize;
@@ -8,15 +14,19 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use crate::{
-    outbox::{Letter, check_limits},
+    outbox::{Delayed, Letter, name_in_id},
+    quota::{Quota, Volume},
     resources::Resources,
     sender::Sender,
     store::Store,
-    wire::{CallNumber, Envelope, brief, check_name_of_type},
+    wire::{CallNumber, Envelope, bad_argument, brief, check_name_of_type},
 };
 
 /// The most entities in a chain of calls.
 const LONGEST_CHAIN: usize = 16;
+
+/// The most bytes of the name of a delayed message. Even if each is escaped, it fits into the id of a call.
+const MAX_NAME_BYTES: usize = 128;
 
 /// One run of a handler.
 pub(crate) struct Effects {
@@ -24,7 +34,10 @@ pub(crate) struct Effects {
     pub sender: Arc<Sender>,
     pub store: Store,
     pub resources: Arc<Resources>,
+    pub quota: Quota,
     pub call: Rc<Envelope>,
+    /// The delayed messages of the entity. `None` if the handler runs on the state alone, and may change nothing.
+    pub delayed: Option<Delayed>,
     /// The time of the alarm, if that is the cause.
     pub alarm: Option<i64>,
     pub end: Instant,
@@ -39,8 +52,10 @@ pub(crate) struct Wanted {
     pub deletes: bool,
     pub letters: Vec<Letter>,
     pub publications: Vec<Publication>,
-    /// The bytes of the letters and the publications.
-    bytes: usize,
+    /// The indices of the delayed messages that are cancelled.
+    pub cancelled: BTreeSet<usize>,
+    /// All that the handler has told and published.
+    told: Volume,
     /// Why a one-way message or a publication cannot be sent. The call then fails.
     pub failure: Option<CallError>,
     /// Whether a call has failed because this node stops. The handler then runs again on another host.
@@ -51,9 +66,15 @@ pub(crate) struct Wanted {
 
 impl Wanted {
     /// Counts a further one-way message or publication, if it is within the limits.
-    fn admit(&mut self, bytes: usize) -> Result<(), CallError> {
-        self.bytes += bytes;
-        check_limits(self.letters.len() + self.publications.len() + 1, self.bytes)
+    fn admit(&mut self, quota: Quota, bytes: usize) -> Result<(), CallError> {
+        self.told += Volume::of(bytes);
+        quota.check_handler(self.told)
+    }
+
+    /// Whether the handler asks for anything that has to be committed.
+    pub(crate) fn is_change(&self) -> bool {
+        let has_messages = !self.letters.is_empty() || !self.cancelled.is_empty() || !self.publications.is_empty();
+        self.alarm.is_some() || self.deletes || has_messages
     }
 
     /// Whether the handler has called another entity, which no failure undoes.
@@ -89,6 +110,7 @@ impl Effects {
             return Err(CallError::new(ErrorKind::Unsupported, "a cached read or a watch cannot call other entities"));
         }
         call.trace.clone_from(&self.call.trace);
+        call.serves_accepted = self.call.is_accepted();
         call.chain.clone_from(&self.call.chain);
         call.chain.push(format!("{}/{}", self.sender.kind, self.call.key));
         let target = format!("{kind}/{}", call.key);
@@ -121,18 +143,48 @@ impl Effects {
         }
     }
 
-    pub(crate) fn tell(&self, kind: &str, call: Result<Envelope, CallError>, delay: Option<Duration>) {
+    pub(crate) fn tell(
+        &self,
+        kind: &str,
+        call: Result<Envelope, CallError>,
+        delay: Option<Duration>,
+        name: Option<&str>,
+    ) {
         self.want(|wanted| {
             let call = call?;
             [kind, &call.method].into_iter().try_for_each(check_name_of_type)?;
             call.check()?;
-            wanted.admit(call.body.len())?;
+            wanted.admit(self.quota, call.body.len())?;
             let mut letter = Letter::new(kind, call.key, call.method, call.body);
             letter.trace.clone_from(&self.call.trace);
             letter.delayed_until = delay.map(|delay| self.store.clock().after(delay));
+            letter.id = name.map(name_in_id);
             wanted.letters.push(letter);
             Ok(())
         });
+    }
+
+    /// Cancels the delayed message with this name, unless it has fallen due. Returns whether it has.
+    pub(crate) fn cancel(&self, name: &str) -> bool {
+        let mut has_cancelled = false;
+        self.want(|wanted| {
+            if !(1..=MAX_NAME_BYTES).contains(&name.len()) {
+                let bytes = name.len();
+                return Err(bad_argument(format!(
+                    "the name of a message has {bytes} bytes, and must have 1 to {MAX_NAME_BYTES}"
+                )));
+            }
+            let delayed = self
+                .delayed
+                .as_ref()
+                .ok_or_else(|| bad_argument("a cached read or a watch cannot cancel a message"))?;
+            let (name, now) = (name_in_id(name), self.store.clock().now());
+            has_cancelled = wanted.letters.extract_if(.., |letter| letter.is_named(&name)).count() > 0;
+            let is_it = |(_, letter): &(usize, &Letter)| letter.delayed_until > Some(now) && letter.is_named(&name);
+            delayed.iter().enumerate().filter(is_it).for_each(|(at, _)| has_cancelled |= wanted.cancelled.insert(at));
+            Ok(())
+        });
+        has_cancelled
     }
 
     pub(crate) fn publish(&self, topic: &str, message: &impl Serialize) {
@@ -140,7 +192,7 @@ impl Effects {
             self.sender.node.despite_drain().group(self.sender.gid.as_str()).topic(topic).prepare(message);
         self.want(|wanted| {
             let publication = publication?;
-            wanted.admit(publication.bytes()).map(|()| wanted.publications.push(publication))
+            wanted.admit(self.quota, publication.bytes()).map(|()| wanted.publications.push(publication))
         });
     }
 }

@@ -19,6 +19,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     answer,
     effects::Effects,
+    migration::{MigrationError, OldState},
     sorted::sorted_json,
     wire::{Envelope, bad_argument, brief},
 };
@@ -26,10 +27,25 @@ use crate::{
 /// The state behind one key. It begins as the default, and is stored as JSON.
 ///
 /// Each call gets a value that is read from that JSON, so a field that serde skips does not outlast the call. A type can gain fields that
-/// are an `Option` or have `#[serde(default)]`.
+/// are an `Option` or have `#[serde(default)]`. Any other change needs a [version](Entity::STATE_VERSION).
 pub trait Entity: Default + Serialize + DeserializeOwned + 'static {
     /// The name of the type in the store and in paths: ASCII letters, digits, `_` and `-`.
     const KIND: &'static str;
+
+    /// The version of the state's shape. Raise it when the shape changes. A host leaves a state with a later version than its own alone,
+    /// and the call goes to a host that can read it.
+    const STATE_VERSION: u32 = 0;
+
+    /// Brings a state of any earlier version to this one. The default reads the JSON as it is.
+    ///
+    /// The result is committed with the next call, and is never migrated to this version again. Until then, this can run several times on
+    /// the old state, for example for watches, so its result must depend on that state alone.
+    ///
+    /// # Errors
+    /// If the state cannot be migrated. The call then fails with `Unsupported`, and the state stays as it is.
+    fn migrate_state(old: OldState<'_>) -> Result<Self, MigrationError> {
+        old.read()
+    }
 
     /// Handles the [alarm](Context::wake_after). It runs at least once, and its changes are committed once.
     fn wake(&mut self, context: &mut Context<Self>) -> impl Future<Output = ()> {
@@ -128,6 +144,12 @@ impl<E: Entity> Context<E> {
         self.0.wanted.borrow_mut().alarm = Some(None);
     }
 
+    /// Cancels the delayed message to which this entity has given this [name](Other::tell_after_named). Returns whether there was one that
+    /// had not fallen due. Such a message never runs, once this handler is committed.
+    pub fn cancel_named(&mut self, name: impl AsRef<str>) -> bool {
+        self.0.cancel(name.as_ref())
+    }
+
     /// Deletes the state and the alarm when the handler ends. The next call finds the default. One-way messages still leave, also
     /// delayed ones.
     pub fn delete(&mut self) {
@@ -160,26 +182,39 @@ impl<E: Entity> Other<E> {
     where
         E: Handle<M>,
     {
-        self.post(&message, None);
+        self.post(&message, None, None);
     }
 
-    /// Does what [`tell`](Other::tell) does once the delay is over, by the clock of the store. Until then it holds up no other message. It
-    /// cannot be cancelled, so let its handler check whether it still applies.
+    /// Does what [`tell`](Other::tell) does once the delay is over, by the clock of the store. Until then it holds up no other message. Only
+    /// one with a [name](Other::tell_after_named) can be cancelled.
     ///
-    /// The call of the handler fails with `LimitExceeded` if its entity would have more than 1,024 delayed messages or 4 MiB of them, and
+    /// A call from outside fails with `LimitExceeded` if its entity would have more than 1,024 delayed messages or 4 MiB of them, and
     /// with `Unsupported` until the tables have been [upgraded](crate::Store::upgrade) to version 2.
     pub fn tell_after<M: Message>(&self, delay: Duration, message: M)
     where
         E: Handle<M>,
     {
-        self.post(&message, Some(delay));
+        self.post(&message, Some(delay), None);
     }
 
-    fn post<M: Message>(&self, message: &M, delay: Option<Duration>) {
+    /// Does what [`tell_after`](Other::tell_after) does, and gives the message a name of 1 to 128 bytes. By that name, its sender can
+    /// [cancel](Context::cancel_named) it until it falls due.
+    ///
+    /// It replaces the sender's message with the same name, whichever receiver that has. Returns whether there was one that had not fallen due.
+    pub fn tell_after_named<M: Message>(&self, name: impl AsRef<str>, delay: Duration, message: M) -> bool
+    where
+        E: Handle<M>,
+    {
+        let has_replaced = self.effects.cancel(name.as_ref());
+        self.post(&message, Some(delay), Some(name.as_ref()));
+        has_replaced
+    }
+
+    fn post<M: Message>(&self, message: &M, delay: Option<Duration>, name: Option<&str>) {
         // JSON has no NaN, for example, and such a message would wait forever
         let unreadable = |why| bad_argument(format!("the message {} could not be read again: {}", M::NAME, brief(why)));
         let check = |call: Envelope| serde_json::from_str::<M>(&call.body).map(|_| call).map_err(unreadable);
-        self.effects.tell(E::KIND, Envelope::new(&self.key, M::NAME, message).and_then(check), delay);
+        self.effects.tell(E::KIND, Envelope::new(&self.key, M::NAME, message).and_then(check), delay, name);
     }
 
     /// Calls the entity now, and waits for its answer. The call is **not undone** if the handler fails later. If the handler runs again

@@ -2,7 +2,7 @@
 
 use std::{
     cell::{Cell, OnceCell},
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     marker::PhantomData,
     sync::Arc,
@@ -10,7 +10,7 @@ use std::{
 };
 
 use chinwag::{
-    AnyOffer, Builder, CallError, ErrorKind, Gid, Group, NodeHandle, Offer, Part, PartReport, Phase, Progress,
+    AnyOffer, Builder, CallError, ErrorKind, Gid, Group, Named, NodeHandle, Offer, Part, PartReport, Phase, Progress,
     actors::watch, watchable::Watchable,
 };
 use tokio::time::sleep;
@@ -21,10 +21,11 @@ use crate::{
     hosts::mismatch,
     method::{self, Method},
     plain,
+    quota::Quota,
     resources::Resources,
     sender::Sender,
     store::{Identity, Store},
-    wire::{DELETE, Envelope, PLACE, Ping, QUERIES, STORE, WAKE, bad_argument, check_name_of_type, host_name},
+    wire::{DELETE, Envelope, PLACE, Ping, QUERIES, STORE, VERSION, WAKE, bad_argument, check_name_of_type, host_name},
 };
 
 /// The pause before a host that cannot begin looks again.
@@ -35,7 +36,10 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub struct Entities<E> {
     store: Store,
     methods: Vec<(&'static str, Method)>,
+    /// The names of the messages that only entities may send.
+    internal: BTreeSet<&'static str>,
     resources: Resources,
+    quota: Quota,
     idle: Duration,
     memory: Option<usize>,
     wakes_per_second: usize,
@@ -50,7 +54,9 @@ impl<E: Entity> Entities<E> {
         Entities {
             store,
             methods: Vec::new(),
+            internal: BTreeSet::new(),
             resources: Resources::default(),
+            quota: Quota::new(Quota::MAX_MESSAGES),
             idle,
             memory: None,
             wakes_per_second: 1_000,
@@ -66,6 +72,16 @@ impl<E: Entity> Entities<E> {
     {
         self.methods.push((M::NAME, method::handle::<E, M>));
         self
+    }
+
+    /// Adds a type of message that is meant for entities alone, such as the expiry of a hold. Calls in plain JSON and watches cannot send
+    /// it, and the host refuses it from every caller without the rights of a node. Rust code in a node has these rights.
+    pub fn takes_from_entities<M: Message>(mut self) -> Entities<E>
+    where
+        E: Handle<M>,
+    {
+        self.internal.insert(M::NAME);
+        self.takes::<M>()
     }
 
     /// Gives the handlers a resource, such as a pool, a client or the configuration. They find it by its type, with
@@ -90,6 +106,12 @@ impl<E: Entity> Entities<E> {
     /// Range: from 1. Default: 1,000.
     pub fn alarms_per_second(self, wakes_per_second: usize) -> Entities<E> {
         Entities { wakes_per_second: wakes_per_second.max(1), ..self }
+    }
+
+    /// Lowers the limit on the one-way messages of one handler, on those that wait in an entity, and on its delayed ones. The hard bound
+    /// for accepted work is 16 times as many. Range: 1 to 1,024, which is the default.
+    pub fn outbox_limit(self, messages: usize) -> Entities<E> {
+        Entities { quota: Quota::new(messages), ..self }
     }
 
     /// Runs the handlers on a thread of their own. Use this if they compute for long.
@@ -119,13 +141,14 @@ impl<E: Entity> Entities<E> {
                 return Err(bad_argument(format!("{} takes two messages with the name {name}", E::KIND)));
             }
         }
-        let (kind, names) = (E::KIND, self.methods.iter().map(|(name, _)| *name).collect());
-        let Entities { store, resources, idle, memory, wakes_per_second, own_thread, .. } = self;
+        let (kind, version) = (E::KIND, E::STATE_VERSION);
+        let names = self.methods.iter().map(|(name, _)| *name).collect();
+        let Entities { store, internal, resources, quota, idle, memory, wakes_per_second, own_thread, .. } = self;
         Ok(Box::new(move |node| {
             let sender = Sender::of(node, &gid, kind);
             let status = Status::new(kind, memory.or(node.memory().map(|bytes| bytes / 16)).unwrap_or(1 << 30));
             let (plain, in_use, stated) = (
-                plain::offer(sender.clone(), names),
+                plain::offer(sender.clone(), names, &internal),
                 Some((store.begin_use(), node.keep_topics_open())).into(),
                 None.into(),
             );
@@ -133,8 +156,11 @@ impl<E: Entity> Entities<E> {
             let setup = Arc::new(Setup {
                 sender,
                 store,
+                version,
                 methods,
+                internal,
                 resources: Arc::new(resources),
+                quota,
                 idle,
                 wakes_per_second,
                 status,
@@ -271,11 +297,18 @@ impl HostPart {
         setup.status.clear("start");
         setup.state(Some(store));
         let actor = Offer::supervised(host_name(kind), move |_| HostActor::new(setup.clone())).only_in(gid.clone());
-        let actor = if self.own_thread { actor.on_own_thread() } else { actor }.takes::<Envelope>().takes::<Ping>();
+        let actor = if self.own_thread { actor.on_own_thread() } else { actor };
+        // only a scope has the rights of the caller, and it costs each call a little
+        let actor = match self.setup.internal.is_empty() {
+            true => actor.takes::<Envelope>(),
+            false => actor.handles_scoped::<Envelope>(Envelope::NAME),
+        };
         if let Some(plain) = plain {
             node.offer(plain).await?;
         }
-        node.offer(facts_of(store).into_iter().fold(actor.handles::<Ping>(QUERIES), Offer::handles::<Ping>)).await?;
+        let abilities = [QUERIES.to_owned(), format!("{VERSION}{}", self.setup.version)];
+        let facts = abilities.into_iter().chain(facts_of(store));
+        node.offer(facts.fold(actor.takes::<Ping>(), Offer::handles::<Ping>)).await?;
         let version = self.setup.store.backend().tables_version();
         log::info!("this node hosts {kind} in {gid}, on tables of version {version}");
         Ok(())

@@ -18,7 +18,7 @@ use chinwag::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::wire::{Envelope, PLACE, Ping, QUERIES, STORE, host_name};
+use crate::wire::{Envelope, PLACE, Ping, QUERIES, STORE, VERSION, host_name};
 
 /// For how long a host may say nothing until it is pinged, and how long it has for its answer. Both are guesses.
 pub(crate) const QUIET: Duration = Duration::from_millis(500);
@@ -75,31 +75,40 @@ impl Hosts {
 
     /// Returns the host of a key, among those that are neither avoided nor draining if there are any. It is the one that `by_key` chooses.
     pub(crate) fn choose(&self, key: &str) -> Option<&Arc<Peer>> {
-        self.choose_preferring(key, |_| true)
+        self.choose_among(key, |_| true)
     }
 
     /// Does the same for a query, which a host of an earlier release does not know.
     pub(crate) fn choose_for_query(&self, key: &str) -> Option<&Arc<Peer>> {
-        self.choose_preferring(key, |host| stated(&host.methods, QUERIES).is_some())
+        self.choose_among(key, |host| stated(&host.methods, QUERIES).is_some()).or_else(|| self.choose(key))
     }
 
-    pub(crate) fn choose_for(&self, call: &Envelope) -> Option<&Arc<Peer>> {
-        if call.is_query() { self.choose_for_query(&call.key) } else { self.choose(&call.key) }
+    /// Returns the host of a call, among those that can read a state of this version.
+    pub(crate) fn choose_for(&self, call: &Envelope, version: u32) -> Option<&Arc<Peer>> {
+        match version {
+            0 if call.is_query() => self.choose_for_query(&call.key),
+            _ => self.choose_among(&call.key, |host| can_read(host, version)),
+        }
     }
 
-    fn choose_preferring(&self, key: &str, is_able: impl Fn(&Provider) -> bool) -> Option<&Arc<Peer>> {
-        let rank =
-            |(provider, peer): &(Provider, Arc<Peer>)| (!is_able(provider), peer.is_avoided(), provider.draining);
-        let best = self.peers.iter().map(rank).min()?;
-        let fit: Vec<_> = self.peers.iter().filter(|host| rank(host) == best).map(|(_, peer)| peer).collect();
+    fn choose_among(&self, key: &str, is_able: impl Fn(&Provider) -> bool) -> Option<&Arc<Peer>> {
+        let rank = |(provider, peer): &(Provider, Arc<Peer>)| (peer.is_avoided(), provider.draining);
+        let able = || self.peers.iter().filter(|(provider, _)| is_able(provider));
+        let best = able().map(rank).min()?;
+        let fit: Vec<_> = able().filter(|host| rank(host) == best).map(|(_, peer)| peer).collect();
         of_key(hash_key(key).ok()?, fit.iter().map(|peer| &peer.key)).map(|index| fit[index])
     }
 
-    /// Whether a call should leave this host for another one.
-    pub(crate) fn has_better_than(&self, host: &Peer) -> bool {
+    /// Whether a call should leave this host for another one that can read a state of this version.
+    pub(crate) fn has_better_than(&self, host: &Peer, version: u32) -> bool {
         let is_gone = || self.peers.iter().all(|(_, peer)| peer.key != host.key);
-        (host.is_avoided() || is_gone()) && self.peers.iter().any(|(_, peer)| !peer.is_avoided())
+        let is_fit = |(provider, peer): &(Provider, Arc<Peer>)| !peer.is_avoided() && can_read(provider, version);
+        (host.is_avoided() || is_gone()) && self.peers.iter().any(is_fit)
     }
+}
+
+fn can_read(host: &Provider, version: u32) -> bool {
+    version == 0 || stated(&host.methods, VERSION).and_then(|own| own.parse().ok()) >= Some(version)
 }
 
 fn stated<'a>(methods: &'a [String], fact: &str) -> Option<&'a str> {

@@ -49,12 +49,12 @@
 //!
 //! | files | job |
 //! |---|---|
-//! | `entity.rs`, `address.rs`, `hosting.rs` | what applications use |
+//! | `entity.rs`, `migration.rs`, `address.rs`, `hosting.rs` | what applications use |
 //! | `wire.rs`, `query.rs`, `trace.rs`, `answer.rs` | what callers and hosts say to each other |
 //! | `hosts.rs`, `sender.rs`, `turns.rs` | the side of the caller |
 //! | `watch/` | watches, and why none goes back |
 //! | `ledger.rs`, `record.rs` | what a row holds, and which calls it recognizes |
-//! | `outbox.rs`, `watermarks.rs` | one-way messages, and why each runs once |
+//! | `outbox.rs`, `watermarks.rs`, `quota.rs` | one-way messages, why each runs once, and how many may wait |
 //! | `effects.rs`, `resources.rs`, `sorted.rs`, `method.rs`, `host/` | the side of the host |
 //! | `plain.rs` | calls in plain JSON |
 //! | [`store`] | the stores, and what one has to do |
@@ -72,9 +72,11 @@ mod hosting;
 mod hosts;
 mod ledger;
 mod method;
+mod migration;
 mod outbox;
 mod plain;
 mod query;
+mod quota;
 mod record;
 mod resources;
 mod sender;
@@ -90,6 +92,7 @@ pub use self::{
     address::{EntityRef, GroupExt, Keys, KindRef},
     entity::{Context, Entity, Handle, Message, Other},
     hosting::{BuilderExt, Entities},
+    migration::{MigrationError, OldState},
     store::{Store, StoreError},
     watch::Watch,
     wire::{MAX_BYTES, MAX_KEY_BYTES},
@@ -99,4 +102,5 @@ pub use self::{
 #[cfg(doctest)]
 #[doc = include_str!("../docs/entities.md")]
 #[doc = include_str!("../docs/entities-live.md")]
+#[doc = include_str!("../docs/entities-changing.md")]
 struct Manual;

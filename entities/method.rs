@@ -10,43 +10,50 @@ use crate::{
     answer::{self, is_refusal},
     effects::Effects,
     entity::{Context, Entity, Handle, Message},
-    wire::{brief, check_size},
+    migration::OldState,
+    record::State,
+    wire::{brief, check_size, unreadable},
 };
 
-/// What a handler has done, both as JSON.
+/// What a handler has done, all as JSON.
 pub(crate) struct Handled {
     pub answer: String,
     /// `None` if the state is as it was.
     pub state: Option<String>,
+    /// The state that the handler has got, if that was migrated and the handler has not changed it.
+    pub migrated: Option<String>,
 }
 
 pub(crate) type Handling = LocalBoxFuture<'static, Result<Handled, CallError>>;
 
-/// Runs a handler on a stored state. The handler works on a value of its own, so one that fails leaves nothing behind.
-pub(crate) type Method = fn(Option<String>, Rc<Effects>) -> Handling;
+/// Runs a handler on a stored state that has no later version than its kind. The handler works on a value of its own, so one that fails leaves nothing behind.
+pub(crate) type Method = fn(Option<State>, Rc<Effects>) -> Handling;
 
-pub(crate) fn handle<E: Handle<M>, M: Message>(state: Option<String>, effects: Rc<Effects>) -> Handling {
+pub(crate) fn handle<E: Handle<M>, M: Message>(state: Option<State>, effects: Rc<Effects>) -> Handling {
     match effects.call.message::<M>() {
         Ok(message) => run(state, effects, async |entity: &mut E, context| entity.handle(message, context).await),
         Err(why) => Box::pin(async move { Err(why) }),
     }
 }
 
-pub(crate) fn wake<E: Entity>(state: Option<String>, effects: Rc<Effects>) -> Handling {
+pub(crate) fn wake<E: Entity>(state: Option<State>, effects: Rc<Effects>) -> Handling {
     run(state, effects, async |entity: &mut E, context| entity.wake(context).await)
 }
 
-pub(crate) fn delete<E: Entity>(state: Option<String>, effects: Rc<Effects>) -> Handling {
-    run(state, effects, async |_: &mut E, context| context.delete())
+/// It does not read the state, and so also deletes one that cannot be read.
+pub(crate) fn delete<E: Entity>(_: Option<State>, effects: Rc<Effects>) -> Handling {
+    run(None, effects, async |_: &mut E, context| context.delete())
 }
 
 fn run<E: Entity, R: Serialize + DeserializeOwned>(
-    state: Option<String>,
+    state: Option<State>,
     effects: Rc<Effects>,
     handler: impl AsyncFnOnce(&mut E, &mut Context<E>) -> R + 'static,
 ) -> Handling {
     Box::pin(async move {
-        let entity = state.as_deref().map(serde_json::from_str::<E>).transpose();
+        let old = state.as_ref().map(|State { json, version }| OldState { json, version: *version });
+        let is_migrated = old.is_some_and(|old| old.version < E::STATE_VERSION);
+        let entity = old.map(|old| if is_migrated { E::migrate_state(old) } else { old.read() }).transpose();
         let mut entity = entity.map_err(|why| unreadable(E::KIND, &effects.call.key, &why))?.unwrap_or_default();
         // The stored text can differ from this, for example by fields of a later version. A read must leave it alone.
         let before = write("the state", &entity)?;
@@ -55,7 +62,8 @@ fn run<E: Entity, R: Serialize + DeserializeOwned>(
         let answer = answer::of_json::<R>(answer);
         let after = if is_refusal(&answer) { None } else { Some(write("the state", &entity)?) };
         let state = after.filter(|after| *after != before);
-        if let Some(state) = &state {
+        let migrated = (is_migrated && state.is_none()).then_some(before);
+        if let Some(state) = state.as_ref().or(migrated.as_ref()) {
             check_size("the new state", state)?;
             // JSON has no NaN, for example, and the key would be lost with such a state
             let fault = |why| {
@@ -63,23 +71,11 @@ fn run<E: Entity, R: Serialize + DeserializeOwned>(
             };
             serde_json::from_str::<E>(state).map_err(fault)?;
         }
-        Ok(Handled { answer, state })
+        Ok(Handled { answer, state, migrated })
     })
 }
 
 fn write(what: &str, value: &impl Serialize) -> Result<String, CallError> {
     serde_json::to_string(value)
         .map_err(|why| CallError::new(ErrorKind::Unsupported, format!("{what} is no JSON: {}", brief(why))))
-}
-
-/// The cause of the error for a row that cannot be read.
-const UNREADABLE: &str = "unreadable";
-
-pub(crate) fn unreadable(kind: &str, key: &str, why: &serde_json::Error) -> CallError {
-    let message = format!("the stored {kind} {key:?} cannot be read, and is left as it is: {}", brief(why));
-    CallError::new(ErrorKind::Unsupported, message).caused_by(UNREADABLE.into())
-}
-
-pub(crate) fn is_unreadable(why: &CallError) -> bool {
-    why.cause.as_str() == Some(UNREADABLE)
 }

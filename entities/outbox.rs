@@ -17,25 +17,26 @@
 //!    stored, so neither a purge nor a restore makes a number return. Counts have gaps, and a receiver waits for none.
 //! 3. A message gets a new number only after its receiver has committed that the old one has not run, and never will.
 //!
-//! The row is due when the first message of a lane is, so that another host takes over if this one ends. Writes do not postpone that.
+//! The row is due when the first message of a lane is, so that another host takes over if this one ends. Other writes do not postpone that.
+//! The longer a message waits for its receiver, the more rarely it is due.
 //!
-//! A *delayed* message is in no lane and has no number. When it is due, a host numbers it and commits that, as if it were told then.
+//! A *delayed* message is in no lane and has no number. When it is due, a host numbers it and commits that, as if it were told then. If it
+//! has a *name*, that is the end of its id, which hosts of 4677255b keep.
 //!
 //! In tables of version 1, a message has an id in place of a number. Its receiver then keeps that id as it keeps those of callers.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
-use chinwag::{CallError, ErrorKind};
 use serde::{Deserialize, Serialize, de::Error as _};
 
-use crate::{trace::Trace, wire::Number};
+use crate::{quota::Volume, trace::Trace, wire::Number};
 
-/// The most messages that wait in a row, and their most bytes. It can have as many delayed ones.
-const MOST_LETTERS: usize = 1_024;
-const MOST_LETTER_BYTES: usize = 4 << 20;
-
-/// After how many milliseconds a message that is on its way is due, so that any host sends what this one may not have. A guess.
-const LETTER_TIME: i64 = 2_000;
+/// After how many milliseconds a message that is on its way is due, so that any host sends what this one may not have. Each time that it
+/// is due, the next one applies. They are guesses.
+const LEASES: [i64; 3] = [2_000, 8_000, 16_000];
 
 /// The first and the longest pause after a failure, in milliseconds. Both are guesses.
 const PAUSES: [i64; 2] = [500, 30_000];
@@ -44,7 +45,7 @@ const PAUSES: [i64; 2] = [500, 30_000];
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", expecting = "a one-way message")]
 pub(crate) struct Letter {
-    /// The release with tables of version 1 needs this field, and so never sends a message that has a number.
+    /// Only a message in tables of version 1 has one, or one with a name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,6 +72,9 @@ pub(crate) struct Letter {
     /// How often it was too old since it last failed.
     #[serde(default, skip_serializing_if = "is_zero")]
     renewals: u32,
+    /// Its index in [`LEASES`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    lease: u32,
 }
 
 /// When a message has first failed, and the reason of its last failure.
@@ -82,6 +86,15 @@ pub(crate) struct Failing {
 
 fn is_zero(count: &u32) -> bool {
     *count == 0
+}
+
+/// Returns the end of the id of a message with this name. Ids appear in logs and commands, so it has only harmless characters.
+pub(crate) fn name_in_id(name: &str) -> String {
+    let escape = |byte: u8| match byte.is_ascii_alphanumeric() || b"_-.:".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    format!("/{}", String::from_iter(name.bytes().map(escape)))
 }
 
 impl Letter {
@@ -102,6 +115,11 @@ impl Letter {
 
     pub(crate) fn is_delayed(&self) -> bool {
         self.delayed_until.is_some()
+    }
+
+    /// Whether it has this [name](name_in_id).
+    pub(crate) fn is_named(&self, name: &str) -> bool {
+        self.id.as_ref().is_some_and(|id| id.ends_with(name))
     }
 
     fn receiver(&self) -> (&str, &str) {
@@ -126,23 +144,17 @@ pub(crate) struct Outbox {
     /// The messages of all lanes, in the order in which they were told or fell due.
     queued: Vec<Rc<Letter>>,
     /// Ordered by their times. Those with the same time are in the order in which they were told.
-    delayed: Vec<Letter>,
+    delayed: Delayed,
 }
 
-/// Whether messages are within so many times the limits.
-fn fit<'a>(letters: impl Iterator<Item = &'a Letter>, times: usize) -> bool {
-    let (count, bytes) = letters.fold((0, 0), |(count, bytes), letter| (count + 1, bytes + letter.body.len()));
-    count <= times * MOST_LETTERS && bytes <= times * MOST_LETTER_BYTES
-}
+/// The delayed messages of an outbox, which a handler shares while it runs.
+pub(crate) type Delayed = Rc<Vec<Letter>>;
 
-/// Checks that the messages of one handler fit into an empty outbox.
-pub(crate) fn check_limits(count: usize, bytes: usize) -> Result<(), CallError> {
-    let why = match (count > MOST_LETTERS, bytes > MOST_LETTER_BYTES) {
-        (false, false) => return Ok(()),
-        (true, _) => format!("more than {MOST_LETTERS} one-way messages and publications"),
-        (_, true) => format!("one-way messages and publications of more than {MOST_LETTER_BYTES} bytes in all"),
-    };
-    Err(CallError::over_limit(format!("the handler tells {why}, and has changed nothing; tell them in several calls")))
+/// Returns how much of these messages is not delayed, and how much is.
+pub(crate) fn volumes<'a>(letters: impl Iterator<Item = &'a Letter>) -> [Volume; 2] {
+    let mut volumes = [Volume::default(); 2];
+    letters.for_each(|letter| volumes[usize::from(letter.is_delayed())] += Volume::of(letter.body.len()));
+    volumes
 }
 
 fn pause_after(failures: u32) -> i64 {
@@ -156,15 +168,15 @@ impl Outbox {
         if letters.iter().any(|letter| letter.id.is_none() && letter.number.is_none()) {
             return Err(serde_json::Error::custom("a message in its outbox has neither an id nor a number"));
         }
-        Ok(Outbox { queued: letters.into_iter().map(Rc::new).collect(), delayed })
+        Ok(Outbox { queued: letters.into_iter().map(Rc::new).collect(), delayed: Rc::new(delayed) })
     }
 
     pub(crate) fn letters(&self) -> impl Iterator<Item = &Letter> {
-        self.queued.iter().map(|letter| &**letter).chain(&self.delayed)
+        self.queued.iter().map(|letter| &**letter).chain(&*self.delayed)
     }
 
-    pub(crate) fn has_delayed(&self) -> bool {
-        !self.delayed.is_empty()
+    pub(crate) fn delayed(&self) -> &Delayed {
+        &self.delayed
     }
 
     /// Returns `None` if nothing waits.
@@ -174,39 +186,22 @@ impl Outbox {
         (!letters.is_empty()).then(|| serde_json::to_string(&letters).unwrap_or_default())
     }
 
-    pub(crate) fn check_room(&self, letters: &[Letter]) -> Result<(), CallError> {
-        let all = || self.letters().chain(letters);
-        let overflows = |is_delayed| {
-            let is_alike = |letter: &&Letter| letter.is_delayed() == is_delayed;
-            letters.iter().any(|letter| is_alike(&letter)) && !fit(all().filter(is_alike), 1)
-        };
-        if overflows(true) {
-            return Err(CallError::over_limit(format!(
-                "an entity may have {MOST_LETTERS} delayed messages with {MOST_LETTER_BYTES} bytes in all, so the handler has changed \
-                 nothing; spread them over several entities"
-            )));
-        }
-        // a message that falls due joins its lane even if the lanes are full, so the sum needs a bound of its own
-        if overflows(false) || !letters.is_empty() && !fit(all(), 2) {
-            return Err(CallError::new(ErrorKind::Busy, "too many one-way messages of the entity wait"));
-        }
-        Ok(())
-    }
-
-    /// Adds a message that has an id or a number. The number of a delayed one only names it.
-    pub(crate) fn add(&mut self, letter: Letter, now: i64) {
+    /// Adds a message that has an id or a number. The number of a delayed one only identifies it, and its id is its [name](name_in_id).
+    pub(crate) fn add(&mut self, mut letter: Letter, now: i64) {
         if letter.is_delayed() {
             let place = self.delayed.partition_point(|other| other.delayed_until <= letter.delayed_until);
-            self.delayed.insert(place, Letter { first_number: letter.number, number: None, ..letter });
+            letter.id = letter.id.take().map(|name| letter.call_id() + &name);
+            Rc::make_mut(&mut self.delayed)
+                .insert(place, Letter { first_number: letter.number, number: None, ..letter });
         } else {
-            self.queued.push(Rc::new(Letter { due: now + LETTER_TIME, ..letter }));
+            self.queued.push(Rc::new(Letter { due: now + LEASES[0], ..letter }));
         }
     }
 
     /// Numbers the delayed messages that are due, and adds them to their lanes. Returns whether there were any.
     pub(crate) fn release(&mut self, now: i64, number: impl Fn() -> Number) -> bool {
         let count = self.delayed.iter().take_while(|letter| letter.delayed_until <= Some(now)).count();
-        for letter in Vec::from_iter(self.delayed.drain(..count)) {
+        for letter in Vec::from_iter(Rc::make_mut(&mut self.delayed).drain(..count)) {
             self.add(Letter { number: Some(number()), delayed_until: None, ..letter }, now);
         }
         count > 0
@@ -216,8 +211,16 @@ impl Outbox {
     pub(crate) fn remove(&mut self, id: &str) -> bool {
         let before = self.letters().count();
         self.queued.retain(|letter| letter.call_id() != id);
-        self.delayed.retain(|letter| letter.call_id() != id);
+        Rc::make_mut(&mut self.delayed).retain(|letter| letter.call_id() != id);
         self.letters().count() < before
+    }
+
+    /// Drops the delayed messages with these indices.
+    pub(crate) fn cancel(&mut self, cancelled: &BTreeSet<usize>) {
+        if !cancelled.is_empty() {
+            let mut indices = 0..;
+            Rc::make_mut(&mut self.delayed).retain(|_| indices.next().is_some_and(|at| !cancelled.contains(&at)));
+        }
     }
 
     /// Returns the index of the first message of each lane.
@@ -246,7 +249,9 @@ impl Outbox {
         let due: Vec<usize> = self.firsts().filter(|index| self.queued[*index].due <= now).collect();
         for index in &due {
             let letter = Rc::make_mut(&mut self.queued[*index]);
-            (letter.due, letter.is_paused) = (now + LETTER_TIME, false);
+            letter.lease = if letter.is_paused { 0 } else { letter.lease.min(LEASES.len() as u32 - 2) + 1 };
+            letter.due = now + LEASES[letter.lease as usize];
+            letter.is_paused = false;
         }
         !due.is_empty()
     }
@@ -257,7 +262,15 @@ impl Outbox {
             Outcome::Arrived(arrived) => {
                 let before = self.queued.len();
                 self.queued.retain(|letter| !arrived.iter().any(|other| letter.is(other)));
-                self.queued.len() < before
+                let is_next = |letter: &&mut Rc<Letter>| {
+                    arrived.first().is_some_and(|first| first.receiver() == letter.receiver())
+                };
+                let has_changed = self.queued.len() < before;
+                // the time that the next message has waited behind these does not count
+                if let Some(next) = self.queued.iter_mut().find(is_next).filter(|_| has_changed) {
+                    Rc::make_mut(next).due = now + LEASES[0];
+                }
+                has_changed
             }
             Outcome::Failed(failed, why) => {
                 let Some(letter) = self.queued.iter_mut().find(|letter| letter.is(failed)) else { return false };

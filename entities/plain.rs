@@ -5,11 +5,11 @@
 //! GET  /shop/cart/total/watch?key=ada
 //! ```
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc, task::Poll};
 
 use chinwag::{
     AnyOffer, CallError, ErrorKind, Incoming, Value,
-    watchable::{PollAnswer, Watchable},
+    watchable::{PollShared, SharedAnswer, Watchable},
 };
 use futures_util::StreamExt;
 use serde::Deserialize;
@@ -19,7 +19,7 @@ use crate::{
     query::ListKeys,
     sender::Sender,
     trace::Trace,
-    watch::Watcher,
+    watch::{Item, Watcher},
     wire::{DELETE, DROP, Envelope, INSPECT, KEYS, bad_argument, brief},
 };
 
@@ -34,10 +34,11 @@ struct PlainCall {
     cached: bool,
 }
 
-/// Returns the offer that takes these messages, those of operators, and `delete` unless that is one of them.
-pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>) -> AnyOffer {
+/// Returns the offer that takes these messages but the `internal` ones, those of operators, and `delete` unless that is one of them.
+pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>, internal: &BTreeSet<&str>) -> AnyOffer {
     let deletes = !methods.contains(&"delete");
-    methods.extend(deletes.then_some("delete").into_iter().chain([KEYS, INSPECT, DROP]));
+    methods.retain(|name| !internal.contains(name));
+    methods.extend(deletes.then_some("delete").into_iter().chain([KEYS, INSPECT, DROP, DELETE]));
     let (gid, kind) = (sender.gid.clone(), sender.kind.clone());
     AnyOffer::from_fn(kind, methods, move |incoming| {
         let sender = sender.clone();
@@ -66,7 +67,7 @@ fn read_call(incoming: &Incoming, deletes: bool) -> Result<Envelope, CallError> 
 
 async fn forward(sender: Arc<Sender>, incoming: &Incoming, deletes: bool) -> Result<Value, CallError> {
     let trace = incoming.context.trace.map(|parent| Trace::new((parent, incoming.context.trace_state.clone())));
-    let call = Envelope { trace, ..read_call(incoming, deletes)? };
+    let call = Envelope { trace, is_plain: true, ..read_call(incoming, deletes)? };
     // the rest of the time lets the reason of a failure reach the caller
     let answer = sender.finish(call, incoming.context.time_left.mul_f64(0.875), incoming.attempt).await.map_err(
         |why| match why.kind {
@@ -93,9 +94,15 @@ fn to_value(answer: &str) -> Result<Value, CallError> {
 pub(crate) struct Watches(pub Arc<Sender>);
 
 impl Watchable for Watches {
-    fn watch(&self, method: &str, key: &str, message: serde_json::Value) -> PollAnswer {
-        let joined = Envelope::new(key, method, &message).and_then(|call| Watcher::join(&self.0, call));
-        let mut answers = Watcher::items(joined).map(|answer| to_value(&answer?));
-        Box::new(move |task| answers.poll_next_unpin(task))
+    fn watch_shared(&self, method: &str, key: &str, message: serde_json::Value) -> PollShared {
+        let mut answers = match Envelope::new(key, method, &message).and_then(|call| Watcher::join(&self.0, call)) {
+            Ok(watcher) => watcher.items(),
+            Err(why) => return Box::new(move |_| Poll::Ready(Some(Err(why.clone())))),
+        };
+        let share = |item: Item| {
+            let encode = || SharedAnswer::new(item.answer.as_deref().map_err(Clone::clone).and_then(to_value));
+            Ok(item.event.get_or_init(encode).clone())
+        };
+        Box::new(move |task| answers.poll_next_unpin(task).map(|item| item.map(share)))
     }
 }

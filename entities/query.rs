@@ -58,6 +58,7 @@ pub(crate) struct Observed {
     pub token: Option<i64>,
     /// A hash of the state. The token also changes with writes that leave the state alone.
     pub state: u64,
+    /// Only a host of 4677255b puts an error here.
     pub answer: Result<String, CallError>,
 }
 

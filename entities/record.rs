@@ -1,6 +1,9 @@
 //! [`Record`]: a row as a host works on it.
 
-use serde::{Deserialize, Serialize};
+use serde::{
+    Deserialize, Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
 
 use crate::{
     ledger::{Ledger, OfId, OfSender},
@@ -34,6 +37,35 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
+/// If the state has a version, the column `calls` is `["state version", VERSION, CALLS]`. A host of a release without versions cannot read
+/// that, and so leaves the row alone. It would drop a field.
+const VERSION_TAG: &str = "state version";
+
+/// Reads the column `calls`, with the version of the state.
+fn read_calls<C: DeserializeOwned>(text: &str) -> serde_json::Result<(u32, C)> {
+    match text.trim_start().starts_with('[') {
+        true => serde_json::from_str(text).map(|(_, version, calls): (String, _, _)| (version, calls)),
+        false => serde_json::from_str(text).map(|calls| (0, calls)),
+    }
+}
+
+/// The JSON of a state, and the version of its shape.
+#[derive(Clone, Debug)]
+pub(crate) struct State {
+    pub json: String,
+    pub version: u32,
+}
+
+impl State {
+    /// Reads the state of a row alone.
+    pub(crate) fn of(row: Option<&Row>) -> serde_json::Result<Option<State>> {
+        let Some(Row { state: Some(json), calls, .. }) = row else { return Ok(None) };
+        // the calls of a hot key are long
+        let version = if calls.starts_with('{') { 0 } else { read_calls::<IgnoredAny>(calls)?.0 };
+        Ok(Some(State { json: json.clone(), version }))
+    }
+}
+
 /// An entity, with changes that may not be committed yet.
 #[derive(Debug, Default)]
 pub(crate) struct Record {
@@ -41,7 +73,7 @@ pub(crate) struct Record {
     pub token: Option<i64>,
     pub due: Option<i64>,
     /// `None` until a handler changes the default, and after a deletion.
-    pub state: Option<String>,
+    pub state: Option<State>,
     pub ledger: Ledger,
     pub outbox: Outbox,
     pub watermarks: Watermarks,
@@ -54,11 +86,11 @@ impl Record {
     /// Reads a row. The ledger may still [lack its entries](Ledger::has_entries).
     pub(crate) fn read(row: Option<&Row>) -> serde_json::Result<Record> {
         let Some(row) = row else { return Ok(Record::default()) };
-        let calls: Calls<OfSender, OfId, Watermarks> = serde_json::from_str(&row.calls)?;
+        let (version, calls) = read_calls::<Calls<OfSender, OfId, Watermarks>>(&row.calls)?;
         Ok(Record {
             token: Some(row.token),
             due: row.due,
-            state: row.state.clone(),
+            state: row.state.clone().map(|json| State { json, version }),
             ledger: Ledger::new(calls.horizon, calls.senders, calls.ids, calls.entries),
             outbox: Outbox::read(row.outbox.as_deref())?,
             watermarks: calls.watermarks.unwrap_or_default(),
@@ -69,7 +101,7 @@ impl Record {
 
     /// Whether only tables of version 2 can have this row. A host may read one before it has heard of their upgrade.
     pub(crate) fn is_upgraded(&self) -> bool {
-        self.ledger.has_entries() || !self.watermarks.is_unused() || self.outbox.has_delayed()
+        self.ledger.has_entries() || !self.watermarks.is_unused() || !self.outbox.delayed().is_empty()
     }
 
     pub(crate) fn alarm_due(&self) -> Option<i64> {
@@ -84,11 +116,15 @@ impl Record {
         let calls = Calls { senders, horizon, ids, entries: first, watermarks, wake_again: self.wake_again };
         let forgets = (self.state.is_none() && !self.watermarks.is_empty()).then_some(now + WATERMARK_TIME);
         self.due = [self.alarm_due(), self.outbox.due(), forgets].into_iter().flatten().min();
+        let calls = match self.state {
+            Some(State { version: version @ 1.., .. }) => serde_json::to_string(&(VERSION_TAG, version, calls)),
+            _ => serde_json::to_string(&calls),
+        };
         let row = Row {
             token,
-            state: self.state.clone(),
+            state: self.state.as_ref().map(|state| state.json.clone()),
             // Its maps have only texts and numbers as keys, so it can be written. A copy has no spare room, which an idle entity would keep.
-            calls: serde_json::to_string(&calls).unwrap_or_default().as_str().to_owned(),
+            calls: calls.unwrap_or_default().as_str().to_owned(),
             outbox: self.outbox.write(),
             alarm: self.alarm,
             due: self.due,

@@ -23,7 +23,7 @@ use tokio::{
 
 use crate::{
     hosts::{Hosts, Peer, QUIET},
-    wire::{Envelope, Reply, host_name},
+    wire::{Envelope, Reply, WAKE, host_name, is_unreadable},
 };
 
 /// The first and the longest pause before a call goes to a host that has just failed it. Both are guesses.
@@ -139,23 +139,41 @@ impl Sender {
         let mut open = if given.is_none() { Some(self.open(&call.key, 0, end).await?) } else { None };
         let (mut may_have_run, mut stated) = (given.is_some_and(|given| given.is_repeat), None);
         let mut pauses = Backoff::new(PAUSES[0], PAUSES[1]);
+        let mut version = 0;
         let why = loop {
             let mut changes = self.hosts.subscribe();
             let hosts = changes.borrow_and_update().clone();
             if let Some(why) = &hosts.mismatch {
                 break CallError::new(ErrorKind::Unsupported, why);
             }
-            let why = match hosts.choose_for(&call) {
+            let why = match hosts.choose_for(&call, version) {
+                None if version > 0 => {
+                    let Sender { kind, gid, .. } = self;
+                    let why = format!(
+                        "the stored {kind} {:?} has the version {version}, which no host in {gid} can read",
+                        call.key
+                    );
+                    CallError::new(ErrorKind::Unsupported, why)
+                }
                 None => CallError::new(ErrorKind::NoOffer, format!("no member of {} hosts {}", self.gid, self.kind)),
                 Some(host) => {
                     let number = open.as_ref().map(OpenCall::number).or(given.map(|given| given.number));
                     let attempt =
                         Envelope { number: number.unwrap_or_default().into(), is_repeat: may_have_run, ..call.clone() };
-                    let why = match self.attempt(host, attempt, end, &mut changes).await {
+                    let why = match self.attempt(host, attempt, end, version, &mut changes).await {
                         Ok(reply @ (Reply::Answer(_) | Reply::Posted(_))) => return Ok(reply),
                         Ok(Reply::Failed(why)) if why.kind == ErrorKind::Busy => {
                             stated = Some(why.message.clone());
                             why
+                        }
+                        // a host of 4677255b cannot read the row of a state that has a version
+                        Ok(Reply::Failed(why))
+                            if version == 0
+                                && is_unreadable(&why)
+                                && hosts.choose_for(&call, 1).is_some_and(|able| able.key != host.key) =>
+                        {
+                            version = 1;
+                            continue;
                         }
                         Ok(Reply::Failed(why)) => break why,
                         Ok(Reply::Forgotten(_)) if may_have_run => {
@@ -170,7 +188,14 @@ impl Sender {
                             open = Some(self.open(&call.key, horizon.saturating_add(1), end).await?);
                             continue;
                         }
-                        Ok(Reply::Away { why, may_have_run: has_begun }) => {
+                        // the host keeps its other keys
+                        Ok(Reply::Away { needs_version: Some(needed), may_have_run: has_begun, .. })
+                            if needed > version =>
+                        {
+                            (may_have_run, version) = (may_have_run || has_begun, needed);
+                            continue;
+                        }
+                        Ok(Reply::Away { why, may_have_run: has_begun, .. }) => {
                             (may_have_run, stated) = (may_have_run || has_begun, Some(why.clone()));
                             CallError::new(ErrorKind::Unreachable, why)
                         }
@@ -192,11 +217,13 @@ impl Sender {
             if self.node.phase() == Phase::Ended {
                 break CallError::stopping("this node has ended");
             }
-            // a one-way message has longer pauses in its row
-            if call.post.is_some() && pauses.is_longest() {
+            // a one-way message has longer pauses in its row, and a row that is due is found again
+            if (call.post.is_some() || call.method == WAKE) && pauses.is_longest() {
                 break why;
             }
-            if why.kind == ErrorKind::Busy || self.hosts().choose_for(&call).is_none_or(|next| next.is_avoided()) {
+            if why.kind == ErrorKind::Busy
+                || self.hosts().choose_for(&call, version).is_none_or(|next| next.is_avoided())
+            {
                 let _ = timeout_at(end.min(Instant::now() + pauses.pause()), changes.changed()).await;
             }
             // an attempt without time could only turn a clear reason into an unknown outcome
@@ -213,6 +240,7 @@ impl Sender {
         host: &Arc<Peer>,
         mut call: Envelope,
         end: Instant,
+        version: u32,
         changes: &mut watch::Receiver<Arc<Hosts>>,
     ) -> Result<Reply, CallError> {
         let left = end.saturating_duration_since(Instant::now());
@@ -226,7 +254,7 @@ impl Sender {
                 _ = changes.changed() => {}
                 () = sleep_until(Instant::now() + QUIET) => host.watch(&self.node, &self.hosts),
             }
-            if self.hosts().has_better_than(host) {
+            if self.hosts().has_better_than(host, version) {
                 return Err(CallError::new(ErrorKind::Interrupted, format!("{} is silent", host.calls.node())));
             }
         }

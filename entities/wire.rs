@@ -19,6 +19,9 @@ pub(crate) const WAKE: &str = "@wake";
 pub(crate) const WAITING: &str = "@waiting";
 pub(crate) const DROP: &str = "@drop";
 
+/// The answer of [`WAKE`] if neither an alarm nor a delayed message was due.
+pub(crate) const NO_TIMER: &str = "false";
+
 /// The methods of [queries](crate::query).
 pub(crate) const KEYS: &str = "@keys";
 pub(crate) const INSPECT: &str = "@inspect";
@@ -45,6 +48,9 @@ pub(crate) const STORE: &str = "store-";
 /// The same for the [place](crate::store::Backend::place) of its store, if that has one.
 pub(crate) const PLACE: &str = "place-";
 
+/// The same for the version of its kind's state. A host of 4677255b has none.
+pub(crate) const VERSION: &str = "version-";
+
 /// A call on an entity.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -62,6 +68,12 @@ pub(crate) struct Envelope {
     pub is_repeat: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_cached: bool,
+    /// Whether it has come in plain JSON.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_plain: bool,
+    /// Whether the handler of [accepted work](crate::quota) awaits it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub serves_accepted: bool,
     /// The entities that wait for this call, each as `kind/key`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub chain: Vec<String>,
@@ -117,11 +129,23 @@ pub(crate) enum Reply {
     /// Another host would say the same.
     Failed(CallError),
     /// This host cannot serve the call now.
-    Away { why: String, may_have_run: bool },
+    Away {
+        why: String,
+        may_have_run: bool,
+        /// The version of the state, if the reason is that the host has an earlier one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        needs_version: Option<u32>,
+    },
     /// The row has forgotten calls up to this number, so it has not run this one.
     Forgotten(u64),
     /// Only a call with a [`Post`] gets this.
     Posted(Posted),
+}
+
+impl Reply {
+    pub(crate) fn away(why: impl Display, may_have_run: bool) -> Reply {
+        Reply::Away { why: why.to_string(), may_have_run, needs_version: None }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -171,6 +195,11 @@ impl Envelope {
         matches!(&*self.method, KEYS | INSPECT | OBSERVE | RENEW)
     }
 
+    /// Whether this is [accepted work](crate::quota).
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.post.is_some() || self.method == WAKE || self.serves_accepted
+    }
+
     pub(crate) fn check(&self) -> Result<(), CallError> {
         check_name("key", &self.key)?;
         self.id.iter().try_for_each(|id| check_name("id", id))?;
@@ -208,6 +237,18 @@ pub(crate) fn check_size(what: &str, json: &str) -> Result<(), CallError> {
 
 pub(crate) fn bad_argument(why: impl Into<String>) -> CallError {
     CallError::new(ErrorKind::BadArgument, why)
+}
+
+/// The cause of the error for a row that cannot be read.
+const UNREADABLE: &str = "unreadable";
+
+pub(crate) fn unreadable(kind: &str, key: &str, why: &dyn Display) -> CallError {
+    let message = format!("the stored {kind} {key:?} cannot be read, and is left as it is: {}", brief(why));
+    CallError::new(ErrorKind::Unsupported, message).caused_by(UNREADABLE.into())
+}
+
+pub(crate) fn is_unreadable(why: &CallError) -> bool {
+    why.cause.as_str() == Some(UNREADABLE)
 }
 
 /// Returns the beginning and the end of a text that can quote a whole message or state.

@@ -21,7 +21,7 @@ use crate::{
   chinwag entities keys shop cart --prefix 2027/
   chinwag entities show shop cart ada
 
-Without a command, it lists the kinds. `chinwag call` calls and deletes entities."
+Without a command, it lists the kinds. `chinwag call` calls entities."
 )]
 pub(crate) struct EntitiesArgs {
     #[command(subcommand)]
@@ -81,6 +81,14 @@ enum EntitiesVerb {
         /// Id of the message, as `show` and `chinwag doctor` print it
         id: String,
     },
+    /// Delete the state and the alarm of an entity, also a state that cannot be read. Its one-way messages still leave.
+    #[command(after_help = "Examples:\n  chinwag entities delete shop cart ada")]
+    Delete {
+        #[command(flatten)]
+        kind: KindArgs,
+        /// Key
+        key: String,
+    },
 }
 
 #[derive(Deserialize)]
@@ -94,7 +102,10 @@ struct Page {
 struct Inspection {
     now: f64,
     alarm: Option<f64>,
+    version: Option<u32>,
     messages: Vec<Waiting>,
+    #[serde(default)]
+    omitted: usize,
 }
 
 #[derive(Deserialize)]
@@ -123,6 +134,7 @@ pub(super) async fn run(EntitiesArgs { verb, connect }: EntitiesArgs) -> Result<
         }
         EntitiesVerb::Show { kind, key } => Hosts::of(kind)?.show(&key).await,
         EntitiesVerb::Drop { kind, key, id } => Hosts::of(kind)?.drop_message(&key, &id).await,
+        EntitiesVerb::Delete { kind, key } => Hosts::of(kind)?.ask("@delete", json!({"key": key})).await.map(drop),
     }
 }
 
@@ -195,14 +207,18 @@ impl Hosts {
         if self.is_json {
             return print_value(&answer, true);
         }
-        let (state, Inspection { now, alarm, messages }) = (written(state, false)?, read(answer)?);
+        let (state, Inspection { now, alarm, version, messages, omitted }) = (written(state, false)?, read(answer)?);
         let due = |time: f64| {
             if time > now { format!("due in {}", age(time - now)) } else { format!("overdue by {}", age(now - time)) }
         };
+        let version = version.filter(|version| *version > 0).map(|version| format!("\nversion: {version}"));
+        let shown = (omitted > 0).then(|| format!(", of which these are the first {}", messages.len()));
         print(&format!(
-            "state: {state}\nalarm: {}\nwaiting messages: {}",
+            "state: {state}{}\nalarm: {}\nwaiting messages: {}{}",
+            version.unwrap_or_default(),
             alarm.map_or("none".to_owned(), due),
-            messages.len()
+            messages.len() + omitted,
+            shown.unwrap_or_default()
         ))?;
         for Waiting { id, kind, key, method, message, delayed_until, failing } in messages {
             let failed =

@@ -3,7 +3,11 @@
 use std::{future::ready, rc::Rc, sync::Arc, time::Duration};
 
 use actix::{Actor, Context, Handler, ResponseFuture};
-use chinwag::{CallError, ErrorKind, actors::watch, protocol::call::MAX_DEADLINE};
+use chinwag::{
+    CallError, ErrorKind, Scoped,
+    actors::watch,
+    protocol::call::{MAX_DEADLINE, Rights},
+};
 use futures_util::{FutureExt, future::Either, join};
 use tokio::{
     sync::oneshot,
@@ -17,11 +21,14 @@ use super::{
     queries,
     setup::Setup,
     snapshot::Snapshot,
-    state::Host,
+    state::{Host, Input},
     status::{COMMITS, Room, STORE, count},
-    sweep, turn,
+    sweep,
+    tasks::Tasks,
+    turn,
 };
 use crate::{
+    record::State,
     store::{Write, one_for_each},
     trace::Trace,
     wire::{Envelope, Ping, Reply, WAITING},
@@ -36,7 +43,7 @@ pub(crate) struct HostActor {
 impl HostActor {
     pub(crate) fn new(setup: Arc<Setup>) -> HostActor {
         let alive = watch::Sender::new(());
-        HostActor { host: Rc::new(Host::new(setup, alive.subscribe())), posts: Rc::default(), _alive: alive }
+        HostActor { host: Rc::new(Host::new(setup, Tasks(alive.subscribe()))), posts: Rc::default(), _alive: alive }
     }
 
     fn take(&self, mut envelope: Envelope) -> Result<ResponseFuture<Reply>, CallError> {
@@ -56,7 +63,7 @@ impl HostActor {
         if envelope.is_query() || envelope.method == WAITING {
             let (room, answering) =
                 (self.admit(&envelope)?, timeout_at(end, queries::answer(self.host.clone(), envelope)));
-            let late = |_| Reply::Away { why: "the store was busy until the deadline".to_owned(), may_have_run: false };
+            let late = |_| Reply::away("the store was busy until the deadline", false);
             return Ok(Box::pin(answering.inspect(|_| drop(room)).map(move |reply| reply.unwrap_or_else(late))));
         }
         let room = self.admit(&envelope).inspect_err(|_| status.note_call(Duration::ZERO, true))?;
@@ -77,8 +84,11 @@ impl HostActor {
         // one-way messages store the trace, so it must have its usual size
         envelope.trace = envelope.trace.and_then(|trace| trace.read()).map(Trace::new);
         let (host, envelope) = (&self.host, Rc::new(envelope));
-        if let Some(stored) = envelope.is_cached.then(|| host.keys.borrow().copy(&envelope.key)).flatten() {
-            let running = host.run(envelope, stored.and_then(|row| row.state.clone()), None, end);
+        if let Some(stored) = envelope.is_cached.then(|| host.keys.borrow().copy(&envelope.key)).flatten()
+            && let Ok(state) = State::of(stored.as_deref())
+            && state.as_ref().is_none_or(|state| state.version <= host.setup.version)
+        {
+            let running = host.run(envelope, Input { state, ..Input::default() }, end);
             return Either::Left(async move {
                 let _room = room;
                 running.await.handled.map_or_else(Reply::Failed, |handled| Reply::Answer(handled.answer))
@@ -87,7 +97,7 @@ impl HostActor {
         let (caller, reply) = oneshot::channel();
         let call = Call { envelope: envelope.clone(), end, caller, may_have_run: false, _room: room };
         turn::enqueue(host, &envelope.key, Job::Call(call));
-        let ended = |_| Reply::Away { why: "the host has ended".to_owned(), may_have_run: true };
+        let ended = |_| Reply::away("the host has ended", true);
         Either::Right(async move { reply.await.unwrap_or_else(ended) })
     }
 }
@@ -96,9 +106,9 @@ impl Actor for HostActor {
     type Context = Context<HostActor>;
 
     fn started(&mut self, _: &mut Context<HostActor>) {
-        self.host.spawn(run_batches(self.host.clone()));
-        self.host.spawn(sweep::run(self.host.clone()));
-        self.host.spawn(sweep::expire(self.host.clone()));
+        self.host.tasks.spawn(run_batches(self.host.clone()));
+        self.host.tasks.spawn(sweep::run(self.host.clone()));
+        self.host.tasks.spawn(sweep::expire(self.host.clone()));
     }
 }
 
@@ -128,6 +138,30 @@ impl Handler<Envelope> for HostActor {
 
     fn handle(&mut self, envelope: Envelope, _: &mut Context<HostActor>) -> ResponseFuture<Reply> {
         self.take(envelope).unwrap_or_else(|why| Box::pin(ready(Reply::Failed(why))))
+    }
+}
+
+/// Takes the calls of a kind that has messages for entities alone.
+impl Handler<Scoped<Envelope>> for HostActor {
+    type Result = ResponseFuture<Reply>;
+
+    fn handle(
+        &mut self,
+        Scoped { scope, message }: Scoped<Envelope>,
+        context: &mut Context<HostActor>,
+    ) -> Self::Result {
+        let checked = match &message.post {
+            _ if scope.rights().has(Rights::PROTOCOL) && !message.is_plain => Ok(()),
+            // its number could make the receiver skip the real messages of that sender
+            Some(_) => {
+                Err(CallError::new(ErrorKind::Forbidden, "only a node may send a message in the name of an entity"))
+            }
+            None => self.host.setup.check_public(&message.method),
+        };
+        match checked {
+            Ok(()) => self.handle(message, context),
+            Err(why) => Box::pin(ready(Reply::Failed(why))),
+        }
     }
 }
 

@@ -2,10 +2,10 @@
 
 use std::{rc::Rc, time::Duration};
 
-use chinwag::{CallError, ErrorKind};
-use tokio::time::sleep;
+use chinwag::{CallError, ErrorKind, actors::backoff::Backoff};
+use tokio::time::{Instant, sleep};
 
-use super::{job::Job, lanes::Lane, state::Host};
+use super::{job::Job, lanes::Lane, state::Host, stuck::STUCK_TIME};
 use crate::{
     answer::is_refusal,
     outbox::{Letter, Outcome},
@@ -14,31 +14,46 @@ use crate::{
     wire::{Envelope, LETTER_TIME, Post, Posted, Reply, brief},
 };
 
-/// The pauses in milliseconds before a busy receiver is asked again. After the last one, the lane pauses in its row. They are guesses.
-const PAUSES: [u64; 14] = [50, 100, 200, 400, 800, 1_600, 2_000, 2_000, 2_000, 2_000, 2_000, 2_000, 2_000, 2_000];
+/// The first and the longest pause before a busy receiver is asked again. They are guesses.
+const PAUSES: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(2)];
 
 /// Sends until the lane is empty or has failed. `report` gets the jobs for the sender.
 pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
-    let (own, (from, kind, key)) = (&host.setup.sender, &lane.route);
-    let mut pauses = PAUSES.into_iter();
+    loop {
+        let _turn = lane.turn().await;
+        // the box keeps the task of a lane small while it waits
+        let Some(outcome) = Box::pin(deliver(host, &lane)).await else { return };
+        let goes_on = matches!(outcome, Outcome::Arrived(_));
+        report(Job::Sent(outcome, lane.clone()));
+        if !goes_on {
+            return;
+        }
+    }
+}
+
+/// Sends the first messages of a lane, for as long as their receiver is busy. Returns `None` if there are none, or the node stops.
+async fn deliver(host: &Host, lane: &Lane) -> Option<Outcome> {
+    let (own, (from, (kind, key))) = (&host.setup.sender, &lane.route);
+    let (began, mut pauses) = (Instant::now(), Backoff::new(PAUSES[0], PAUSES[1]));
     loop {
         let mut batch = lane.next_batch();
-        let Some(first) = batch.first().cloned().filter(|_| !own.node.is_stopping()) else { return };
+        let first = batch.first().cloned().filter(|_| !own.node.is_stopping())?;
         let what = || format!("the message {} from the {} {from:?} to the {kind} {key:?}", first.method, own.kind);
-        let count = match in_turn(&host.lanes.turns, send(host, &lane, &batch)).await {
+        let count = match in_turn(&host.lanes.turns, send(host, lane, &batch)).await {
             Ok(Reply::Posted(Posted::Arrived(count))) => count,
-            Ok(Reply::Posted(Posted::Later)) => match pauses.next() {
-                Some(pause) => {
-                    sleep(Duration::from_millis(pause)).await;
-                    continue;
+            Ok(Reply::Posted(Posted::Later)) => {
+                if began.elapsed() >= STUCK_TIME {
+                    let waited = began.elapsed().as_secs();
+                    host.setup.status.note(
+                        "receivers",
+                        format!("{} has waited for {waited} s, because its receiver is busy", what()),
+                    );
                 }
-                None => {
-                    return report(Job::Sent(Outcome::Failed(first, "its receiver is busy".to_owned()), lane.clone()));
-                }
-            },
+                sleep(pauses.pause()).await;
+                continue;
+            }
             Ok(Reply::Posted(Posted::TooOld(horizon))) => {
-                let outcome = Outcome::TooOld { letter: first, horizon, epoch: host.token() as u64 };
-                return report(Job::Sent(outcome, lane.clone()));
+                return Some(Outcome::TooOld { letter: first, horizon, epoch: host.token() as u64 });
             }
             // the receiver has taken the first message by its id
             Ok(reply) => {
@@ -51,18 +66,17 @@ pub(super) async fn carry(host: &Host, lane: Rc<Lane>, report: impl Fn(Job)) {
             }
             // it has run, and only its answer is gone
             Err(why) if why.kind == ErrorKind::BadAnswer => 1,
-            Err(_) if own.node.is_stopping() => return,
-            Err(why) => return report(Job::Sent(Outcome::Failed(first, brief(why)), lane.clone())),
+            Err(_) if own.node.is_stopping() => return None,
+            Err(why) => return Some(Outcome::Failed(first, brief(why))),
         };
         batch.truncate(count.max(1));
         lane.note_arrived(&batch);
-        report(Job::Sent(Outcome::Arrived(batch), lane.clone()));
-        pauses = PAUSES.into_iter();
+        return Some(Outcome::Arrived(batch));
     }
 }
 
 async fn send(host: &Host, lane: &Lane, batch: &[Rc<Letter>]) -> Result<Reply, CallError> {
-    let (own, (from, kind, _)) = (&host.setup.sender, &lane.route);
+    let (own, (from, (kind, _))) = (&host.setup.sender, &lane.route);
     let from = format!("{}/{}/{from}", own.gid, own.kind);
     let mut calls = batch.iter().map(|letter| {
         let Letter { key, method, body, number, trace, .. } = Letter::clone(letter);

@@ -1,6 +1,6 @@
 //! [`Job`]: what waits in the queue of a key.
 
-use std::rc::Rc;
+use std::{fmt::Display, rc::Rc};
 
 use chinwag::{CallError, ErrorKind, Performed};
 use tokio::{sync::oneshot, time::Instant};
@@ -17,6 +17,12 @@ pub(super) enum Job {
     Sent(Outcome, #[expect(dead_code, reason = "it is only held")] Rc<Lane>),
     /// The watermarks that their senders have confirmed.
     Confirmed(Vec<(String, Number)>),
+}
+
+impl Job {
+    pub(super) fn is_message(&self) -> bool {
+        matches!(self, Job::Call(call) if call.envelope.post.is_some())
+    }
 }
 
 pub(super) struct Call {
@@ -41,8 +47,8 @@ impl Call {
     }
 
     /// Tells the sender to try elsewhere or later.
-    pub(super) fn give_back(self, why: &dyn ToString) {
+    pub(super) fn give_back(self, why: &dyn Display) {
         let may_have_run = self.may_have_run;
-        self.answer(Reply::Away { why: why.to_string(), may_have_run });
+        self.answer(Reply::away(why, may_have_run));
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! A lane has only committed messages. It goes on without its sender's task, so a slow handler of the sender holds up nothing that was
 //! told before. It ends once the sender's row has what became of them.
+//!
+//! Only so many lanes send to one receiver at a time. The others wait for their turn, which costs nothing but their memory.
 
 use std::{
     cell::{Cell, RefCell},
@@ -10,12 +12,12 @@ use std::{
     sync::Arc,
 };
 
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::outbox::{Letter, Outbox};
 
 /// The most lanes, and the bytes from which on no further one opens. The rows of the others are due, so the sweep finds them.
-const MOST_LANES: usize = 16_384;
+const MOST_LANES: usize = 65_536;
 const MOST_BYTES: usize = 256 << 20;
 
 /// The bytes from which on a lane takes no more messages from its row.
@@ -28,11 +30,19 @@ const BATCH_BYTES: usize = 256 << 10;
 /// How many lanes begin to send at a time: half of the calls that a node has under way to a peer by default.
 const AT_ONCE: usize = 128;
 
-/// The key of the sender, and the kind and the key of the receiver.
-type Route = (Arc<str>, String, String);
+/// How many lanes send to one receiver at a time. A guess: enough to fill its commits.
+const FOR_ONE_RECEIVER: usize = 256;
+
+/// The kind and the key of a receiver.
+type Receiver = (String, String);
+
+/// The key of the sender, and the receiver.
+type Route = (Arc<str>, Receiver);
 
 pub(super) struct Lanes {
     open: RefCell<BTreeMap<Route, Weak<Lane>>>,
+    /// The turns for each receiver that has a lane.
+    receivers: RefCell<BTreeMap<Receiver, Rc<Semaphore>>>,
     bytes: Cell<usize>,
     pub turns: Semaphore,
 }
@@ -40,6 +50,7 @@ pub(super) struct Lanes {
 pub(super) struct Lane {
     lanes: Rc<Lanes>,
     pub route: Route,
+    turns: Rc<Semaphore>,
     waiting: RefCell<Vec<Rc<Letter>>>,
     /// The last message that has arrived. The row may still have it.
     last: RefCell<Option<Rc<Letter>>>,
@@ -64,13 +75,23 @@ fn first<'a>(letters: impl Iterator<Item = &'a Rc<Letter>>, most: usize) -> Vec<
 
 impl Lanes {
     pub(super) fn new() -> Rc<Lanes> {
-        Rc::new(Lanes { open: RefCell::default(), bytes: Cell::new(0), turns: Semaphore::new(AT_ONCE) })
+        Rc::new(Lanes {
+            open: RefCell::default(),
+            receivers: RefCell::default(),
+            bytes: Cell::new(0),
+            turns: Semaphore::new(AT_ONCE),
+        })
     }
 
     /// Gives the lanes of a key the messages of its committed row. Returns those that now need a task.
     pub(super) fn fill(self: &Rc<Lanes>, key: &Arc<str>, outbox: &Outbox) -> Vec<Rc<Lane>> {
+        // a lane whose messages have left the row must not go on sending them
+        let first_route = (key.clone(), Receiver::default());
+        for (_, lane) in self.open.borrow().range(first_route..).take_while(|((sender, _), _)| sender == key) {
+            lane.upgrade().inspect(|lane| lane.set(Vec::new()));
+        }
         let fill = |letters: Vec<&Rc<Letter>>| {
-            let lane = self.find_or_open((key.clone(), letters[0].kind.clone(), letters[0].key.clone()))?;
+            let lane = self.find_or_open((key.clone(), (letters[0].kind.clone(), letters[0].key.clone())))?;
             let last = lane.last.borrow().clone();
             let arrived =
                 last.and_then(|last| letters.iter().position(|letter| letter.is(&last))).map_or(0, |at| at + 1);
@@ -90,7 +111,9 @@ impl Lanes {
             return None;
         }
         let (waiting, last, is_taken) = Default::default();
-        let lane = Rc::new(Lane { lanes: self.clone(), route: route.clone(), waiting, last, is_taken });
+        let new = || Rc::new(Semaphore::new(FOR_ONE_RECEIVER));
+        let turns = self.receivers.borrow_mut().entry(route.1.clone()).or_insert_with(new).clone();
+        let lane = Rc::new(Lane { lanes: self.clone(), route: route.clone(), turns, waiting, last, is_taken });
         open.insert(route, Rc::downgrade(&lane));
         Some(lane)
     }
@@ -101,6 +124,11 @@ impl Lane {
         let sum = |letters: &[Rc<Letter>]| letters.iter().map(|letter| bytes_of(letter)).sum::<usize>();
         let (added, removed) = (sum(&letters), sum(&self.waiting.replace(letters)));
         self.lanes.bytes.set(self.lanes.bytes.get() + added - removed);
+    }
+
+    /// Waits until the lane may send to its receiver.
+    pub(super) async fn turn(&self) -> Option<SemaphorePermit<'_>> {
+        self.turns.acquire().await.ok()
     }
 
     /// Returns the messages that leave next. If there are none, the lane's task has to end.
@@ -124,5 +152,9 @@ impl Drop for Lane {
     fn drop(&mut self) {
         self.set(Vec::new());
         self.lanes.open.borrow_mut().remove(&self.route);
+        // the other one is that of the map
+        if Rc::strong_count(&self.turns) == 2 {
+            self.lanes.receivers.borrow_mut().remove(&self.route.1);
+        }
     }
 }

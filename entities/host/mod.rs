@@ -3,7 +3,8 @@
 //! ```text
 //! actor.rs         takes calls, and puts each into the queue of its key
 //! keys.rs          the queues, and the rows of idle entities
-//! turn.rs          a task for each key that has calls: runs them, and lets their answers leave after the commit
+//! turn.rs          a task for each key that has calls: takes them in turns, and lets their answers leave after the commit
+//! handling.rs      what one call does to the record of its key
 //! batches.rs       joins the loads, checks and commits of all keys
 //! lanes.rs         the one-way messages that are being sent, which courier.rs sends and posts.rs takes
 //! confirmation.rs  finds out which watermarks a receiver may forget
@@ -12,6 +13,7 @@
 //! queries.rs       lists keys, and reads rows for operators and watchers through snapshot.rs
 //! watchers.rs      the nodes that watch keys; answers.rs has the answers that they share
 //! sweep.rs         finds the rows that are due, and drops idle ones
+//! tasks.rs         starts tasks, also for the queues of publications and of notifications
 //! ```
 
 mod actor;
@@ -19,6 +21,7 @@ mod answers;
 mod batches;
 mod confirmation;
 mod courier;
+mod handling;
 mod job;
 mod keys;
 mod lanes;
@@ -31,6 +34,7 @@ mod state;
 mod status;
 mod stuck;
 mod sweep;
+mod tasks;
 mod turn;
 mod watchers;
 

@@ -82,11 +82,13 @@ impl Posts {
         let (key, from) = (first.key.clone(), post.from.clone());
         let others = post.more.iter().map(|next| (next.id.clone(), next.post.as_ref().and_then(|post| post.number)));
         let names: Vec<Name> = std::iter::once((first.id.clone(), post.number)).chain(others).collect();
+        // messages for a few busy keys must leave the room of the host to calls and to other keys
+        let most_senders = if host.setup.status.is_half_empty() { MOST_SENDERS } else { 1 };
         let (at_once, is_busy) = self.change(&key, |of_key| {
             let at_once = match of_key.senders.get(&from) {
                 Some(Some(_)) => of_key.senders.remove(&from).flatten().and_then(|missed| missed.reply_to(&names)),
                 Some(None) => Some(later()),
-                None => (of_key.senders.len() >= MOST_SENDERS).then(later),
+                None => (of_key.senders.len() >= most_senders).then(later),
             };
             (at_once, of_key.is_busy)
         });
@@ -105,7 +107,7 @@ impl Posts {
         self.change(&key, |of_key| of_key.senders.insert(from.clone(), None));
 
         let ((answer, answered), posts, own) = (oneshot::channel(), self.clone(), key.clone());
-        host.spawn(async move {
+        host.tasks.spawn(async move {
             let Err(reply) = answer.send(sum_up(replies).await) else {
                 return posts.change(&own, |of_key| {
                     of_key.is_busy = false;

@@ -11,27 +11,36 @@ use tokio::time::Instant;
 use super::{
     confirmation::lowest_counts,
     snapshot::Snapshot,
-    state::Host,
+    state::{Host, Input},
     status::{STORE, count},
 };
 use crate::{
-    method::unreadable,
     outbox::{Letter, Outbox},
     query::{ListKeys, MOST_LISTED, MOST_RENEWED, Observe, Observed, Page, Renew},
+    record::State,
     store::{StoreError, one_for_each},
-    wire::{Envelope, INSPECT, KEYS, OBSERVE, RENEW, Reply, bad_argument, brief, check_name, check_name_of_type},
+    wire::{
+        Envelope, INSPECT, KEYS, OBSERVE, RENEW, Reply, bad_argument, brief, check_name, check_name_of_type, unreadable,
+    },
 };
 
-/// The most bytes of a waiting message that an inspection has in full, so that a full outbox fits into its answer.
+/// The most waiting messages that an inspection has, and the most bytes of one that it has in full, so that it fits into an answer.
+const SHOWN_MESSAGES: usize = 2_048;
 const SHOWN_BYTES: usize = 1 << 10;
 
-#[derive(Debug, thiserror::Error)]
-enum Fault {
-    /// Another host would say the same.
-    #[error(transparent)]
-    Call(#[from] CallError),
-    #[error(transparent)]
-    Store(#[from] StoreError),
+/// The reply to a query that has no answer.
+struct Fault(Reply);
+
+impl From<CallError> for Fault {
+    fn from(why: CallError) -> Fault {
+        Fault(Reply::Failed(why))
+    }
+}
+
+impl From<StoreError> for Fault {
+    fn from(why: StoreError) -> Fault {
+        Fault(Reply::away(why, false))
+    }
 }
 
 pub(super) async fn answer(host: Rc<Host>, call: Envelope) -> Reply {
@@ -42,11 +51,7 @@ pub(super) async fn answer(host: Rc<Host>, call: Envelope) -> Reply {
         RENEW => write(renew(&host, &call).await),
         _ => write(waiting(&host, &call).await),
     };
-    match answer {
-        Ok(answer) => Reply::Answer(answer),
-        Err(Fault::Call(why)) => Reply::Failed(why),
-        Err(Fault::Store(why)) => Reply::Away { why: why.to_string(), may_have_run: false },
-    }
+    answer.map_or_else(|Fault(reply)| reply, Reply::Answer)
 }
 
 fn write(answer: Result<impl Serialize, Fault>) -> Result<String, Fault> {
@@ -106,31 +111,39 @@ async fn inspect(host: &Host, key: &str) -> Result<Value, Fault> {
             "failing": letter.failing,
         })
     };
-    let messages: Vec<Value> = outbox_of(host, key, &snapshot)?.letters().map(describe).collect();
-    let now = host.setup.store.clock().now();
-    Ok(json!({"state": snapshot.state().map(shown), "alarm": row.alarm, "messages": messages, "now": now}))
+    let mut letters = outbox_of(host, key, &snapshot)?.letters();
+    let messages: Vec<Value> = letters.by_ref().take(SHOWN_MESSAGES).map(describe).collect();
+    Ok(json!({
+        "state": snapshot.state().map(shown),
+        "version": State::of(Some(row)).ok().flatten().map(|state| state.version),
+        "alarm": row.alarm,
+        "messages": messages,
+        "omitted": letters.count(),
+        "now": host.setup.store.clock().now(),
+    }))
 }
 
 async fn observe(host: &Host, call: Envelope) -> Result<Observed, Fault> {
     let Observe { watcher, method, body } = call.message()?;
     check_name_of_type(&method)?;
+    host.setup.check_public(&method)?;
     // this comes first, so that a commit which the read misses leads to a notification
     host.watchers.add(&watcher, [&*call.key]);
     let snapshot = read(host, &call.key).await?;
+    let state = State::of(snapshot.row.as_ref()).map_err(|why| unreadable(&host.setup.sender.kind, &call.key, &why))?;
+    if let Some(reply) = host.setup.refer(&call.key, state.as_ref(), false) {
+        return Err(Fault(reply));
+    }
     let call = Rc::new(Envelope { key: call.key, method, body, is_cached: true, ..Envelope::default() });
     let run = || {
         count(&host.setup.status.counts.watch_runs);
-        let (state, end) = (snapshot.state().map(str::to_owned), Instant::now() + DEFAULT_DEADLINE / 2);
-        host.run(call.clone(), state, None, end).map(|run| run.handled.map(|handled| handled.answer))
+        let running =
+            host.run(call.clone(), Input { state, ..Input::default() }, Instant::now() + DEFAULT_DEADLINE / 2);
+        running.map(|run| run.handled.map(|handled| handled.answer))
     };
     let (token, state) = (snapshot.row.as_ref().map(|row| row.token), snapshot.hash_of_state());
-    match host.answers.find_or_run(&call, state, run).await {
-        // these can pass without a change of the state, so the watcher has to ask again
-        Err(why) if matches!(why.kind, ErrorKind::DeadlineExceeded | ErrorKind::Crashed | ErrorKind::UnknownMethod) => {
-            Err(why.into())
-        }
-        answer => Ok(Observed { token, state, answer }),
-    }
+    // an error can pass without a change of the state, so the watcher gets no token with it, and asks again
+    Ok(Observed { token, state, answer: Ok(host.answers.find_or_run(&call, state, run).await?) })
 }
 
 async fn renew(host: &Host, call: &Envelope) -> Result<Vec<Option<i64>>, Fault> {

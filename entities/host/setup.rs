@@ -1,21 +1,23 @@
 //! [`Setup`]: what a host is made from, and how it uses its store.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use chinwag::actors::sharing::OpenTopics;
+use chinwag::{CallError, ErrorKind, actors::sharing::OpenTopics};
 use tokio::time::{Instant, timeout};
 
 use super::status::{COMMITS, PURGES, STORE, Status, count};
 use crate::{
     method::Method,
+    quota::Quota,
+    record::State,
     resources::Resources,
     sender::Sender,
     store::{DueRow, DueRows, Identity, Pending, Store, StoreError, Use},
-    wire::brief,
+    wire::{Reply, brief},
 };
 
 /// How long the store may take. It leaves a call with the default deadline the time to try another host.
@@ -25,8 +27,13 @@ pub(crate) struct Setup {
     /// The node's sender for this kind.
     pub sender: Arc<Sender>,
     pub store: Store,
+    /// The version of the kind's state.
+    pub version: u32,
     pub methods: BTreeMap<&'static str, Method>,
+    /// The methods that only entities may call.
+    pub internal: BTreeSet<&'static str>,
     pub resources: Arc<Resources>,
+    pub quota: Quota,
     pub idle: Duration,
     pub wakes_per_second: usize,
     pub status: Arc<Status>,
@@ -48,6 +55,20 @@ impl Setup {
     /// Whether the store is no longer the one that the host has stated.
     pub(crate) fn is_replaced(&self) -> bool {
         lock(&self.stated).is_some_and(|stated| stated != self.store.identity())
+    }
+
+    /// Refuses a method that only entities may call.
+    pub(super) fn check_public(&self, method: &str) -> Result<(), CallError> {
+        let why = || format!("only entities may send {method} to a {}", self.sender.kind);
+        if self.internal.contains(method) { Err(CallError::new(ErrorKind::Forbidden, why())) } else { Ok(()) }
+    }
+
+    /// Returns the reply that sends a call to another host, if its state has a later version than the kind has here.
+    pub(super) fn refer(&self, key: &str, state: Option<&State>, may_have_run: bool) -> Option<Reply> {
+        let later = state.map(|state| state.version).filter(|version| *version > self.version)?;
+        let (kind, own) = (&self.sender.kind, self.version);
+        let why = format!("the stored {kind} {key:?} has the version {later}, and this host knows only {own}");
+        Some(Reply::Away { why, may_have_run, needs_version: Some(later) })
     }
 
     /// Ends the host's use of the store and of topics.

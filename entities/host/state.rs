@@ -10,10 +10,9 @@ use std::{
 
 use chinwag::{
     CallError, ErrorKind,
-    actors::watch,
     protocol::routing::{STEP, mix},
 };
-use futures_util::{FutureExt, future::LocalBoxFuture};
+use futures_util::FutureExt;
 use tokio::{
     sync::Semaphore,
     time::{Instant, timeout_at},
@@ -21,12 +20,14 @@ use tokio::{
 
 use super::{
     answers::Answers, batches::Batches, keys::Keys, lanes::Lanes, publishing::Publishing, setup::Setup,
-    snapshot::Snapshot, status::count, watchers::Watchers,
+    snapshot::Snapshot, status::count, tasks::Tasks, watchers::Watchers,
 };
 use crate::{
     answer::is_refusal,
     effects::{Effects, Wanted},
     method::Handled,
+    outbox::Delayed,
+    record::State,
     sender::unique,
     store::{Entry, Row, Write, Written},
     wire::{Envelope, Number, bad_argument, brief},
@@ -59,8 +60,16 @@ pub(super) struct Host {
     pub confirming: RefCell<BTreeSet<Arc<str>>>,
     last_number: Cell<Number>,
     last_token: Cell<u64>,
-    /// Closes when the actor ends.
-    alive: watch::Receiver<()>,
+    pub tasks: Tasks,
+}
+
+/// What a handler runs on.
+#[derive(Default)]
+pub(super) struct Input {
+    pub state: Option<State>,
+    /// As in [`Effects`].
+    pub delayed: Option<Delayed>,
+    pub alarm: Option<i64>,
 }
 
 /// One run of a handler.
@@ -70,7 +79,7 @@ pub(super) struct Run {
 }
 
 impl Host {
-    pub(super) fn new(setup: Arc<Setup>, alive: watch::Receiver<()>) -> Host {
+    pub(super) fn new(setup: Arc<Setup>, tasks: Tasks) -> Host {
         Host {
             keys: RefCell::new(Keys::new(setup.status.clone(), setup.sender.node.random())),
             loads: Batches::new(),
@@ -79,9 +88,9 @@ impl Host {
             entries: Batches::new(),
             snapshots: Batches::new(),
             scans: Semaphore::new(SCANS),
-            watchers: Watchers::default(),
+            watchers: Watchers::new(tasks.clone()),
             answers: Answers::default(),
-            publishing: Publishing::default(),
+            publishing: Publishing::new(tasks.clone(), setup.status.clone()),
             hindered: RefCell::default(),
             hindered_commits: Batches::new(),
             lanes: Lanes::new(),
@@ -89,20 +98,8 @@ impl Host {
             last_number: Cell::new([unique(&setup.sender.node), 0]),
             last_token: Cell::new(unique(&setup.sender.node)),
             setup,
-            alive,
+            tasks,
         }
-    }
-
-    /// Runs a task until it or the actor ends.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        let (mut alive, task): (_, LocalBoxFuture<'static, ()>) = (self.alive.clone(), Box::pin(task));
-        actix::spawn(async move {
-            tokio::select! {
-                biased;
-                () = task => {}
-                _ = alive.changed() => {}
-            }
-        });
     }
 
     /// Returns a token. It is drawn and not counted, so that a row which was restored from a backup does not get a former one again.
@@ -130,15 +127,23 @@ impl Host {
     pub(super) fn run(
         &self,
         call: Rc<Envelope>,
-        state: Option<String>,
-        alarm: Option<i64>,
+        Input { state, delayed, alarm }: Input,
         end: Instant,
     ) -> impl Future<Output = Run> + use<> {
         let setup = self.setup.clone();
         async move {
             let (sender, method) = (setup.sender.clone(), setup.methods.get(call.method.as_str()));
-            let (store, resources) = (setup.store.clone(), setup.resources.clone());
-            let effects = Rc::new(Effects { sender, store, resources, call, alarm, end, wanted: RefCell::default() });
+            let effects = Rc::new(Effects {
+                sender,
+                store: setup.store.clone(),
+                resources: setup.resources.clone(),
+                quota: setup.quota,
+                call,
+                delayed,
+                alarm,
+                end,
+                wanted: RefCell::default(),
+            });
             let name = || {
                 let method = brief(effects.call.method.trim_start_matches('@'));
                 format!("{method} of the {} {:?}", setup.sender.kind, effects.call.key)
@@ -152,7 +157,9 @@ impl Host {
                 Ok(Ok(handled)) => handled,
                 Ok(Err(panic)) => {
                     count(&setup.status.counts.panics);
-                    let why = format!("the handler {} has panicked, and has changed nothing", name());
+                    let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
+                    let text = text.map(|text| format!(": {:?}", brief(text))).unwrap_or_default();
+                    let why = format!("the handler {} has panicked, and has changed nothing{text}", name());
                     // a missing resource unwinds with its own error
                     Err(panic.downcast().map_or(CallError::new(ErrorKind::Crashed, why), |why| *why))
                 }
@@ -180,7 +187,5 @@ impl Host {
 
 /// Whether a handler that has not refused has changed anything.
 pub(super) fn changes(handled: &Handled, wanted: &Wanted) -> bool {
-    let wants =
-        wanted.alarm.is_some() || wanted.deletes || !wanted.letters.is_empty() || !wanted.publications.is_empty();
-    !is_refusal(&handled.answer) && (handled.state.is_some() || wants)
+    !is_refusal(&handled.answer) && (handled.state.is_some() || wanted.is_change())
 }

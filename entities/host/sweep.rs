@@ -2,15 +2,27 @@
 //!
 //! Every host reads a page of these rows in each period, and wakes those of its own keys, up to its share of the group's
 //! rate. The answers also tell the time of the store, and whether it works.
+//!
+//! The rate is for alarms and delayed messages. A row can also be due because its messages wait or have failed. Its wake-up then gives its
+//! share back, and the host goes on to further rows in the same period.
 
-use std::{cell::RefCell, collections::BTreeSet, rc::Rc, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    rc::Rc,
+    sync::atomic::Ordering::Relaxed,
+    time::Duration,
+};
 
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep, sleep_until, timeout_at},
+};
 
 use super::{state::Host, status::PURGES, watchers::LEASE};
 use crate::{
-    store::DueRow,
-    wire::{Envelope, WAKE},
+    store::{DueRow, DueRows},
+    wire::{Envelope, NO_TIMER, WAKE},
 };
 
 const PERIOD: Duration = Duration::from_millis(250);
@@ -29,40 +41,77 @@ const MOST_EVICTED: usize = 16_384;
 const PURGE_PERIOD: Duration = Duration::from_secs(60);
 const MOST_PURGED: usize = 1_024;
 
-pub(super) async fn run(host: Rc<Host>) {
-    let (setup, waking) = (&host.setup, Rc::<RefCell<BTreeSet<String>>>::default());
-    let sender = &setup.sender;
-    let page = (setup.wakes_per_second / 4).clamp(16, 16_384);
-    let mut allowed = 0.0_f64;
-    let (mut last, mut next_purge) = (None::<DueRow>, Instant::now() + PURGE_PERIOD);
-    loop {
-        sleep(PERIOD).await;
-        host.keys.borrow_mut().evict(setup.idle, MOST_EVICTED);
-        let Ok(due) = setup.list_due(last.as_ref(), page).await else { continue };
-        let (hosts, mut is_through) = (sender.hosts(), due.rows.len() < page);
-        let share = setup.wakes_per_second as f64 * PERIOD.as_secs_f64() / hosts.len().max(1) as f64;
-        // only the fraction of a wake is carried over
-        allowed = allowed.fract() + share;
-        for DueRow { key, due: time } in due.rows {
-            let is_own = sender.is_host_of(&key) || due.now.saturating_sub(time) >= OVERDUE;
-            if is_own && allowed < 1.0 {
-                is_through = false;
-                break;
+/// The wake-ups of a host.
+#[derive(Default)]
+struct Waking {
+    under_way: RefCell<BTreeSet<String>>,
+    /// How many more may begin in this period.
+    allowed: Cell<f64>,
+    /// Tells of one that has given its share back.
+    refunded: Notify,
+}
+
+impl Waking {
+    fn has_room(&self) -> bool {
+        self.allowed.get() >= 1.0 && self.under_way.borrow().len() < MOST_WAKES
+    }
+
+    fn begin(self: &Rc<Waking>, host: &Host, key: &str) {
+        if !self.under_way.borrow_mut().insert(key.to_owned()) {
+            return;
+        }
+        self.allowed.update(|allowed| allowed - 1.0);
+        let (sender, waking, key) = (host.setup.sender.clone(), self.clone(), key.to_owned());
+        host.tasks.spawn(async move {
+            let call = Envelope { key: key.clone(), method: WAKE.to_owned(), ..Envelope::default() };
+            // after a failure the row is still due, and its host reports the cause
+            let answer = sender.call(call, WAKE_TIME).await;
+            waking.under_way.borrow_mut().remove(&key);
+            if answer.is_ok_and(|answer| answer == NO_TIMER) {
+                waking.allowed.update(|allowed| allowed + 1.0);
+                waking.refunded.notify_one();
             }
-            last = Some(DueRow { due: time, key: key.clone() });
-            if is_own && waking.borrow().len() < MOST_WAKES && waking.borrow_mut().insert(key.clone()) {
-                allowed -= 1.0;
-                let (sender, waking) = (sender.clone(), waking.clone());
-                host.spawn(async move {
-                    let call = Envelope { key: key.clone(), method: WAKE.to_owned(), ..Envelope::default() };
-                    // after a failure the row is still due, and its host reports the cause
-                    let _ = sender.call(call, WAKE_TIME).await;
-                    waking.borrow_mut().remove(&key);
-                });
+        });
+    }
+
+    /// Wakes the rows that are due and follow `last`, until `end` at the latest. Returns the row after which the next period goes on.
+    async fn sweep(self: &Rc<Waking>, host: &Host, mut last: Option<DueRow>, end: Instant) -> Option<DueRow> {
+        let (setup, page) = (&host.setup, (host.setup.wakes_per_second / 4).clamp(16, 16_384));
+        let is_refunded = async || Instant::now() < end && timeout_at(end, self.refunded.notified()).await.is_ok();
+        loop {
+            let Ok(DueRows { now, rows }) = setup.list_due(last.as_ref(), page).await else { return last };
+            let is_last_page = rows.len() < page;
+            for row in rows {
+                if setup.sender.is_host_of(&row.key) || now.saturating_sub(row.due) >= OVERDUE {
+                    while !self.has_room() {
+                        if !is_refunded().await {
+                            return last;
+                        }
+                    }
+                    self.begin(host, &row.key);
+                }
+                last = Some(row);
+            }
+            // the pages go round, so that rows which stay due do not hide the later ones
+            if is_last_page || !is_refunded().await {
+                return last.filter(|_| !is_last_page);
             }
         }
-        // the pages go round, so that rows which stay due do not hide the later ones
-        last = last.filter(|_| !is_through);
+    }
+}
+
+pub(super) async fn run(host: Rc<Host>) {
+    let (setup, sender, waking) = (&host.setup, &host.setup.sender, Rc::<Waking>::default());
+    let (mut last, mut end) = (None, Instant::now() + PERIOD);
+    let mut next_purge = Instant::now() + PURGE_PERIOD;
+    loop {
+        sleep_until(end).await;
+        end = Instant::now() + PERIOD;
+        host.keys.borrow_mut().evict(setup.idle, MOST_EVICTED);
+        let share = setup.wakes_per_second as f64 * PERIOD.as_secs_f64() / sender.hosts().len().max(1) as f64;
+        // only the fraction of a wake is carried over
+        waking.allowed.update(|allowed| allowed.fract() + share);
+        last = waking.sweep(&host, last, end).await;
         if Instant::now() >= next_purge {
             let purged = setup.ask(PURGES, setup.store.backend().purge(&sender.kind, MOST_PURGED)).await;
             next_purge =

@@ -12,11 +12,12 @@
 //!    paused would answer from an old state.
 //! 3. The answer to a repeat, or to a call with an id, is committed even if it changes nothing. Otherwise a paused host could still commit
 //!    the first attempt of a call that was then refused.
+//!
+//! A turn takes the calls first, because they have deadlines. It then takes one-way messages for a short time, and at least one.
 
-use std::{collections::VecDeque, pin::pin, rc::Rc, sync::Arc, task::Poll, time::Duration};
+use std::{collections::VecDeque, rc::Rc, sync::Arc, time::Duration};
 
 use chinwag::{CallError, ErrorKind};
-use futures_util::{future::join, poll};
 use tokio::{task::yield_now, time::Instant};
 
 use super::{
@@ -24,57 +25,48 @@ use super::{
     confirmation, courier,
     job::{Call, Job},
     publishing::Reserved,
-    state::{Host, Run, changes},
+    state::Host,
     status::count,
 };
 use crate::{
-    answer::is_refusal,
-    effects::Wanted,
-    ledger::Known,
-    method::{is_unreadable, unreadable},
-    outbox::Letter,
     record::Record,
     store::{Change, Write, Written},
-    watermarks::Arrival,
-    wire::{DROP, Envelope, LETTER_TIME, Number, Posted, Reply, WAKE, bad_argument, brief},
+    wire::{Reply, brief, unreadable},
 };
 
 /// After how many bytes of states a turn lets other tasks run. A guess: JSON takes about a millisecond for them.
 const BYTES_AT_ONCE: usize = 128 << 10;
 
-/// After how many milliseconds an alarm fires again whose handler has failed.
-const ALARM_RETRY: i64 = 10_000;
-
-/// For how long the one-way messages that have come together keep other calls waiting. The rest is sent again. A guess.
-const POST_TIME: Duration = Duration::from_millis(100);
-
-const ARRIVED: Reply = Reply::Posted(Posted::Arrived(1));
+/// For how long one-way messages keep calls waiting, and those of one sender keep the others waiting. A guess.
+pub(super) const POST_TIME: Duration = Duration::from_millis(100);
 
 /// Adds a job to the queue of a key, and starts its task if it has none.
 pub(super) fn enqueue(host: &Rc<Host>, key: &str, job: Job) {
     let needs_task = host.keys.borrow_mut().push(key, job);
     if let Some(key) = needs_task {
-        host.spawn(Activation::new(host.clone(), key).serve());
+        host.tasks.spawn(Activation::new(host.clone(), key).serve());
     }
 }
 
-struct Activation {
-    host: Rc<Host>,
-    key: Arc<str>,
+pub(super) struct Activation {
+    pub host: Rc<Host>,
+    pub key: Arc<str>,
     /// The jobs of this turn that have not run.
     jobs: VecDeque<Job>,
     /// The jobs that have run, each with its answer.
-    gate: Vec<(Job, Option<Reply>)>,
+    pub gate: Vec<(Job, Option<Reply>)>,
     /// The publications of the jobs at the gate.
-    publications: Vec<Reserved>,
-    record: Record,
+    pub publications: Vec<Reserved>,
+    pub record: Record,
     /// Whether `record` is the row that the host has, with the changes of the jobs at the gate.
-    is_loaded: bool,
-    is_changed: bool,
+    pub is_loaded: bool,
+    pub is_changed: bool,
+    /// Whether the state is among these changes.
+    pub has_new_state: bool,
     /// Whether the store has confirmed the record in an operation that began in this turn.
     is_confirmed: bool,
-    /// Whether the lanes get the outbox after the next commit or check.
-    should_deliver: bool,
+    /// Whether the lanes and the operators get the outbox after the next commit or check.
+    pub should_deliver: bool,
     /// Whether the senders are then asked to confirm the watermarks.
     should_confirm: bool,
     /// The token that the store has just refused.
@@ -82,7 +74,7 @@ struct Activation {
     /// Whether each job gets a commit of its own, to find the one whose row the store does not take.
     is_one_by_one: bool,
     /// When the first of the one-way messages began that have come together.
-    post_began: Instant,
+    pub post_began: Instant,
 }
 
 impl Activation {
@@ -97,6 +89,7 @@ impl Activation {
             record,
             is_loaded: false,
             is_changed: false,
+            has_new_state: false,
             is_confirmed: false,
             should_deliver: false,
             should_confirm: false,
@@ -106,12 +99,12 @@ impl Activation {
         }
     }
 
-    fn now(&self) -> i64 {
+    pub(super) fn now(&self) -> i64 {
         self.host.setup.store.clock().now()
     }
 
     /// Whether the row may have what only tables of version 2 keep.
-    fn is_upgraded(&self) -> bool {
+    pub(super) fn is_upgraded(&self) -> bool {
         self.record.is_upgraded() || self.host.setup.store.is_upgraded()
     }
 
@@ -124,7 +117,9 @@ impl Activation {
                 let ledger = Some(self.record.ledger).filter(|ledger| self.is_loaded && ledger.has_entries());
                 return self.host.keys.borrow_mut().rest(self.key.clone(), ledger);
             }
-            (self.is_confirmed, self.is_one_by_one) = (false, self.is_one_by_one && self.jobs.len() > 1);
+            self.jobs.make_contiguous().sort_by_key(Job::is_message);
+            self.is_confirmed = false;
+            self.is_one_by_one &= self.jobs.len() > 1;
             if self.is_loaded || self.load().await {
                 self.turn().await;
             }
@@ -201,10 +196,15 @@ impl Activation {
         false
     }
 
-    /// Runs the jobs, and lets their answers leave. Jobs that have to run again are left in `jobs`.
+    /// Runs the jobs, and lets their answers leave. Jobs that have yet to run, or to run again, are left in `jobs`.
     async fn turn(&mut self) {
         let mut bytes = 0;
+        let mut messages_began = None;
         while let Some(mut job) = self.jobs.pop_front() {
+            if job.is_message() && messages_began.get_or_insert_with(Instant::now).elapsed() >= POST_TIME {
+                self.jobs.push_front(job);
+                break;
+            }
             let reply = match &mut job {
                 Job::Sent(outcome, _) => {
                     let now = self.now();
@@ -229,7 +229,7 @@ impl Activation {
             if self.is_one_by_one {
                 break;
             }
-            bytes += self.record.state.as_ref().map_or(0, String::len);
+            bytes += self.record.state.as_ref().map_or(0, |state| state.json.len());
             if bytes > BYTES_AT_ONCE {
                 bytes = 0;
                 yield_now().await;
@@ -238,193 +238,8 @@ impl Activation {
         self.settle().await;
     }
 
-    /// Runs a call on the record, unless the record knows it.
-    async fn handle(&mut self, call: &mut Call) -> Option<Reply> {
-        let (envelope, now) = (call.envelope.clone(), self.now());
-        let is_wake = envelope.method == WAKE;
-        let alarm = self.record.alarm.filter(|_| is_wake && self.record.alarm_due().is_some_and(|time| time <= now));
-        let numbered = numbered(&envelope).filter(|_| self.is_upgraded());
-        if is_wake {
-            self.should_deliver = true;
-            self.is_changed |= self.record.outbox.wake(now);
-            self.is_changed |= self.record.outbox.release(now, || self.host.number(now));
-            if alarm.is_none() {
-                // a write also sets the times of a row that somebody has edited
-                self.is_changed |= self.record.due.is_some_and(|time| time <= now);
-                return Some(Reply::Answer("null".to_owned()));
-            }
-        } else if let Some(reply) = self.check_post(call) {
-            return Some(reply);
-        } else if let Some(reply) = match numbered {
-            Some(numbered) => self.recognize_message(&envelope, numbered, now),
-            None => self.recognize(call, now),
-        } {
-            return Some(reply);
-        }
-        if call.end <= Instant::now() {
-            let why = format!("the {} {:?} was busy until the deadline", self.host.setup.sender.kind, self.key);
-            return Some(Reply::Away { why, may_have_run: call.may_have_run });
-        }
-        if envelope.method == DROP {
-            return Some(self.drop_message(&envelope, now).unwrap_or_else(Reply::Failed));
-        }
-        let mut running = pin!(self.host.run(envelope.clone(), self.record.state.clone(), alarm, call.end));
-        let run = match poll!(&mut running) {
-            Poll::Ready(run) => run,
-            Poll::Pending if self.gate.is_empty() => running.await,
-            // the earlier answers do not wait for a slow handler
-            Poll::Pending => join(running, self.settle()).await.0,
-        };
-        call.may_have_run |= run.wanted.has_called();
-        self.is_loaded.then(|| self.apply(call, run, is_wake, numbered))
-    }
-
-    /// Drops a one-way message for an operator, and answers whether it was there. This works also if the state cannot be read.
-    fn drop_message(&mut self, call: &Envelope, now: i64) -> Result<Reply, CallError> {
-        let id: String = call.message()?;
-        let was_there = self.record.outbox.remove(&id);
-        if was_there {
-            log::warn!("an operator drops the message {id} of the {} {:?}", self.host.setup.sender.kind, self.key);
-        }
-        self.record.ledger.add(call, &was_there.to_string(), now);
-        (self.is_changed, self.should_deliver) = (true, true);
-        Ok(Reply::Answer(was_there.to_string()))
-    }
-
-    /// Gives a one-way message its time. Returns the reply if it is not to begin now.
-    fn check_post(&mut self, call: &mut Call) -> Option<Reply> {
-        let post = call.envelope.post.as_deref()?;
-        if self.host.setup.sender.node.is_stopping() {
-            return Some(Reply::Away { why: "the host is stopping".to_owned(), may_have_run: call.may_have_run });
-        }
-        call.end = Instant::now() + LETTER_TIME;
-        let Some(after) = post.after else {
-            self.post_began = Instant::now();
-            return None;
-        };
-        let may_follow = self.record.watermarks.covers(&post.from, after) && self.post_began.elapsed() < POST_TIME;
-        (!may_follow).then_some(Reply::Posted(Posted::Later))
-    }
-
-    fn recognize_message(&mut self, call: &Envelope, (from, number): (&str, Number), now: i64) -> Option<Reply> {
-        match self.record.watermarks.find(from, number, now) {
-            // it has run by its id before the tables were upgraded
-            Arrival::New if call.id.as_ref().is_some_and(|id| self.record.ledger.has_id(id)) => {
-                self.record.watermarks.add(from, number);
-                self.is_changed = true;
-            }
-            Arrival::New => return None,
-            Arrival::Done => {}
-            Arrival::TooOld(horizon) => {
-                self.is_changed = true;
-                return Some(Reply::Posted(Posted::TooOld(horizon)));
-            }
-            Arrival::Full => return Some(Reply::Posted(Posted::Later)),
-        }
-        count(&self.host.setup.status.counts.repeats);
-        Some(ARRIVED)
-    }
-
-    fn recognize(&self, call: &Call, now: i64) -> Option<Reply> {
-        let failed = |kind, why: &str| Reply::Failed(CallError::new(kind, why));
-        Some(match self.record.ledger.find(&call.envelope, now) {
-            Known::New => return None,
-            _ if call.envelope.is_cached => return None,
-            Known::Answered(answer) => {
-                count(&self.host.setup.status.counts.repeats);
-                let lost =
-                    || CallError::new(ErrorKind::BadAnswer, "the call has run, and its answer is no longer kept");
-                answer.map_or_else(|| Reply::Failed(lost().of_handler()), |answer| Reply::Answer(answer.to_owned()))
-            }
-            Known::Forgotten(_) if call.may_have_run => {
-                failed(ErrorKind::Interrupted, "the entity may have forgotten the call")
-            }
-            Known::Forgotten(horizon) => Reply::Forgotten(horizon),
-            Known::IdTaken(method) => Reply::Failed(bad_argument(format!(
-                "the id is that of an earlier call of {}",
-                method.trim_start_matches('@')
-            ))),
-            Known::Full => {
-                failed(ErrorKind::Busy, "the entity has too many calls with ids that are within their deadlines")
-            }
-        })
-    }
-
-    /// Checks that the record can take the messages of a handler, and puts its publications at the gate. After an error, nothing has changed.
-    fn admit(&mut self, wanted: &mut Wanted) -> Result<(), CallError> {
-        if wanted.letters.iter().any(Letter::is_delayed) && !self.is_upgraded() {
-            let why = "a delayed message needs tables of version 2, so the handler has changed nothing; upgrade all hosts, and then the store";
-            return Err(CallError::new(ErrorKind::Unsupported, why));
-        }
-        self.record.outbox.check_room(&wanted.letters)?;
-        let reserve = |publication| self.host.publishing.reserve(&self.host.setup.status, publication);
-        self.publications.extend(wanted.publications.drain(..).map(reserve).collect::<Result<Vec<_>, _>>()?);
-        Ok(())
-    }
-
-    /// Applies what a handler has done to the record.
-    fn apply(
-        &mut self,
-        call: &Call,
-        Run { handled, mut wanted }: Run,
-        is_wake: bool,
-        numbered: Option<(&str, Number)>,
-    ) -> Reply {
-        let (now, is_upgraded) = (self.now(), self.is_upgraded());
-        if wanted.is_cut_off {
-            return Reply::Away { why: "the host is stopping".to_owned(), may_have_run: true };
-        }
-        let has_changed = handled.as_ref().is_ok_and(|handled| changes(handled, &wanted));
-        let handled = if has_changed { self.admit(&mut wanted).and(handled) } else { handled };
-        let (host, record) = (&self.host, &mut self.record);
-        let handled = match handled {
-            Ok(handled) => handled,
-            Err(why) => {
-                // a row that cannot be read is not written
-                if is_wake && !is_unreadable(&why) {
-                    host.setup.status.note("entities", format!("the alarm of {:?} has failed: {why}", self.key));
-                    (record.wake_again, self.is_changed) = (Some(now + ALARM_RETRY), true);
-                }
-                return call.failure(why);
-            }
-        };
-        if is_wake {
-            count(&host.setup.status.counts.alarms);
-            (record.alarm, record.wake_again, self.is_changed) = (None, None, true);
-        } else if let Some((from, number)) = numbered {
-            record.watermarks.add(from, number);
-            self.is_changed = true;
-            if is_refusal(&handled.answer) {
-                let (method, kind, answer) = (&call.envelope.method, &host.setup.sender.kind, brief(&handled.answer));
-                log::warn!("the message {method} from {from:?} to the {kind} {:?} was refused: {answer}", self.key);
-            }
-        } else if has_changed || !call.envelope.is_cached && (call.envelope.is_repeat || call.envelope.id.is_some()) {
-            record.ledger.add(&call.envelope, &handled.answer, now);
-            self.is_changed = true;
-        }
-        if has_changed {
-            record.state = handled.state.or(record.state.take());
-            if let Some(after) = wanted.alarm {
-                let alarm = after.map(|after| host.setup.store.clock().after(after));
-                (record.alarm, record.wake_again) = (alarm, None);
-            }
-            if wanted.deletes {
-                (record.state, record.alarm, record.wake_again) = (None, None, None);
-            }
-            self.should_deliver |= !wanted.letters.is_empty();
-            for mut letter in wanted.letters {
-                match is_upgraded {
-                    true => letter.number = Some(host.number(now)),
-                    false => letter.id = Some(format!("{:x}", host.token())),
-                }
-                record.outbox.add(letter, now);
-            }
-        }
-        if numbered.is_some() { ARRIVED } else { Reply::Answer(handled.answer) }
-    }
-
     /// Opens the gate if the store confirms the record. Otherwise drops the record.
-    async fn settle(&mut self) {
+    pub(super) async fn settle(&mut self) {
         let outcome = self.confirm().await;
         if let Ok(Written::Yes) = outcome {
             self.should_confirm |= self.is_changed;
@@ -492,17 +307,12 @@ impl Activation {
         Ok(written)
     }
 
-    /// Tells subscribers, watchers and operators of the record that has just been committed. It waits for none of them.
+    /// Tells subscribers and watchers of the record that has just been committed. It waits for none of them.
     fn announce_commit(&mut self) {
-        let (host, setup) = (&self.host, &self.host.setup);
-        for topic in self.publications.drain(..).filter_map(|publication| host.publishing.push(publication)) {
-            let own = host.clone();
-            host.spawn(async move { own.publishing.run(&topic, &own.setup.status).await });
+        self.publications.drain(..).for_each(|publication| self.host.publishing.push(publication));
+        if std::mem::take(&mut self.has_new_state) {
+            self.host.watchers.note_change(&self.key, &self.host.setup.sender);
         }
-        for watcher in host.watchers.note_write(&self.key) {
-            host.spawn(watcher.notify(setup.sender.clone()));
-        }
-        setup.status.stuck().note(&setup.sender.kind, &self.key, &self.record.outbox, self.now());
     }
 
     fn open_gate(&mut self) {
@@ -516,8 +326,12 @@ impl Activation {
                 _ => {}
             }
         }
-        if std::mem::take(&mut self.should_deliver) && is_served {
-            self.deliver();
+        if std::mem::take(&mut self.should_deliver) {
+            let setup = &self.host.setup;
+            setup.status.stuck().note(&setup.sender.kind, &self.key, &self.record.outbox, self.now());
+            if is_served {
+                self.deliver();
+            }
         }
         if std::mem::take(&mut self.should_confirm) && is_served && !self.record.watermarks.is_empty() {
             self.confirm_watermarks();
@@ -528,7 +342,7 @@ impl Activation {
     fn deliver(&self) {
         for lane in self.host.lanes.fill(&self.key, &self.record.outbox) {
             let (host, key) = (self.host.clone(), self.key.clone());
-            self.host.spawn(async move { courier::carry(&host, lane, |job| enqueue(&host, &key, job)).await });
+            self.host.tasks.spawn(async move { courier::carry(&host, lane, |job| enqueue(&host, &key, job)).await });
         }
     }
 
@@ -537,14 +351,9 @@ impl Activation {
             return;
         }
         let (host, key, marks) = (self.host.clone(), self.key.clone(), self.record.watermarks.list());
-        self.host.spawn(async move {
+        self.host.tasks.spawn(async move {
             let confirmed = confirmation::confirmed(&host.setup, &key, marks).await;
             enqueue(&host, &key, Job::Confirmed(confirmed));
         });
     }
-}
-
-/// Returns the sender and the number of a one-way message that has one.
-fn numbered(call: &Envelope) -> Option<(&str, Number)> {
-    call.post.as_deref().and_then(|post| Some((&*post.from, post.number?)))
 }

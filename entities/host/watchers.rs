@@ -5,7 +5,6 @@
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
-    rc::Rc,
     sync::Arc,
     time::Duration,
 };
@@ -13,6 +12,7 @@ use std::{
 use chinwag::{Call, Gid, Nid, NodeAddr, Value};
 use tokio::time::Instant;
 
+use super::tasks::{Queue, Queues, Tasks};
 use crate::{
     query::{CHANGED, MOST_RENEWED, RENEW_PERIOD, watcher_name},
     sender::Sender,
@@ -24,31 +24,37 @@ pub(super) const LEASE: Duration = RENEW_PERIOD.saturating_mul(4);
 /// The most pairs of a key and a node. Further ones get no notifications.
 pub(super) const MOST_LEASES: usize = 65_536;
 
-#[derive(Default)]
 pub(super) struct Watchers {
     /// When the lease of each node ends, by key.
-    leases: RefCell<BTreeMap<String, Vec<Lease>>>,
+    leases: RefCell<BTreeMap<String, Vec<(NodeAddr, Instant)>>>,
     count: Cell<usize>,
-    nodes: RefCell<BTreeMap<Nid, Rc<Watcher>>>,
+    /// One notification is under way to each node, and the next one collects meanwhile.
+    changed: Queues<Nid, ChangedKeys>,
 }
 
-type Lease = (Rc<Watcher>, Instant);
+/// The keys that a node has yet to hear of.
+#[derive(Default)]
+struct ChangedKeys(BTreeSet<Arc<str>>);
 
-pub(super) struct Watcher {
-    node: NodeAddr,
-    /// The keys that the node has yet to hear of.
-    changed: RefCell<BTreeSet<Arc<str>>>,
-    has_task: Cell<bool>,
+impl Queue for ChangedKeys {
+    type Item = BTreeSet<Arc<str>>;
+
+    fn pop(&mut self) -> Option<Self::Item> {
+        Some(std::mem::take(&mut self.0)).filter(|keys| !keys.is_empty())
+    }
 }
 
 impl Watchers {
+    pub(super) fn new(tasks: Tasks) -> Watchers {
+        Watchers { leases: RefCell::default(), count: Cell::new(0), changed: Queues::new(tasks) }
+    }
+
     /// Begins or extends the leases of a node.
     pub(super) fn add<'a>(&self, node: &NodeAddr, keys: impl IntoIterator<Item = &'a str>) {
-        let new = || Rc::new(Watcher { node: node.bare(), changed: RefCell::default(), has_task: Cell::new(false) });
-        let watcher = self.nodes.borrow_mut().entry(node.key()).or_insert_with(new).clone();
+        let watcher = node.bare();
         let (mut leases, end) = (self.leases.borrow_mut(), Instant::now() + LEASE);
         for key in keys {
-            if let Some(lease) = leases.get_mut(key).into_iter().flatten().find(|(of, _)| Rc::ptr_eq(of, &watcher)) {
+            if let Some(lease) = leases.get_mut(key).into_iter().flatten().find(|(of, _)| of.is_same_node(&watcher)) {
                 lease.1 = end;
             } else if self.count.get() < MOST_LEASES {
                 leases.entry(key.to_owned()).or_default().push((watcher.clone(), end));
@@ -57,13 +63,13 @@ impl Watchers {
         }
     }
 
-    /// Notes that a key has been written. Returns the watchers that now need a task to [notify](Watcher::notify) them.
-    pub(super) fn note_write(&self, key: &Arc<str>) -> Vec<Rc<Watcher>> {
-        let note = |(watcher, _): &Lease| {
-            watcher.changed.borrow_mut().insert(key.clone());
-            (!watcher.has_task.replace(true)).then(|| watcher.clone())
-        };
-        self.leases.borrow().get(&**key).into_iter().flatten().filter_map(note).collect()
+    /// Notifies the watchers of a key that has a new state.
+    pub(super) fn note_change(&self, key: &Arc<str>, own: &Arc<Sender>) {
+        for (watcher, _) in self.leases.borrow().get(&**key).into_iter().flatten() {
+            let (to, own) = (watcher.clone(), own.clone());
+            let add = |changed: &mut ChangedKeys| _ = changed.0.insert(key.clone());
+            self.changed.push(watcher.key(), add, async move |keys| notify(&own, &to, keys).await);
+        }
     }
 
     /// Drops the leases that have ended, and returns how many are left. `unwatched` gets each key that has lost its last one.
@@ -77,29 +83,18 @@ impl Watchers {
             }
             !leases.is_empty()
         });
-        self.nodes.borrow_mut().retain(|_, watcher| Rc::strong_count(watcher) > 1);
         self.count.set(count);
         count
     }
 }
 
-impl Watcher {
-    /// Sends the changed keys until none is left. One notification is under way, and the next one collects meanwhile.
-    pub(super) async fn notify(self: Rc<Watcher>, own: Arc<Sender>) {
-        let node = own.node.despite_drain().with_deadline(RENEW_PERIOD);
-        let service = format!("{}@{}", watcher_name(&own.kind), own.gid);
-        while !self.changed.borrow().is_empty() {
-            for keys in Vec::from_iter(self.changed.take()).chunks(MOST_RENEWED) {
-                let keys: Vec<Value> = keys.iter().map(|key| Value::from(&**key)).collect();
-                if node
-                    .call_on(&self.node, Call::new(Gid::local(), &*service, CHANGED, vec![keys.into()]))
-                    .await
-                    .is_err()
-                {
-                    break;
-                }
-            }
+async fn notify(own: &Sender, watcher: &NodeAddr, keys: BTreeSet<Arc<str>>) {
+    let node = own.node.despite_drain().with_deadline(RENEW_PERIOD);
+    let service = format!("{}@{}", watcher_name(&own.kind), own.gid);
+    for keys in Vec::from_iter(keys).chunks(MOST_RENEWED) {
+        let keys: Vec<Value> = keys.iter().map(|key| Value::from(&**key)).collect();
+        if node.call_on(watcher, Call::new(Gid::local(), &*service, CHANGED, vec![keys.into()])).await.is_err() {
+            return;
         }
-        self.has_task.set(false);
     }
 }

@@ -5,7 +5,8 @@ use chinwag::protocol::routing::{STEP, mix};
 use super::*;
 use crate::watermarks::{Arrival, Watermarks};
 
-const FROM: &str = "all/list/ada";
+/// The sender in two groups.
+const FROM: [&str; 2] = ["all/list/ada", "shop/list/ada"];
 
 fn letter(key: &str, body: u64, number: Number) -> Letter {
     Letter { number: Some(number), ..Letter::new("list", key.to_owned(), "append".to_owned(), body.to_string()) }
@@ -14,12 +15,13 @@ fn letter(key: &str, body: u64, number: Number) -> Letter {
 /// Delivers a lane as a host does, and may fail at any message.
 fn deliver(lane: &[Rc<Letter>], marks: &mut Watermarks, ran: &mut Vec<u64>, now: i64, draw: u64) -> Outcome {
     let (mut arrived, most) = (Vec::new(), (draw % 4) as usize);
+    let from = FROM[(draw >> 2) as usize % 2];
     for letter in lane.iter().take(most) {
         let number = letter.number.unwrap();
-        match marks.find(FROM, number, now) {
+        match marks.find(from, number, now) {
             Arrival::New => {
                 ran.push(letter.body.parse().unwrap());
-                marks.add(FROM, number);
+                marks.add(from, number);
             }
             Arrival::Done => {}
             Arrival::TooOld(horizon) if arrived.is_empty() => {
@@ -92,4 +94,14 @@ fn a_lane_that_fails_pauses_ever_longer_and_holds_up_no_other() {
         .map(|now| outbox.apply(&Outcome::Failed(failing.clone(), String::new()), now).then(|| outbox.due().unwrap()));
     assert_eq!(pauses.map(Option::unwrap), [1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
     assert!(!outbox.wake(29_999) && outbox.wake(30_000) && outbox.lanes().count() == 1);
+}
+
+#[test]
+fn the_watermarks_that_4677255b_has_stored_for_two_groups_cover_both_and_are_forgotten_together() {
+    let stored = r#"{"senders": {"g/list/ada": {"1": 5}, "g/list/bob": {"1": 9}, "shop/list/ada": {"1": 7}}}"#;
+    let mut marks: Watermarks = serde_json::from_str(stored).unwrap();
+    assert_eq!([7, 8].map(|count| marks.find("g/list/ada", [1, count], 0)), [Arrival::Done, Arrival::New]);
+    assert!(!marks.forget("g/list/ada", [1, 5]) && marks.forget("shop/list/ada", [1, 7]));
+    assert_eq!(marks.find("g/list/ada", [1, 6], 0), Arrival::TooOld(7));
+    assert_eq!(serde_json::to_string(&marks).unwrap(), r#"{"horizon":7,"senders":{"g/list/bob":{"1":9}}}"#);
 }

@@ -1,17 +1,28 @@
 //! [`Feed`]: the latest answer of one message on one key, for all its watchers on a node.
 
 use std::sync::{
-    Arc,
+    Arc, OnceLock,
     atomic::{AtomicU64, Ordering::SeqCst},
 };
 
-use chinwag::{CallError, ErrorKind, actors::watch};
+use chinwag::{CallError, ErrorKind, actors::watch, watchable::SharedAnswer};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::query::Observed;
 
-/// An answer as JSON, or the reason why there is none.
-pub(crate) type Item = Result<Arc<str>, CallError>;
+/// What all watchers of a feed get.
+pub(crate) type Item = Arc<Observation>;
+
+pub(crate) struct Observation {
+    /// The answer as JSON, or the reason why there is none.
+    pub answer: Result<String, CallError>,
+    /// The same for the watchers over HTTP, once there is one.
+    pub event: OnceLock<SharedAnswer>,
+}
+
+fn item(answer: Result<String, CallError>) -> Option<Item> {
+    Some(Arc::new(Observation { answer, event: OnceLock::new() }))
+}
 
 #[derive(Default)]
 pub(super) struct Feed {
@@ -28,7 +39,7 @@ pub(super) struct Feed {
 pub(super) struct Latest {
     /// `None` before the first observation, and once the feed has closed.
     pub item: Option<Item>,
-    /// The token and the hash of the state, unless the last observation has failed.
+    /// The token and the hash of the state, unless the last observation has failed. Another host may succeed on the same state.
     seen: Option<(Option<i64>, u64)>,
     /// The bytes of the answer, out of those for all feeds.
     room: Option<OwnedSemaphorePermit>,
@@ -37,9 +48,13 @@ pub(super) struct Latest {
 impl Latest {
     fn new(Observed { token, state, answer }: Observed, memory: &Arc<Semaphore>) -> Result<Latest, CallError> {
         let full = |_| CallError::new(ErrorKind::Busy, "the answers of the watches on this node take too much memory");
-        let room =
-            memory.clone().try_acquire_many_owned(answer.as_ref().map_or(0, String::len) as u32).map_err(full)?;
-        Ok(Latest { item: Some(answer.map(Arc::from)), seen: Some((token, state)), room: Some(room) })
+        let answer = answer?;
+        let room = memory.clone().try_acquire_many_owned(answer.len() as u32).map_err(full)?;
+        Ok(Latest { item: item(Ok(answer)), seen: Some((token, state)), room: Some(room) })
+    }
+
+    fn answer(&self) -> Option<&Result<String, CallError>> {
+        self.item.as_ref().map(|item| &item.answer)
     }
 }
 
@@ -63,8 +78,8 @@ impl Feed {
         self.latest.send_if_modified(|latest| {
             drop(latest.room.take());
             let next = observed.and_then(|observed| Latest::new(observed, memory));
-            let next = next.unwrap_or_else(|why| Latest { item: Some(Err(why)), ..Latest::default() });
-            let is_same = match (&latest.item, &next.item) {
+            let next = next.unwrap_or_else(|why| Latest { item: item(Err(why)), ..Latest::default() });
+            let is_same = match (latest.answer(), next.answer()) {
                 (Some(Ok(_)), Some(Ok(_))) => latest.seen.unzip().1 == next.seen.unzip().1,
                 (Some(Err(earlier)), Some(Err(why))) => earlier.kind == why.kind,
                 _ => false,
@@ -98,7 +113,7 @@ mod tests {
         let (memory, [first, second]) = (Arc::new(Semaphore::new(6)), <[Feed; 2]>::default());
         let observe = async |feed: &Feed| {
             feed.observe(&memory, async { Ok(Observed { token: None, state: 0, answer: Ok("1234".into()) }) }).await;
-            feed.latest.borrow().item.clone().unwrap().err().map(|why| why.kind)
+            feed.latest.borrow().answer().unwrap().as_ref().err().map(|why| why.kind.clone())
         };
         assert_eq!(
             [observe(&first).await, observe(&first).await, observe(&second).await],

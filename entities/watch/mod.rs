@@ -21,4 +21,4 @@ mod feeds;
 mod stream;
 
 pub use self::stream::Watch;
-pub(crate) use self::stream::Watcher;
+pub(crate) use self::{feed::Item, stream::Watcher};

@@ -42,12 +42,8 @@ impl Watcher {
         Some((item, self))
     }
 
-    /// Returns the items of a watcher. If it could not join, the reason is the only one.
-    pub(crate) fn items(joined: Result<Watcher, CallError>) -> BoxStream<'static, Item> {
-        match joined {
-            Ok(watcher) => stream::unfold(watcher, Watcher::next).fuse().boxed(),
-            Err(why) => stream::iter([Err(why)]).boxed(),
-        }
+    pub(crate) fn items(self) -> BoxStream<'static, Item> {
+        stream::unfold(self, Watcher::next).fuse().boxed()
     }
 }
 
@@ -57,11 +53,15 @@ impl Watcher {
 /// reaches the last one. An error stands in for an answer, for example while the store is away, and the watch goes on after it. Only a watch
 /// that is refused, because of its key or a limit, ends after its error.
 #[must_use = "the watch ends when this is dropped"]
-pub struct Watch<R>(BoxStream<'static, Item>, PhantomData<fn() -> R>);
+pub struct Watch<R>(BoxStream<'static, Result<Item, CallError>>, PhantomData<fn() -> R>);
 
 impl<R: DeserializeOwned> Watch<R> {
     pub(crate) fn new(joined: Result<Watcher, CallError>) -> Watch<R> {
-        Watch(Watcher::items(joined), PhantomData)
+        let items = match joined {
+            Ok(watcher) => watcher.items().map(Ok).boxed(),
+            Err(why) => stream::iter([Err(why)]).boxed(),
+        };
+        Watch(items, PhantomData)
     }
 
     /// Waits for the next answer. Returns `None` once this node stops. If the wait is cancelled, nothing is lost.
@@ -74,7 +74,9 @@ impl<R: DeserializeOwned> Stream for Watch<R> {
     type Item = Result<R, CallError>;
 
     fn poll_next(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.poll_next_unpin(task).map(|item| item.map(|json| answer::read(&json?)))
+        self.0
+            .poll_next_unpin(task)
+            .map(|item| item.map(|item| answer::read(item?.answer.as_ref().map_err(Clone::clone)?)))
     }
 }
 

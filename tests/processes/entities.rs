@@ -7,8 +7,11 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{Builder, DashboardMode, Node, Remote};
-use chinwag_entities::{BuilderExt, Context, Entities, Entity, GroupExt, Handle, Message, Store, store::MemoryStore};
+use chinwag::{Builder, DashboardMode, ErrorKind, Node, Remote};
+use chinwag_entities::{
+    BuilderExt, Context, Entities, Entity, GroupExt, Handle, Message, Store,
+    store::{Backend, Change, MemoryStore, Row},
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -54,7 +57,9 @@ impl Message for Untaken {
 }
 
 impl Handle<Untaken> for Note {
-    async fn handle(&mut self, _: Untaken, _: &mut Context<Self>) {}
+    async fn handle(&mut self, _: Untaken, _: &mut Context<Self>) {
+        self.0.push('+');
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -108,6 +113,13 @@ fn request(node: &Node, line: &str, headers: &str, body: &str) -> String {
     raw(node.server().address(), format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())
 }
 
+fn watch(node: &Node, path: &str, headers: &str) -> Events {
+    let mut socket = TcpStream::connect(node.server().address()).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    write!(socket, "GET /shop/note/{path} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n").unwrap();
+    Events(BufReader::new(socket))
+}
+
 fn until_it_has(part: &str, look: impl Fn() -> String) -> String {
     wait_for(|| {
         let text = look();
@@ -140,9 +152,10 @@ async fn an_operator_lists_and_shows_entities_and_drops_a_stuck_message_through_
     let dropping = format!("entities drop shop note ada {id}");
     succeeds(&command(&dropping));
     assert!(!typed(&command("doctor --json"), 200).out.contains(id));
+    succeeds(&command("entities delete shop note b/1"));
     for (words, why) in [
         (&*dropping, "no waiting message"),
-        ("entities show shop note eve", "no state"),
+        ("entities show shop note b/1", "no state"),
         ("entities keys shop nte", "lists the kinds"),
     ] {
         let printed = typed(&command(words), 200);
@@ -154,10 +167,7 @@ async fn an_operator_lists_and_shows_entities_and_drops_a_stuck_message_through_
 #[tokio::test]
 async fn a_watch_over_http_streams_answers_and_refusals_and_a_bad_request_gets_its_status() {
     let (node, _) = host(Node::builder()).await;
-    let mut socket = TcpStream::connect(node.server().address()).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    write!(socket, "GET /shop/note/read/watch?key=a%2Fb HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-    let mut events = Events(BufReader::new(socket));
+    let mut events = watch(&node, "read/watch?key=a%2Fb", "");
     let first = events.next();
     assert_eq!([&first["event"], &first["error"]["cause"]], ["failed", "empty"]);
     write(&node, "a/b", "one\n\ndata: two").await;
@@ -178,6 +188,20 @@ async fn a_watch_over_http_streams_answers_and_refusals_and_a_bad_request_gets_i
     node.drain().await;
 }
 
+#[tokio::test]
+async fn a_browser_gets_the_error_of_a_host_as_an_event_and_then_the_answer() {
+    let (node, store) = host(Node::builder()).await;
+    let browser = "Accept: text/event-stream\r\n";
+    assert_eq!(watch(&node, "red/watch?key=a", browser).next()["error"]["name"], "UnknownMethod");
+    let row = Row { state: Some("7".into()), calls: "{}".into(), ..Row::default() }.into();
+    store.commit("note", &[Change { key: "a".into(), expected: None, row }]).await.unwrap();
+    let mut streams = ["", browser].map(|headers| watch(&node, "read/watch?key=a", headers));
+    streams.iter_mut().for_each(|events| assert!(events.next()["error"].to_string().contains("cannot be read")));
+    node.group("shop").entity::<Note>("a").with_deadline(PATIENCE).delete().await.unwrap();
+    streams.iter_mut().for_each(|events| assert_eq!(events.next()["error"]["cause"], "empty"));
+    node.drain().await;
+}
+
 /// A host with separate secrets for nodes, tools and readers.
 struct Guarded {
     node: Node,
@@ -187,13 +211,17 @@ struct Guarded {
 
 impl Guarded {
     async fn start() -> Guarded {
+        Guarded::with(Entities::takes::<ListKeys>).await
+    }
+
+    async fn with(more: fn(Entities<Note>) -> Entities<Note>) -> Guarded {
         let folder = Folder::new("entity-rights");
         let file = |name: &str| {
             let path = folder.0.join(name);
             fs::write(&path, name.repeat(8)).map(|()| path).unwrap()
         };
         let builder = Node::builder().secret("node".repeat(8)).tool_secret_file(file("tool"));
-        let (node, store) = host_with(builder.reader_secret_file(file("reader")), Entities::takes::<ListKeys>).await;
+        let (node, store) = host_with(builder.reader_secret_file(file("reader")), more).await;
         Guarded { node, store, secrets: folder }
     }
 
@@ -260,6 +288,55 @@ async fn a_tool_can_send_a_message_in_the_name_of_an_entity_and_choose_the_numbe
     let horizon = from_bob(1)["Posted"]["TooOld"].as_u64().unwrap();
     assert_eq!(from_bob(horizon + 3_600_000_000), json!({"Posted": {"Arrived": 1}}));
     assert_eq!(text().await.as_deref(), Ok("from bob"));
+    host.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_message_for_entities_alone_is_refused_from_a_tool_on_every_way_and_in_plain_json_from_everybody() {
+    let host = Guarded::with(Entities::takes_from_entities::<Untaken>).await;
+    let micros = std::time::UNIX_EPOCH.elapsed().unwrap().as_micros() as u64;
+    let call =
+        json!({"key": "bob", "method": "untaken", "body": "null", "number": [7, micros, micros], "left": 60_000});
+    let with = |field: &str, value: Value| {
+        let mut call = call.clone();
+        call[field] = value;
+        call
+    };
+    let post = |more: &[&Value]| json!({"from": "shop/note/ada", "number": [1, 2 * micros], "more": more});
+    let behind = json!({"key": "bob", "method": "read", "body": "null", "post": post(&[&with("post", post(&[]))])});
+    let observe = json!({"watcher": host.node.addr(), "method": "untaken", "body": "null"}).to_string();
+    let observe = json!({"key": "bob", "method": "@observe", "body": observe, "left": 60_000});
+    let remote = json!({"service": "note.host", "method": "call", "gid": "shop"});
+    for (path, body) in [
+        ("note.host/call", json!([call])),
+        ("note.host/call", json!([with("chain", json!(["note/ada"]))])),
+        ("note.host/call", json!([behind])),
+        ("note.host/call", json!([observe])),
+        ("comm/send", json!([[call], remote])),
+    ] {
+        let response = host.ask("tool", &format!("POST /shop/{path}"), &body.to_string());
+        assert!(response.contains("Forbidden") && response.contains("only "), "{body}: {response}");
+    }
+    assert!(host.ask("tool", "GET /shop/note/untaken/watch?key=bob", "").starts_with("HTTP/1.1 403"));
+
+    let shop = host.node.group("shop");
+    let plain = host.node.call("shop".parse().unwrap(), "note", "untaken", (json!({"key": "bob"}),)).await;
+    assert_eq!(plain.unwrap_err().kind, ErrorKind::UnknownMethod);
+    let bob = shop.entity::<Note>("bob").with_deadline(PATIENCE);
+    assert_eq!(bob.watch(Untaken).next().await.unwrap().unwrap_err().kind, ErrorKind::Forbidden);
+    // the first rumor shows that this way reaches the host
+    let marker =
+        json!({"key": "bob", "method": "write", "body": "\"rumor\"", "number": [8, micros, micros], "left": 60_000});
+    for message in [&marker, &call] {
+        let sent = host.ask("tool", "POST /shop/gossip/send", &json!([[message], remote]).to_string());
+        assert!(sent.starts_with("HTTP/1.1 200"), "{sent}");
+    }
+    crate::support::until("the first rumor has run", async || bob.send(Read).await.unwrap().is_ok()).await;
+    write(&host.node, "ada", "stuck").await;
+    crate::support::until("the entity's message has run", async || bob.send(Read).await.unwrap().unwrap() != "rumor")
+        .await;
+    bob.send(Untaken).await.unwrap();
+    assert_eq!(bob.send(Read).await.unwrap().as_deref(), Ok("rumor++"));
     host.node.stop().await;
 }
 

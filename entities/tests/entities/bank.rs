@@ -60,6 +60,12 @@ pub(crate) enum Step {
     Rates(HashMap<String, f64>),
     TellNan,
     TellAfter(u64, String, Vec<Step>),
+    /// Tells a delayed message with this name, and notes in the deposits whether it has replaced one.
+    TellNamed(String, u64, String, Vec<Step>),
+    /// Notes in the deposits whether it has cancelled one.
+    Cancel(String),
+    /// Tells this entity the same step twice.
+    Multiply,
     /// Publishes the balance and so many further bytes on a topic.
     Publish(String, usize),
     /// Deposits the resource [`Bonus`].
@@ -115,12 +121,20 @@ impl Handle<Perform> for Account {
                 Step::Delete => context.delete(),
                 Step::PanicUntil(runs) if RUNS.get() > runs => {}
                 // this prints nothing
-                Step::Panic | Step::PanicUntil(_) => std::panic::resume_unwind(Box::new(())),
+                Step::Panic | Step::PanicUntil(_) => std::panic::resume_unwind(Box::new("it was\nasked to")),
                 Step::Add(amount) => self.balance += amount,
                 Step::Plan(steps) => self.plan = steps,
                 Step::Repeat(..) | Step::Rates(_) => {}
                 Step::TellAfter(delay, key, steps) => {
                     context.entity::<Account>(key).tell_after(Duration::from_millis(delay), Perform(steps))
+                }
+                Step::TellNamed(name, delay, key, steps) => {
+                    let to = context.entity::<Account>(key);
+                    self.deposits.push(to.tell_after_named(name, Duration::from_millis(delay), Perform(steps)).into());
+                }
+                Step::Cancel(name) => self.deposits.push(context.cancel_named(name).into()),
+                Step::Multiply => {
+                    (0..2).for_each(|_| context.entity::<Account>(context.key()).tell(Perform(vec![Step::Multiply])))
                 }
                 Step::Publish(topic, bytes) => context.publish(topic, (self.balance, "x".repeat(bytes))),
                 Step::DepositBonus => self.balance += context.resource::<Bonus>().0,
@@ -251,6 +265,15 @@ impl Bank {
             sum += metrics(&self.net.node(node)).await.part_counts[&format!("entities.{GROUP}.account.{name}")];
         }
         sum
+    }
+
+    /// Returns what all hosts that run report as troubles.
+    pub(crate) async fn troubles(&self) -> String {
+        let mut all = String::new();
+        for node in (0..3).filter(|node| self.net.is_up(*node)) {
+            all.extend(metrics(&self.net.node(node)).await.troubles.into_values());
+        }
+        all
     }
 
     pub(crate) async fn until(&self, holds: impl AsyncFn() -> bool) {

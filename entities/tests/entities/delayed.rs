@@ -3,6 +3,7 @@
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use chinwag::{ErrorKind, Performed};
+use chinwag_entities::store::Row;
 
 use crate::bank::{Perform, Step, Step::*, as_it_is, in_bank};
 
@@ -58,5 +59,74 @@ fn a_delayed_message_is_refused_until_the_tables_are_upgraded() {
         assert!(why.kind == ErrorKind::Unsupported && why.message.contains("version 2"), "{why}");
         bank.dials.has_version_1.store(false, Relaxed);
         assert_eq!(bank.perform("ada", steps).await, Ok(1));
+    });
+}
+
+fn named(name: &str, delay: u64, amount: u64) -> Step {
+    TellNamed(name.into(), delay, "bob".into(), vec![Deposit(amount)])
+}
+
+#[test]
+fn a_named_message_is_cancelled_or_replaced_with_the_commit_until_it_falls_due() {
+    in_bank(as_it_is, async |bank| {
+        let cancel = |name: &str| Cancel(name.into());
+        let first = [
+            named("a", 1_000, 1),
+            named("/a", 1_000, 2),
+            named("c\n", 1_000, 3),
+            named("d", 1_000, 4),
+            named("d", 1_000, 5),
+        ];
+        bank.perform("ada", first).await.unwrap();
+        bank.perform("ada", [cancel("d"), Withdraw(1)]).await.unwrap_err();
+        bank.perform("cleo", [cancel("d")]).await.unwrap();
+        bank.net.crash(bank.host_of("ada"));
+        bank.perform("ada", [cancel("a"), cancel("a"), named("c\n", 5_000, 6), named("e", 1, 7), cancel("e")])
+            .await
+            .unwrap();
+        bank.until(async || bank.show("bob").await.deposits == [2, 5]).await;
+        bank.occupy("bob", 9).await;
+        // it has fallen due, and has not run
+        bank.net.advance(Duration::from_secs(6)).await;
+        bank.perform("ada", [cancel("c\n"), cancel("d")]).await.unwrap();
+        bank.until_sent("ada").await;
+        assert_eq!(bank.show("bob").await.deposits, [2, 5, 6]);
+        assert_eq!(bank.show("ada").await.deposits, [0, 0, 0, 0, 1, 1, 0, 1, 0, 1, 0, 0]);
+        assert_eq!(bank.show("cleo").await.deposits, [0]);
+
+        for steps in [vec![cancel("")], vec![named(&"é".repeat(65), 1, 1)]] {
+            assert_eq!(bank.account("ada").send(Perform(steps)).await.unwrap_err().kind, ErrorKind::BadArgument);
+        }
+        bank.perform("ada", [named(&"é".repeat(64), 1, 8)]).await.unwrap();
+        bank.until(async || bank.show("bob").await.deposits.ends_with(&[8])).await;
+    });
+}
+
+#[test]
+fn an_entity_at_its_limit_replaces_a_named_message_and_a_cancelled_one_makes_room() {
+    in_bank(
+        |entities| entities.outbox_limit(2),
+        async |bank| {
+            bank.perform("ada", [named("a", 9_000, 1), named("b", 9_000, 2)]).await.unwrap();
+            bank.account("ada").send(Perform(vec![named("c", 9_000, 3)])).await.unwrap_err();
+            bank.perform("ada", [named("a", 9_000, 4), Cancel("b".into()), named("c", 9_000, 5)]).await.unwrap();
+            bank.until_sent("ada").await;
+            assert_eq!(bank.show("bob").await.deposits, [4, 5]);
+        },
+    );
+}
+
+#[test]
+fn a_name_outlasts_a_write_that_keeps_only_the_fields_of_4677255b() {
+    const KNOWN: [&str; 9] = ["id", "number", "firstNumber", "kind", "key", "method", "body", "delayedUntil", "due"];
+    in_bank(as_it_is, async |bank| {
+        bank.perform("ada", [named("seat 7", 9_000, 1)]).await.unwrap();
+        let row = bank.row("ada").await;
+        let mut letters: Vec<serde_json::Map<_, _>> = serde_json::from_str(row.outbox.as_ref().unwrap()).unwrap();
+        letters[0].retain(|field, _| KNOWN.contains(&field.as_str()));
+        assert!(letters[0]["id"].as_str().unwrap().ends_with("/seat%207"));
+        bank.put("ada", Row { outbox: serde_json::to_string(&letters).ok(), ..row }).await;
+        bank.perform("ada", [Cancel("seat 7".into())]).await.unwrap();
+        assert_eq!((bank.show("ada").await.deposits, bank.row("ada").await.outbox), (vec![0, 1], None));
     });
 }

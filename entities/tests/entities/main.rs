@@ -3,10 +3,12 @@
 
 mod alarms;
 mod audience;
+mod backlogs;
 mod bank;
 mod calls;
 #[cfg(all(unix, feature = "postgres"))]
 mod certificates;
+mod circles;
 #[cfg(all(unix, feature = "postgres"))]
 mod cluster;
 #[cfg(all(unix, feature = "postgres"))]
@@ -32,9 +34,12 @@ mod processes;
 mod publications;
 #[cfg(all(unix, feature = "postgres"))]
 mod relay;
+#[cfg(all(unix, feature = "postgres"))]
+mod rented;
 #[cfg(unix)]
 mod stores;
 mod swarm;
+mod versions;
 #[cfg(unix)]
 mod waiting;
 mod watches;

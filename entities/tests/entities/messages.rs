@@ -7,7 +7,7 @@ use std::{
 
 use chinwag::Performed;
 use chinwag_entities::{
-    GroupExt,
+    GroupExt, Store,
     store::{Backend, Change, Row},
 };
 use chinwag_simulation::GROUP;
@@ -17,29 +17,29 @@ use tokio::time::{Instant, sleep};
 use crate::bank::{
     Account, Bank, Perform, RUNS,
     Step::{self, *},
-    as_it_is, deposit, in_bank,
+    accounts, as_it_is, deposit, in_bank,
 };
 
 const DAY: Duration = Duration::from_secs(25 * 3_600);
 
-fn tell(to: &str, amount: u64) -> Step {
+pub(crate) fn tell(to: &str, amount: u64) -> Step {
     Tell(to.into(), vec![Deposit(amount)])
 }
 
 impl Bank {
-    async fn row(&self, key: &str) -> Row {
+    pub(crate) async fn row(&self, key: &str) -> Row {
         self.store.load("account", &[key.into()]).await.unwrap().remove(0).unwrap_or_default()
     }
 
     /// Writes a row as an operator does.
-    async fn put(&self, key: &str, row: Row) {
+    pub(crate) async fn put(&self, key: &str, row: Row) {
         let old = self.row(key).await.token;
         let change = Change { key: key.into(), expected: Some(old), row: Arc::new(Row { token: !old, ..row }) };
         assert_eq!(self.store.commit("account", &[change]).await.unwrap(), [true]);
     }
 
     /// Keeps an entity in a handler for so many seconds.
-    async fn occupy(&self, key: &str, seconds: u64) {
+    pub(crate) async fn occupy(&self, key: &str, seconds: u64) {
         actix::spawn(
             self.account(key).with_deadline(Duration::from_secs(600)).send(Perform(vec![Sleep(1_000 * seconds)])),
         );
@@ -47,12 +47,12 @@ impl Bank {
     }
 
     /// Returns a key that begins so, and whose host is or is not that of `other`.
-    fn key(&self, name: &str, other: &str, is_together: bool) -> String {
+    pub(crate) fn key(&self, name: &str, other: &str, is_together: bool) -> String {
         let mut keys = (0..).map(|number| format!("{name} {number}"));
         keys.find(|key| (self.host_of(key) == self.host_of(other)) == is_together).unwrap()
     }
 
-    async fn until_sent(&self, key: &str) {
+    pub(crate) async fn until_sent(&self, key: &str) {
         self.until(async || self.row(key).await.outbox.is_none()).await;
     }
 }
@@ -290,4 +290,20 @@ fn a_key_keeps_its_last_ids_for_a_day_and_the_store_no_more_of_them() {
             assert_eq!(call(2_299).await, Ok(Ok(2_302)));
         },
     );
+}
+
+#[test]
+fn two_groups_on_one_store_run_each_message_once_and_forget_its_watermarks() {
+    in_bank(as_it_is, async |bank| {
+        let other = bank.net.node(3).group("all");
+        accounts(Store::new(bank.store.clone())).host(&other).await.unwrap();
+        bank.occupy("bob", 1).await;
+        for amount in 0..20 {
+            let group = if amount % 2 == 0 { &other } else { &bank.net.node(3).group(GROUP) };
+            group.entity::<Account>("ada").send(Perform(vec![tell("bob", amount)])).await.unwrap().unwrap();
+        }
+        bank.until_sent("ada").await;
+        bank.until(async || !bank.row("bob").await.calls.contains("/ada")).await;
+        assert_eq!(bank.show("bob").await.deposits, Vec::from_iter(0..20));
+    });
 }

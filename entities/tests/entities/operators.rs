@@ -62,14 +62,16 @@ fn a_row_that_cannot_be_read_fails_its_key_alone_and_is_not_written() {
                 .unwrap();
             sleep(Duration::from_secs(1)).await;
             let account = bank.account(key);
-            for why in [account.send_with_id("id", deposit(1)).await.unwrap_err(), account.delete().await.unwrap_err()]
-            {
-                assert!(why.message.contains("cannot be read"), "{why}");
-            }
+            let why = account.send_with_id("id", deposit(1)).await.unwrap_err();
+            assert!(why.message.contains("cannot be read"), "{why}");
             assert_eq!(bank.store.load("account", &[key.into()]).await.unwrap(), [Some(row)]);
             assert!(troubles(&bank.net, bank.host_of(key)).await.contains("cannot be read"));
         }
         assert_eq!(bank.perform("cleo", [Deposit(1)]).await, Ok(1));
+        // a deletion would lose the calls that it cannot read
+        assert!(bank.account("bob").delete().await.unwrap_err().message.contains("cannot be read"));
+        assert_eq!(call(&bank, 3, "@delete", json!({"key": "ada"})).await, Ok(json!(null)));
+        assert_eq!(bank.perform("ada", [Deposit(1)]).await, Ok(1));
     });
 }
 
@@ -128,8 +130,9 @@ fn a_message_that_has_failed_for_a_minute_is_named_also_by_the_next_host_and_can
         let inspect = async || call(&bank, 3, "@inspect", json!({"key": "ada"})).await.unwrap();
         let id = inspect().await["messages"][0]["id"].as_str().unwrap().to_owned();
         let is_named = async || {
-            let all = join_all((0..3).filter(|node| bank.net.is_up(*node)).map(|node| troubles(&bank.net, node))).await;
-            all.concat().contains(&format!(r#"perform with the id {id} from the account "ada" to the account "bob""#))
+            bank.troubles()
+                .await
+                .contains(&format!(r#"perform with the id {id} from the account "ada" to the account "bob""#))
         };
         bank.net.advance(Duration::from_secs(59)).await;
         assert!(!is_named().await);

@@ -1,4 +1,5 @@
-//! The histories of entities in a swarm: an operator's day, with a store that is slow, away or in doubt.
+//! The histories of entities in a swarm: an operator's day, with a store that is slow, away or in doubt. A seed also draws whether two groups share
+//! the store, and how small the outboxes of its circles are.
 //!
 //! `CHINWAG_SEEDS=0..2000 cargo test --release --test entities swarm::every -- --nocapture` runs other seeds.
 
@@ -15,6 +16,7 @@ use tokio::time::sleep;
 use crate::{
     audience::Audience,
     bank::Database,
+    circles,
     form::sized,
     history::{self, History},
     mail::{self, Mail},
@@ -53,23 +55,39 @@ impl Backend for Forgetful {
     }
 }
 
-/// Makes a node a host, and gives it a client that ends with it.
-async fn start(net: Net, index: usize, flaw: Option<Flaw>, end: Duration) {
+/// Makes a node a host, and gives it clients that end with it.
+async fn start(net: Net, index: usize, seed: u64, flaw: Option<Flaw>, end: Duration) {
     let (node, store, history) = (net.node(index), net.state::<Database>().0.clone(), net.state::<History>());
     let store =
         if flaw == Some(Flaw::RepeatsAreNotRecognized) { Store::new(Forgetful(store)) } else { Store::new(store) };
     history.reads_cached.set(flaw == Some(Flaw::ReadsSkipTheStore));
     let group = node.group(GROUP);
     // it fails only if the node is stopped meanwhile
-    let _ = history::host(store, &group).await;
+    let _ = history::host(store.clone(), &group).await;
+    let mut groups = vec![group.clone()];
     if flaw.is_none() {
         net.state::<Audience>().start(&group, index);
         mail::start(net.clone(), index, end).await;
+        if seed.is_multiple_of(2) {
+            groups.push(node.group("all"));
+            let _ = history::host(store.clone(), &groups[1]).await;
+        }
+        let limit = [2, 3, 8][(seed % 3) as usize];
+        for group in &groups {
+            circles::host(store.clone(), group, limit).await;
+        }
+        let (net, node, group) = (net.clone(), node.clone(), groups[index % groups.len()].clone());
+        actix::spawn(async move {
+            while net.now() < end {
+                circles::order(&group, limit, node.random()).await;
+                sleep(Duration::from_secs(3)).await;
+            }
+        });
     }
     actix::spawn(async move {
         while net.now() < end {
             let draw = node.random();
-            history.call(&group, draw).await;
+            history.call(&groups[index % groups.len()], draw).await;
             // mostly in bursts, in which the calls of the nodes overlap
             sleep(Duration::from_millis(if mix(draw).is_multiple_of(4) {
                 1_000 - net.now().subsec_millis() as u64
@@ -94,11 +112,12 @@ async fn disturb_store(net: Net, index: usize) {
     store.set_latency(Duration::from_millis(2));
 }
 
-/// Runs a seed. Returns what is wrong, and counts the answered calls, the failed ones, the answers of watches, and the publications.
-fn run(seed: u64, flaw: Option<Flaw>) -> (Vec<String>, [usize; 4]) {
+/// Runs a seed. Returns what is wrong, and counts the answered calls, the failed ones, the answers of watches, the publications, and the
+/// messages of circles.
+fn run(seed: u64, flaw: Option<Flaw>) -> (Vec<String>, [usize; 5]) {
     let swarm = Swarm::realistic().action("disturb the store", disturb_store);
     let scenario = swarm.scenario(seed);
-    let (end, calls) = (Duration::from_millis(scenario.events.last().unwrap().at), Rc::new(Cell::new([0; 4])));
+    let (end, calls) = (Duration::from_millis(scenario.events.last().unwrap().at), Rc::new(Cell::new([0; 5])));
     let counted = calls.clone();
     let check = move |net: Net| {
         let counted = counted.clone();
@@ -109,12 +128,13 @@ fn run(seed: u64, flaw: Option<Flaw>) -> (Vec<String>, [usize; 4]) {
             history.check(&group).await?;
             if flaw.is_none() {
                 let [watched, heard] = net.state::<Audience>().check(&group, &ready).await?;
-                counted.set([history.answered.get(), history.failed.get(), watched, heard]);
+                let passed = circles::check(&group).await?;
+                counted.set([history.answered.get(), history.failed.get(), watched, heard, passed]);
             }
             Ok::<(), String>(())
         }
     };
-    let swarm = swarm.on_node_start(move |net, index| start(net, index, flaw, end)).check("entities", check);
+    let swarm = swarm.on_node_start(move |net, index| start(net, index, seed, flaw, end)).check("entities", check);
     let swarm = swarm.check("one-way messages", |net: Net| async move { net.state::<Mail>().check().await });
     let violations = swarm.replay(&scenario, false).unwrap().violations;
     (violations.iter().map(|found| format!("seed {seed}: {}: {}", found.check, found.what)).collect(), calls.get())
@@ -129,13 +149,13 @@ fn seeds() -> Range<u64> {
 #[test]
 fn every_history_of_a_swarm_is_linearizable_and_its_messages_and_alarms_arrive() {
     let (wrong, calls): (Vec<_>, Vec<_>) = seeds().map(|seed| run(seed, None)).unzip();
-    let [answered, failed, watched, heard] =
-        [0, 1, 2, 3].map(|index| calls.iter().map(|calls| calls[index]).sum::<usize>());
+    let [answered, failed, watched, heard, passed] =
+        [0, 1, 2, 3, 4].map(|index| calls.iter().map(|calls| calls[index]).sum::<usize>());
     println!("seeds {:?}: {answered} calls were answered, and {failed} failed", seeds());
-    println!("watchers got {watched} answers, and subscribers {heard} publications");
+    println!("watchers got {watched} answers, and subscribers {heard} publications; {passed} messages went round");
     assert_eq!(wrong.concat(), [""; 0]);
     assert!(answered > 100 * calls.len() && answered > 2 * failed);
-    assert!(watched > 20 * calls.len() && heard > 100 * calls.len());
+    assert!(watched > 20 * calls.len() && heard > 100 * calls.len() && passed > 100 * calls.len());
 }
 
 fn is_found(flaw: Flaw) -> bool {

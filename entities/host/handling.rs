@@ -1,0 +1,246 @@
+//! What one call does to the record of its key, within a [turn](super::turn).
+//!
+//! ```text
+//! the record knows the call -> its first answer
+//! the state is of a later version -> another host
+//! otherwise: run the handler -> check the limits -> apply its changes, and remember the call
+//! ```
+
+use std::{pin::pin, task::Poll};
+
+use chinwag::{CallError, ErrorKind};
+use futures_util::{future::join, poll};
+use tokio::time::Instant;
+
+use super::{
+    job::Call,
+    state::{Input, Run, changes},
+    status::count,
+    turn::{Activation, POST_TIME},
+};
+use crate::{
+    answer::is_refusal,
+    effects::Wanted,
+    ledger::Known,
+    outbox::{Letter, volumes},
+    quota::Growth,
+    record::State,
+    watermarks::Arrival,
+    wire::{DROP, Envelope, LETTER_TIME, NO_TIMER, Number, Posted, Reply, WAKE, bad_argument, brief, is_unreadable},
+};
+
+/// After how many milliseconds an alarm fires again whose handler has failed.
+const ALARM_RETRY: i64 = 10_000;
+
+const ARRIVED: Reply = Reply::Posted(Posted::Arrived(1));
+
+impl Activation {
+    /// Runs a call on the record, unless the record knows it.
+    pub(super) async fn handle(&mut self, call: &mut Call) -> Option<Reply> {
+        let (envelope, now) = (call.envelope.clone(), self.now());
+        let is_wake = envelope.method == WAKE;
+        let alarm = self.record.alarm.filter(|_| is_wake && self.record.alarm_due().is_some_and(|time| time <= now));
+        let numbered = numbered(&envelope).filter(|_| self.is_upgraded());
+        if is_wake {
+            self.should_deliver = true;
+            self.is_changed |= self.record.outbox.wake(now);
+            let has_released = self.record.outbox.release(now, || self.host.number(now));
+            self.is_changed |= has_released;
+            if alarm.is_none() {
+                // a write also sets the times of a row that somebody has edited
+                self.is_changed |= self.record.due.is_some_and(|time| time <= now);
+                return Some(Reply::Answer(if has_released { "null" } else { NO_TIMER }.to_owned()));
+            }
+        } else if let Some(reply) = self.check_post(call) {
+            return Some(reply);
+        } else if let Some(reply) = match numbered {
+            Some(numbered) => self.recognize_message(&envelope, numbered, now),
+            None => self.recognize(call, now),
+        } {
+            return Some(reply);
+        }
+        if call.end <= Instant::now() {
+            let why = format!("the {} {:?} was busy until the deadline", self.host.setup.sender.kind, self.key);
+            return Some(Reply::away(why, call.may_have_run));
+        }
+        if envelope.method == DROP {
+            return Some(self.drop_message(&envelope, now).unwrap_or_else(Reply::Failed));
+        }
+        if let Some(reply) = self.host.setup.refer(&self.key, self.record.state.as_ref(), call.may_have_run) {
+            return Some(reply);
+        }
+        let delayed = (!envelope.is_cached).then(|| self.record.outbox.delayed().clone());
+        let input = Input { state: self.record.state.clone(), delayed, alarm };
+        let mut running = pin!(self.host.run(envelope.clone(), input, call.end));
+        let run = match poll!(&mut running) {
+            Poll::Ready(run) => run,
+            Poll::Pending if self.gate.is_empty() => running.await,
+            // the earlier answers do not wait for a slow handler
+            Poll::Pending => join(running, self.settle()).await.0,
+        };
+        call.may_have_run |= run.wanted.has_called();
+        self.is_loaded.then(|| self.apply(call, run, is_wake, numbered))
+    }
+
+    /// Drops a one-way message for an operator, and answers whether it was there. This works also if the state cannot be read.
+    fn drop_message(&mut self, call: &Envelope, now: i64) -> Result<Reply, CallError> {
+        let id: String = call.message()?;
+        let was_there = self.record.outbox.remove(&id);
+        if was_there {
+            log::warn!("an operator drops the message {id} of the {} {:?}", self.host.setup.sender.kind, self.key);
+        }
+        self.record.ledger.add(call, &was_there.to_string(), now);
+        (self.is_changed, self.should_deliver) = (true, true);
+        Ok(Reply::Answer(was_there.to_string()))
+    }
+
+    /// Gives a one-way message its time. Returns the reply if it is not to begin now.
+    fn check_post(&mut self, call: &mut Call) -> Option<Reply> {
+        let post = call.envelope.post.as_deref()?;
+        if self.host.setup.sender.node.is_stopping() {
+            return Some(Reply::away("the host is stopping", call.may_have_run));
+        }
+        call.end = Instant::now() + LETTER_TIME;
+        let Some(after) = post.after else {
+            self.post_began = Instant::now();
+            return None;
+        };
+        let may_follow = self.record.watermarks.covers(&post.from, after) && self.post_began.elapsed() < POST_TIME;
+        (!may_follow).then_some(Reply::Posted(Posted::Later))
+    }
+
+    fn recognize_message(&mut self, call: &Envelope, (from, number): (&str, Number), now: i64) -> Option<Reply> {
+        match self.record.watermarks.find(from, number, now) {
+            // it has run by its id before the tables were upgraded
+            Arrival::New if call.id.as_ref().is_some_and(|id| self.record.ledger.has_id(id)) => {
+                self.record.watermarks.add(from, number);
+                self.is_changed = true;
+            }
+            Arrival::New => return None,
+            Arrival::Done => {}
+            Arrival::TooOld(horizon) => {
+                self.is_changed = true;
+                return Some(Reply::Posted(Posted::TooOld(horizon)));
+            }
+            Arrival::Full => return Some(Reply::Posted(Posted::Later)),
+        }
+        count(&self.host.setup.status.counts.repeats);
+        Some(ARRIVED)
+    }
+
+    fn recognize(&self, call: &Call, now: i64) -> Option<Reply> {
+        let failed = |kind, why: &str| Reply::Failed(CallError::new(kind, why));
+        Some(match self.record.ledger.find(&call.envelope, now) {
+            Known::New => return None,
+            _ if call.envelope.is_cached => return None,
+            Known::Answered(answer) => {
+                count(&self.host.setup.status.counts.repeats);
+                let lost =
+                    || CallError::new(ErrorKind::BadAnswer, "the call has run, and its answer is no longer kept");
+                answer.map_or_else(|| Reply::Failed(lost().of_handler()), |answer| Reply::Answer(answer.to_owned()))
+            }
+            Known::Forgotten(_) if call.may_have_run => {
+                failed(ErrorKind::Interrupted, "the entity may have forgotten the call")
+            }
+            Known::Forgotten(horizon) => Reply::Forgotten(horizon),
+            Known::IdTaken(method) => Reply::Failed(bad_argument(format!(
+                "the id is that of an earlier call of {}",
+                method.trim_start_matches('@')
+            ))),
+            Known::Full => {
+                failed(ErrorKind::Busy, "the entity has too many calls with ids that are within their deadlines")
+            }
+        })
+    }
+
+    /// Checks that the record can take the messages of a handler, and puts its publications at the gate. After an error, nothing has changed.
+    fn admit(&mut self, call: &Envelope, wanted: &mut Wanted) -> Result<(), CallError> {
+        if wanted.letters.iter().any(Letter::is_delayed) && !self.is_upgraded() {
+            let why = "a delayed message needs tables of version 2, so the handler has changed nothing; upgrade all hosts, and then the store";
+            return Err(CallError::new(ErrorKind::Unsupported, why));
+        }
+        if !wanted.letters.is_empty() {
+            let outbox = &self.record.outbox;
+            let held = volumes(outbox.letters());
+            let added = volumes(wanted.letters.iter());
+            let removed = volumes(wanted.cancelled.iter().filter_map(|at| outbox.delayed().get(*at)));
+            let growth = [0, 1].map(|part| Growth { held: held[part], added: added[part], removed: removed[part] });
+            self.host.setup.quota.check_outbox(growth, call.is_accepted())?;
+        }
+        let reserve = |publication| self.host.publishing.reserve(publication);
+        self.publications.extend(wanted.publications.drain(..).map(reserve).collect::<Result<Vec<_>, _>>()?);
+        Ok(())
+    }
+
+    /// Applies what a handler has done to the record.
+    fn apply(
+        &mut self,
+        call: &Call,
+        Run { handled, mut wanted }: Run,
+        is_wake: bool,
+        numbered: Option<(&str, Number)>,
+    ) -> Reply {
+        let (now, is_upgraded) = (self.now(), self.is_upgraded());
+        if wanted.is_cut_off {
+            return Reply::away("the host is stopping", true);
+        }
+        let has_changed = handled.as_ref().is_ok_and(|handled| changes(handled, &wanted));
+        let handled = if has_changed { self.admit(&call.envelope, &mut wanted).and(handled) } else { handled };
+        let (host, record) = (&self.host, &mut self.record);
+        let handled = match handled {
+            Ok(handled) => handled,
+            Err(why) => {
+                // a row that cannot be read is not written
+                if is_wake && !is_unreadable(&why) {
+                    host.setup.status.note("entities", format!("the alarm of {:?} has failed: {why}", self.key));
+                    (record.wake_again, self.is_changed) = (Some(now + ALARM_RETRY), true);
+                }
+                return call.failure(why);
+            }
+        };
+        if is_wake {
+            count(&host.setup.status.counts.alarms);
+            (record.alarm, record.wake_again, self.is_changed) = (None, None, true);
+        } else if let Some((from, number)) = numbered {
+            record.watermarks.add(from, number);
+            self.is_changed = true;
+            if is_refusal(&handled.answer) {
+                let (method, kind, answer) = (&call.envelope.method, &host.setup.sender.kind, brief(&handled.answer));
+                log::warn!("the message {method} from {from:?} to the {kind} {:?} was refused: {answer}", self.key);
+            }
+        } else if has_changed || !call.envelope.is_cached && (call.envelope.is_repeat || call.envelope.id.is_some()) {
+            record.ledger.add(&call.envelope, &handled.answer, now);
+            self.is_changed = true;
+        }
+        if let Some(json) = handled.state.or(handled.migrated) {
+            record.state = Some(State { json, version: host.setup.version });
+            self.is_changed = true;
+            self.has_new_state = true;
+        }
+        if has_changed {
+            if let Some(after) = wanted.alarm {
+                let alarm = after.map(|after| host.setup.store.clock().after(after));
+                (record.alarm, record.wake_again) = (alarm, None);
+            }
+            if wanted.deletes {
+                (record.state, record.alarm, record.wake_again) = (None, None, None);
+                self.has_new_state = true;
+            }
+            record.outbox.cancel(&wanted.cancelled);
+            self.should_deliver |= !wanted.letters.is_empty();
+            for mut letter in wanted.letters {
+                match is_upgraded {
+                    true => letter.number = Some(host.number(now)),
+                    false => letter.id = Some(format!("{:x}", host.token())),
+                }
+                record.outbox.add(letter, now);
+            }
+        }
+        if numbered.is_some() { ARRIVED } else { Reply::Answer(handled.answer) }
+    }
+}
+
+/// Returns the sender and the number of a one-way message that has one.
+fn numbered(call: &Envelope) -> Option<(&str, Number)> {
+    call.post.as_deref().and_then(|post| Some((&*post.from, post.number?)))
+}
