@@ -94,6 +94,7 @@ mod replace;
 mod seeds;
 mod serve;
 mod server_handle;
+mod signals;
 mod store;
 mod text;
 #[cfg(not(feature = "tls"))]
@@ -170,7 +171,7 @@ pub mod protocol {
 pub mod tools {
     #[cfg(feature = "dashboard")]
     pub use crate::http::dashboard::recording_page;
-    pub use crate::{files::raise_file_limit, text::read_text};
+    pub use crate::{files::raise_file_limit, signals::shutdown_signal, text::read_text};
 
     /// The version of the protocol between nodes. Nodes work with their own version and the one before it.
     pub const PROTOCOL_VERSION: &str = crate::http::CURRENT_VERSION;

@@ -12,7 +12,7 @@ mod auction;
 use std::{env, error::Error, io, process, thread, time::Duration};
 
 use actix_web::{App, HttpResponse, HttpServer, web};
-use chinwag::Node;
+use chinwag::{Node, tools::shutdown_signal};
 use chinwag_entities::{BuilderExt, Entities, Store};
 
 use auction::{Auction, Bid, Close, Countdown, Summary};
@@ -38,11 +38,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(hosts.iter_mut().try_for_each(|host| host.wait().map(drop))?)
 }
 
-/// Hosts a share of the auctions and serves the page, until the process is told to stop.
+/// Hosts a share of the auctions and serves the page, until SIGTERM or Ctrl-C. It then drains the node.
 #[actix::main]
 pub async fn host(address: &str, seed: &str, url: &str, countdown: Duration) -> Result<(), Box<dyn Error>> {
     let auctions = Entities::<Auction>::new(Store::open(url).await?).with(Countdown(countdown));
-    let auctions = auctions.takes::<Bid>().takes::<Close>().takes::<Summary>();
+    let auctions = auctions.takes::<Bid>().takes_from_entities::<Close>().takes::<Summary>();
     let node = Node::builder().mounted(address).scripts(false).join(seed).host("market", auctions)?.start().await?;
     let mount = node.mount();
     let file = |kind, text: &'static str| {
@@ -56,5 +56,10 @@ pub async fn host(address: &str, seed: &str, url: &str, countdown: Duration) -> 
     };
     let server = HttpServer::new(app).on_connect(node.on_connect()).workers(1).shutdown_timeout(1).bind(address)?;
     println!("process {} serves http://{address}/", process::id());
-    Ok(server.run().await?)
+    let signal = shutdown_signal()?;
+    let drained = async move {
+        signal.await;
+        node.drain().await;
+    };
+    Ok(server.shutdown_signal(drained).run().await?)
 }

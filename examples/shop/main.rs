@@ -21,7 +21,7 @@ use std::{env, error::Error, process::Command};
 
 use actix::Actor;
 use actix_web::{App, HttpServer, web::Data};
-use chinwag::{Node, Offer};
+use chinwag::{Node, Offer, tools::shutdown_signal};
 use chinwag_entities::{BuilderExt, Entities, Store};
 
 use self::{
@@ -52,7 +52,7 @@ fn run_three() -> Result<(), Box<dyn Error>> {
     Ok(processes.iter_mut().try_for_each(|process| process.wait().map(drop))?)
 }
 
-/// Runs one process of the shop until it is told to stop.
+/// Runs one process of the shop until SIGTERM or Ctrl-C, and drains it.
 pub fn run(address: &str, city: &str, seeds: &[String]) -> Result<(), Box<dyn Error>> {
     actix_web::rt::System::new().block_on(async {
         let mut builder = Node::builder().mounted(address).group("shop");
@@ -71,7 +71,15 @@ pub fn run(address: &str, city: &str, seeds: &[String]) -> Result<(), Box<dyn Er
 
         let (shop, mount) = (Shop::new(node.handle()), node.mount());
         let app = move || App::new().app_data(Data::new(shop.clone())).configure(api::routes).configure(mount.clone());
-        HttpServer::new(app).on_connect(node.on_connect()).workers(2).bind(address)?.run().await?;
+        let server = HttpServer::new(app).on_connect(node.on_connect()).workers(2).bind(address)?;
+
+        // the node needs the server until it has drained
+        let signal = shutdown_signal()?;
+        let drained = async move {
+            signal.await;
+            node.drain().await;
+        };
+        server.shutdown_signal(drained).run().await?;
         Ok(())
     })
 }

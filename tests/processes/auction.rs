@@ -40,7 +40,8 @@ fn two_pages_show_only_committed_bids_and_one_sale_although_the_host_of_the_auct
     let host = of_key(hash_key("lamp").unwrap(), &nodes.each_ref().map(NodeAddr::key)).unwrap();
     nodes.swap(host, 2);
     // the auction stays open while its first host lives, however slow the browser is
-    let processes = [(0, 2), (1, 2), (2, 3_600)].map(|(node, countdown)| {
+    #[allow(unused_mut, reason = "only Unix has the last step")]
+    let mut processes = [(0, 2), (1, 2), (2, 3_600)].map(|(node, countdown)| {
         let arguments = format!("{} {} {countdown} sqlite:{}/auction.db", nodes[node], nodes[0], folder.path());
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["--exact", "auction::process", "--ignored"]).env(AUCTION, arguments);
@@ -52,6 +53,8 @@ fn two_pages_show_only_committed_bids_and_one_sale_although_the_host_of_the_auct
             nodes.iter().all(|host| kinds.contains(host.sid().as_str())).then_some(()).ok_or(kinds)
         });
     }
-    let [first, second, _] = nodes.map(|at| format!("http://{at}/"));
+    let [first, second, _] = nodes.each_ref().map(|at| format!("http://{at}/"));
     browse(&["auction.js", &browser, &first, &second, &processes[2].id().to_string()]);
+    #[cfg(unix)]
+    crate::axum::drains_at_sigterm(&mut processes[1], &nodes[1], &nodes[0]);
 }

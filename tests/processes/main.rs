@@ -3,6 +3,7 @@
 
 mod auction;
 mod auth;
+mod axum;
 mod backup;
 mod board;
 mod chaos;

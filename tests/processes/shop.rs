@@ -137,10 +137,14 @@ async fn two_processes_are_one_shop_and_one_goes_on_when_the_other_dies() {
     // the numbers go on, whichever process had the actor
     invoices.push(basel.invoice().await);
     // it joins again at the same address, with a new stock
-    let bern = Shop::start(&in_bern, "bern", seeds, &store).await;
+    #[allow(unused_mut, reason = "only Unix has the last step")]
+    let mut bern = Shop::start(&in_bern, "bern", seeds, &store).await;
     bern.until_stock(19).await;
     basel.until_stock(19).await;
     invoices.extend([bern.invoice().await, basel.invoice().await]);
     let distinct: BTreeSet<&String> = invoices.iter().collect();
     assert_eq!(distinct.len(), invoices.len(), "{invoices:?}");
+
+    #[cfg(unix)]
+    crate::axum::drains_at_sigterm(&mut bern.child, &in_bern, &in_basel);
 }
