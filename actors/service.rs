@@ -171,7 +171,6 @@ impl Scope {
         Some(self.context()?.trace_state.as_ref()?.as_str())
     }
 
-    /// The context of the call that is answered. `None` while the state of a service is constructed.
     /// What the caller of the answered call may do. A call of this program has all rights.
     ///
     /// ```
@@ -186,6 +185,7 @@ impl Scope {
         self.node.caller().rights()
     }
 
+    /// The context of the call that is answered. `None` while the state of a service is constructed.
     fn context(&self) -> Option<&CallContext> {
         self.node.caller().served()
     }

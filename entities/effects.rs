@@ -110,7 +110,7 @@ impl Effects {
             return Err(CallError::new(ErrorKind::Unsupported, "a cached read or a watch cannot call other entities"));
         }
         call.trace.clone_from(&self.call.trace);
-        call.serves_accepted = self.call.is_accepted();
+        call.priority = self.call.priority();
         call.chain.clone_from(&self.call.chain);
         call.chain.push(format!("{}/{}", self.sender.kind, self.call.key));
         let target = format!("{kind}/{}", call.key);

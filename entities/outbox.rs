@@ -32,7 +32,11 @@ use std::{
 
 use serde::{Deserialize, Serialize, de::Error as _};
 
-use crate::{quota::Volume, trace::Trace, wire::Number};
+use crate::{
+    quota::{Contents, Volume},
+    trace::Trace,
+    wire::Number,
+};
 
 /// After how many milliseconds a message that is on its way is due, so that any host sends what this one may not have. Each time that it
 /// is due, the next one applies. They are guesses.
@@ -150,11 +154,13 @@ pub(crate) struct Outbox {
 /// The delayed messages of an outbox, which a handler shares while it runs.
 pub(crate) type Delayed = Rc<Vec<Letter>>;
 
-/// Returns how much of these messages is not delayed, and how much is.
-pub(crate) fn volumes<'a>(letters: impl Iterator<Item = &'a Letter>) -> [Volume; 2] {
-    let mut volumes = [Volume::default(); 2];
-    letters.for_each(|letter| volumes[usize::from(letter.is_delayed())] += Volume::of(letter.body.len()));
-    volumes
+pub(crate) fn contents<'a>(letters: impl Iterator<Item = &'a Letter>) -> Contents {
+    let mut contents = Contents::default();
+    for letter in letters {
+        *if letter.is_delayed() { &mut contents.delayed } else { &mut contents.queued } +=
+            Volume::of(letter.body.len());
+    }
+    contents
 }
 
 fn pause_after(failures: u32) -> i64 {

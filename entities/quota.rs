@@ -1,16 +1,40 @@
 //! [`Quota`]: how many one-way messages a handler may add to the outbox of its entity.
 //!
-//! The limits refuse *new* work, which is a call from outside. *Accepted* work is a one-way message, an alarm, or a call that their handlers
-//! await. It may go beyond the limits, because the messages that fill an outbox can be waiting for that very work. Only the hard bound stops
-//! it, and its messages then stay with their senders.
+//! The messages that fill an outbox can be waiting for the very work that would add to it. So the nearer that work is to making room, the
+//! more it may add:
+//!
+//! | [`Priority`] | work | may fill the outbox to |
+//! |---|---|---|
+//! | `New` | a call from outside | the limits |
+//! | `Accepted` | a one-way message | half of the hard bound |
+//! | `Freeing` | an alarm, or a message whose sender's outbox is about that full | the hard bound |
+//!
+//! An awaited call has the priority of the handler that makes it. A message that is refused stays with its sender.
 
 use std::ops::{Add, AddAssign};
 
 use chinwag::{CallError, ErrorKind};
+use serde::{Deserialize, Serialize};
 
-/// The limit on bytes, and how many times the limits the hard bound is.
+/// The limit on the bytes of messages.
 const MAX_BYTES: usize = 4 << 20;
-const HARD_BOUND: Volume = Volume { count: 16, bytes: 4 };
+
+/// How many times the limits half of the hard bound is.
+const HALF_BOUND: Volume = Volume { count: 8, bytes: 2 };
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Priority {
+    #[default]
+    New,
+    Accepted,
+    Freeing,
+}
+
+impl Priority {
+    pub(crate) fn is_new(&self) -> bool {
+        *self == Priority::New
+    }
+}
 
 /// A number of messages, and their bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,20 +68,32 @@ impl AddAssign for Volume {
     }
 }
 
-/// What a handler does to a part of an outbox.
+/// The messages of an outbox, or those that a handler adds or removes.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Contents {
+    pub queued: Volume,
+    pub delayed: Volume,
+}
+
+impl Contents {
+    fn all(self) -> Volume {
+        self.queued + self.delayed
+    }
+}
+
+/// What a handler does to an outbox.
 #[derive(Clone, Copy)]
 pub(crate) struct Growth {
-    pub held: Volume,
-    pub added: Volume,
-    pub removed: Volume,
+    pub held: Contents,
+    pub added: Contents,
+    pub removed: Contents,
 }
 
 impl Growth {
-    /// Whether it grows beyond a limit. A handler that only replaces messages never does.
-    fn exceeds(self, limit: Volume) -> bool {
-        let exceeds = |of: fn(Volume) -> usize| {
-            of(self.added) > of(self.removed) && of(self.held + self.added) > of(limit + self.removed)
-        };
+    /// Whether a part grows beyond a limit. It never does by a handler that only replaces messages.
+    fn exceeds(self, part: fn(Contents) -> Volume, limit: Volume) -> bool {
+        let [held, added, removed] = [self.held, self.added, self.removed].map(part);
+        let exceeds = |of: fn(Volume) -> usize| of(added) > of(removed) && of(held + added) > of(limit + removed);
         exceeds(|volume| volume.count) || exceeds(|volume| volume.bytes)
     }
 }
@@ -86,23 +122,27 @@ impl Quota {
         )))
     }
 
-    /// Checks that an outbox has room for what a handler does to its queued messages, and to its delayed ones.
-    pub(crate) fn check_outbox(self, [queued, delayed]: [Growth; 2], is_accepted: bool) -> Result<(), CallError> {
-        let all = Growth {
-            held: queued.held + delayed.held,
-            added: queued.added + delayed.added,
-            removed: queued.removed + delayed.removed,
+    /// Returns the priority of the messages of an outbox. It is the highest one as soon as the outbox could refuse accepted work.
+    pub(crate) fn priority_of(self, held: Contents) -> Priority {
+        let (full, half) = (held.all() + self.0, self.0.times(HALF_BOUND));
+        if full.count > half.count || full.bytes > half.bytes { Priority::Freeing } else { Priority::Accepted }
+    }
+
+    /// Checks that an outbox has room for what a handler does to it.
+    pub(crate) fn check_outbox(self, growth: Growth, priority: Priority) -> Result<(), CallError> {
+        let half = self.0.times(HALF_BOUND);
+        let (bound, which) = match priority {
+            Priority::New => return self.check_new(growth),
+            Priority::Accepted => (half, "half of their hard bound"),
+            Priority::Freeing => (half + half, "their hard bound"),
         };
-        if is_accepted {
-            let bound @ Volume { count, bytes } = self.0.times(HARD_BOUND);
-            if !all.exceeds(bound) {
-                return Ok(());
-            }
-            let why =
-                format!("the one-way messages of the entity are at their hard bound of {count}, or {bytes} bytes");
-            return Err(CallError::new(ErrorKind::Busy, why));
-        }
-        if delayed.exceeds(self.0) {
+        let Volume { count, bytes } = half + half;
+        let why = || format!("the one-way messages of the entity are at {which} of {count}, or {bytes} bytes");
+        if growth.exceeds(Contents::all, bound) { Err(CallError::new(ErrorKind::Busy, why())) } else { Ok(()) }
+    }
+
+    fn check_new(self, growth: Growth) -> Result<(), CallError> {
+        if growth.exceeds(|contents| contents.delayed, self.0) {
             let Volume { count, bytes } = self.0;
             return Err(CallError::over_limit(format!(
                 "an entity may have {count} delayed messages with {bytes} bytes in all, so the handler has changed nothing; spread them \
@@ -110,7 +150,7 @@ impl Quota {
             )));
         }
         // a message that falls due joins its lane even if the lanes are full, so the sum needs a limit of its own
-        if queued.exceeds(self.0) || all.exceeds(self.0 + self.0) {
+        if growth.exceeds(|contents| contents.queued, self.0) || growth.exceeds(Contents::all, self.0 + self.0) {
             return Err(CallError::new(ErrorKind::Busy, "too many one-way messages of the entity wait"));
         }
         Ok(())

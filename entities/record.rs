@@ -59,11 +59,15 @@ pub(crate) struct State {
 impl State {
     /// Reads the state of a row alone.
     pub(crate) fn of(row: Option<&Row>) -> serde_json::Result<Option<State>> {
-        let Some(Row { state: Some(json), calls, .. }) = row else { return Ok(None) };
-        // the calls of a hot key are long
-        let version = if calls.starts_with('{') { 0 } else { read_calls::<IgnoredAny>(calls)?.0 };
-        Ok(Some(State { json: json.clone(), version }))
+        let Some(row @ Row { state: Some(json), .. }) = row else { return Ok(None) };
+        Ok(Some(State { json: json.clone(), version: version_of(row)? }))
     }
+}
+
+/// Returns the version of a row's state.
+pub(crate) fn version_of(row: &Row) -> serde_json::Result<u32> {
+    // the calls of a hot key are long
+    if row.calls.starts_with('{') { Ok(0) } else { Ok(read_calls::<IgnoredAny>(&row.calls)?.0) }
 }
 
 /// An entity, with changes that may not be committed yet.

@@ -5,7 +5,7 @@ use std::{fmt::Display, time::Duration};
 use chinwag::{CallError, ErrorKind, Named};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::trace::Trace;
+use crate::{quota::Priority, trace::Trace};
 
 /// The most bytes of a key, and of the id of a call.
 pub const MAX_KEY_BYTES: usize = 512;
@@ -71,9 +71,9 @@ pub(crate) struct Envelope {
     /// Whether it has come in plain JSON.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_plain: bool,
-    /// Whether the handler of [accepted work](crate::quota) awaits it.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub serves_accepted: bool,
+    /// What its sender states. See [`priority`](Envelope::priority).
+    #[serde(skip_serializing_if = "Priority::is_new")]
+    pub priority: Priority,
     /// The entities that wait for this call, each as `kind/key`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub chain: Vec<String>,
@@ -195,9 +195,13 @@ impl Envelope {
         matches!(&*self.method, KEYS | INSPECT | OBSERVE | RENEW)
     }
 
-    /// Whether this is [accepted work](crate::quota).
-    pub(crate) fn is_accepted(&self) -> bool {
-        self.post.is_some() || self.method == WAKE || self.serves_accepted
+    /// Returns how much its handler may add to the outbox. A sender of 4677255b states no priority.
+    pub(crate) fn priority(&self) -> Priority {
+        match &self.post {
+            _ if self.method == WAKE => Priority::Freeing,
+            Some(_) => self.priority.max(Priority::Accepted),
+            None => self.priority,
+        }
     }
 
     pub(crate) fn check(&self) -> Result<(), CallError> {

@@ -86,6 +86,7 @@ async fn send(host: &Host, lane: &Lane, batch: &[Rc<Letter>]) -> Result<Reply, C
             method,
             body,
             trace,
+            priority: lane.priority.get(),
             id: Some(letter.call_id()),
             post: Some(Box::new(post)),
             ..Envelope::default()

@@ -22,7 +22,7 @@ use crate::{
     answer::is_refusal,
     effects::Wanted,
     ledger::Known,
-    outbox::{Letter, volumes},
+    outbox::{Letter, contents},
     quota::Growth,
     record::State,
     watermarks::Arrival,
@@ -161,11 +161,12 @@ impl Activation {
         }
         if !wanted.letters.is_empty() {
             let outbox = &self.record.outbox;
-            let held = volumes(outbox.letters());
-            let added = volumes(wanted.letters.iter());
-            let removed = volumes(wanted.cancelled.iter().filter_map(|at| outbox.delayed().get(*at)));
-            let growth = [0, 1].map(|part| Growth { held: held[part], added: added[part], removed: removed[part] });
-            self.host.setup.quota.check_outbox(growth, call.is_accepted())?;
+            let growth = Growth {
+                held: contents(outbox.letters()),
+                added: contents(wanted.letters.iter()),
+                removed: contents(wanted.cancelled.iter().filter_map(|at| outbox.delayed().get(*at))),
+            };
+            self.host.setup.quota.check_outbox(growth, call.priority())?;
         }
         let reserve = |publication| self.host.publishing.reserve(publication);
         self.publications.extend(wanted.publications.drain(..).map(reserve).collect::<Result<Vec<_>, _>>()?);
@@ -212,7 +213,7 @@ impl Activation {
             record.ledger.add(&call.envelope, &handled.answer, now);
             self.is_changed = true;
         }
-        if let Some(json) = handled.state.or(handled.migrated) {
+        if let Some(json) = handled.state.or(handled.migrated).filter(|_| !call.envelope.is_cached) {
             record.state = Some(State { json, version: host.setup.version });
             self.is_changed = true;
             self.has_new_state = true;

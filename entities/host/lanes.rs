@@ -14,7 +14,10 @@ use std::{
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::outbox::{Letter, Outbox};
+use crate::{
+    outbox::{Letter, Outbox},
+    quota::Priority,
+};
 
 /// The most lanes, and the bytes from which on no further one opens. The rows of the others are due, so the sweep finds them.
 const MOST_LANES: usize = 65_536;
@@ -50,6 +53,7 @@ pub(super) struct Lanes {
 pub(super) struct Lane {
     lanes: Rc<Lanes>,
     pub route: Route,
+    pub priority: Cell<Priority>,
     turns: Rc<Semaphore>,
     waiting: RefCell<Vec<Rc<Letter>>>,
     /// The last message that has arrived. The row may still have it.
@@ -84,14 +88,12 @@ impl Lanes {
     }
 
     /// Gives the lanes of a key the messages of its committed row. Returns those that now need a task.
-    pub(super) fn fill(self: &Rc<Lanes>, key: &Arc<str>, outbox: &Outbox) -> Vec<Rc<Lane>> {
+    pub(super) fn fill(self: &Rc<Lanes>, key: &Arc<str>, outbox: &Outbox, priority: Priority) -> Vec<Rc<Lane>> {
         // a lane whose messages have left the row must not go on sending them
-        let first_route = (key.clone(), Receiver::default());
-        for (_, lane) in self.open.borrow().range(first_route..).take_while(|((sender, _), _)| sender == key) {
-            lane.upgrade().inspect(|lane| lane.set(Vec::new()));
-        }
+        self.of_sender(key).iter().for_each(|lane| lane.set(Vec::new()));
         let fill = |letters: Vec<&Rc<Letter>>| {
             let lane = self.find_or_open((key.clone(), (letters[0].kind.clone(), letters[0].key.clone())))?;
+            lane.priority.set(priority);
             let last = lane.last.borrow().clone();
             let arrived =
                 last.and_then(|last| letters.iter().position(|letter| letter.is(&last))).map_or(0, |at| at + 1);
@@ -102,18 +104,28 @@ impl Lanes {
         outbox.lanes().filter_map(fill).collect()
     }
 
+    pub(super) fn of_sender(&self, key: &Arc<str>) -> Vec<Rc<Lane>> {
+        let open = self.open.borrow();
+        let lanes = open.range((key.clone(), Receiver::default())..).take_while(|((sender, _), _)| sender == key);
+        lanes.filter_map(|(_, lane)| lane.upgrade()).collect()
+    }
+
     fn find_or_open(self: &Rc<Lanes>, route: Route) -> Option<Rc<Lane>> {
         let mut open = self.open.borrow_mut();
         if let Some(lane) = open.get(&route) {
             return lane.upgrade();
         }
-        if open.len() >= MOST_LANES || self.bytes.get() >= MOST_BYTES {
+        // the lanes that wait for their turn leave half of the room to other receivers
+        let would_wait = self.receivers.borrow().get(&route.1).is_some_and(|turns| turns.available_permits() == 0);
+        let parts = if would_wait { 2 } else { 1 };
+        if open.len() >= MOST_LANES / parts || self.bytes.get() >= MOST_BYTES / parts {
             return None;
         }
-        let (waiting, last, is_taken) = Default::default();
+        let (priority, waiting, last, is_taken) = Default::default();
         let new = || Rc::new(Semaphore::new(FOR_ONE_RECEIVER));
         let turns = self.receivers.borrow_mut().entry(route.1.clone()).or_insert_with(new).clone();
-        let lane = Rc::new(Lane { lanes: self.clone(), route: route.clone(), turns, waiting, last, is_taken });
+        let lane =
+            Rc::new(Lane { lanes: self.clone(), route: route.clone(), priority, turns, waiting, last, is_taken });
         open.insert(route, Rc::downgrade(&lane));
         Some(lane)
     }
@@ -152,7 +164,7 @@ impl Drop for Lane {
     fn drop(&mut self) {
         self.set(Vec::new());
         self.lanes.open.borrow_mut().remove(&self.route);
-        // the other one is that of the map
+        // only this lane and the map hold it
         if Rc::strong_count(&self.turns) == 2 {
             self.lanes.receivers.borrow_mut().remove(&self.route.1);
         }

@@ -7,6 +7,7 @@ use sha2::{Digest, Sha256};
 use super::{batches::LOAD_BYTES, setup::Setup, status::STORE};
 use crate::{
     outbox::Outbox,
+    record::version_of,
     store::{Row, StoreError},
 };
 
@@ -37,7 +38,12 @@ impl Snapshot {
     }
 
     pub(super) fn hash_of_state(&self) -> u64 {
-        let hash = || Sha256::digest(self.state().unwrap_or_default());
+        // the same JSON can mean something else in another version
+        let version = || self.row.as_ref().and_then(|row| version_of(row).ok()).filter(|version| *version > 0);
+        let hash = || {
+            let hash = Sha256::new_with_prefix(self.state().unwrap_or_default());
+            hash.chain_update(version().map(|version| format!(" {version}")).unwrap_or_default()).finalize()
+        };
         *self.hash.get_or_init(|| hash().iter().take(8).fold(0, |hash, byte| hash << 8 | u64::from(*byte)))
     }
 

@@ -3,8 +3,9 @@
 //! Every host reads a page of these rows in each period, and wakes those of its own keys, up to its share of the group's
 //! rate. The answers also tell the time of the store, and whether it works.
 //!
-//! The rate is for alarms and delayed messages. A row can also be due because its messages wait or have failed. Its wake-up then gives its
-//! share back, and the host goes on to further rows in the same period.
+//! The rate is for alarms and delayed messages. A row can also be due because its messages wait or have failed. A wake-up pays its share in
+//! advance, and gets it back if it finds no timer. That of a row with open lanes rarely finds one, so it pays afterwards. The host goes on to
+//! further rows in the same period for as long as wake-ups turn out to be free.
 
 use std::{
     cell::{Cell, RefCell},
@@ -47,28 +48,29 @@ struct Waking {
     under_way: RefCell<BTreeSet<String>>,
     /// How many more may begin in this period.
     allowed: Cell<f64>,
-    /// Tells of one that has given its share back.
+    /// Tells of one that has found no timer.
     refunded: Notify,
 }
 
 impl Waking {
-    fn has_room(&self) -> bool {
-        self.allowed.get() >= 1.0 && self.under_way.borrow().len() < MOST_WAKES
+    fn has_room(&self, advance: f64) -> bool {
+        self.allowed.get() >= advance && self.under_way.borrow().len() < MOST_WAKES
     }
 
-    fn begin(self: &Rc<Waking>, host: &Host, key: &str) {
+    fn begin(self: &Rc<Waking>, host: &Host, key: &str, advance: f64) {
         if !self.under_way.borrow_mut().insert(key.to_owned()) {
             return;
         }
-        self.allowed.update(|allowed| allowed - 1.0);
+        self.allowed.update(|allowed| allowed - advance);
         let (sender, waking, key) = (host.setup.sender.clone(), self.clone(), key.to_owned());
         host.tasks.spawn(async move {
             let call = Envelope { key: key.clone(), method: WAKE.to_owned(), ..Envelope::default() };
             // after a failure the row is still due, and its host reports the cause
             let answer = sender.call(call, WAKE_TIME).await;
             waking.under_way.borrow_mut().remove(&key);
-            if answer.is_ok_and(|answer| answer == NO_TIMER) {
-                waking.allowed.update(|allowed| allowed + 1.0);
+            let is_free = answer.is_ok_and(|answer| answer == NO_TIMER);
+            waking.allowed.update(|allowed| allowed + advance - f64::from(!is_free));
+            if is_free {
                 waking.refunded.notify_one();
             }
         });
@@ -76,19 +78,20 @@ impl Waking {
 
     /// Wakes the rows that are due and follow `last`, until `end` at the latest. Returns the row after which the next period goes on.
     async fn sweep(self: &Rc<Waking>, host: &Host, mut last: Option<DueRow>, end: Instant) -> Option<DueRow> {
-        let (setup, page) = (&host.setup, (host.setup.wakes_per_second / 4).clamp(16, 16_384));
+        let (setup, page) = (&host.setup, (host.setup.wakes_per_second / 4).clamp(250, 16_384));
         let is_refunded = async || Instant::now() < end && timeout_at(end, self.refunded.notified()).await.is_ok();
         loop {
             let Ok(DueRows { now, rows }) = setup.list_due(last.as_ref(), page).await else { return last };
             let is_last_page = rows.len() < page;
             for row in rows {
                 if setup.sender.is_host_of(&row.key) || now.saturating_sub(row.due) >= OVERDUE {
-                    while !self.has_room() {
+                    let advance = f64::from(host.lanes.of_sender(&row.key.as_str().into()).is_empty());
+                    while !self.has_room(advance) {
                         if !is_refunded().await {
                             return last;
                         }
                     }
-                    self.begin(host, &row.key);
+                    self.begin(host, &row.key, advance);
                 }
                 last = Some(row);
             }
@@ -109,8 +112,8 @@ pub(super) async fn run(host: Rc<Host>) {
         end = Instant::now() + PERIOD;
         host.keys.borrow_mut().evict(setup.idle, MOST_EVICTED);
         let share = setup.wakes_per_second as f64 * PERIOD.as_secs_f64() / sender.hosts().len().max(1) as f64;
-        // only the fraction of a wake is carried over
-        waking.allowed.update(|allowed| allowed.fract() + share);
+        // only a debt or a fraction of a wake-up is carried over
+        waking.allowed.update(|allowed| allowed.min(0.999) + share);
         last = waking.sweep(&host, last, end).await;
         if Instant::now() >= next_purge {
             let purged = setup.ask(PURGES, setup.store.backend().purge(&sender.kind, MOST_PURGED)).await;

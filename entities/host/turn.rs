@@ -29,6 +29,7 @@ use super::{
     status::count,
 };
 use crate::{
+    outbox::contents,
     record::Record,
     store::{Change, Write, Written},
     wire::{Reply, brief, unreadable},
@@ -71,8 +72,8 @@ pub(super) struct Activation {
     should_confirm: bool,
     /// The token that the store has just refused.
     refused: Option<Option<i64>>,
-    /// Whether each job gets a commit of its own, to find the one whose row the store does not take.
-    is_one_by_one: bool,
+    /// How many of the first jobs get a commit of their own, to find the one whose row the store does not take.
+    one_by_one: usize,
     /// When the first of the one-way messages began that have come together.
     pub post_began: Instant,
 }
@@ -94,7 +95,7 @@ impl Activation {
             should_deliver: false,
             should_confirm: false,
             refused: None,
-            is_one_by_one: false,
+            one_by_one: 0,
             post_began: Instant::now(),
         }
     }
@@ -117,9 +118,10 @@ impl Activation {
                 let ledger = Some(self.record.ledger).filter(|ledger| self.is_loaded && ledger.has_entries());
                 return self.host.keys.borrow_mut().rest(self.key.clone(), ledger);
             }
-            self.jobs.make_contiguous().sort_by_key(Job::is_message);
+            if self.one_by_one == 0 {
+                self.jobs.make_contiguous().sort_by_key(Job::is_message);
+            }
             self.is_confirmed = false;
-            self.is_one_by_one &= self.jobs.len() > 1;
             if self.is_loaded || self.load().await {
                 self.turn().await;
             }
@@ -226,7 +228,8 @@ impl Activation {
                 return self.jobs.push_back(job);
             }
             self.gate.push((job, reply));
-            if self.is_one_by_one {
+            if self.one_by_one > 0 {
+                self.one_by_one -= 1;
                 break;
             }
             bytes += self.record.state.as_ref().map_or(0, |state| state.json.len());
@@ -252,7 +255,7 @@ impl Activation {
         let unpublished = std::mem::take(&mut self.publications).len();
         let later = std::mem::replace(&mut self.jobs, waiting.into_iter().map(|(job, _)| job).collect());
         match outcome {
-            Ok(Written::Refused(_)) if self.jobs.len() > 1 => self.is_one_by_one = true,
+            Ok(Written::Refused(_)) if self.jobs.len() > 1 => self.one_by_one = self.jobs.len(),
             Ok(Written::Refused(why)) => {
                 let (kind, key) = (&self.host.setup.sender.kind, &self.key);
                 let why = format!("the store refuses the row of the {kind} {key:?}: {}", brief(why));
@@ -340,7 +343,10 @@ impl Activation {
 
     /// Sends the one-way messages of the record, which has to be a committed one.
     fn deliver(&self) {
-        for lane in self.host.lanes.fill(&self.key, &self.record.outbox) {
+        let outbox = &self.record.outbox;
+        for lane in
+            self.host.lanes.fill(&self.key, outbox, self.host.setup.quota.priority_of(contents(outbox.letters())))
+        {
             let (host, key) = (self.host.clone(), self.key.clone());
             self.host.tasks.spawn(async move { courier::carry(&host, lane, |job| enqueue(&host, &key, job)).await });
         }

@@ -64,7 +64,7 @@ impl Postgres {
     pub(super) async fn open(url: &str) -> Result<Postgres, StoreError> {
         let late = |_| Err(StoreError::new(format!("it has not answered within {OPEN_TIME:?}")));
         let opened = timeout(OPEN_TIME, Postgres::connect(url)).await.unwrap_or_else(late);
-        let hidden = "its URL has an @ after the server, so the reason could show a part of the password; write @ as %40, / as %2F and ? as %3F";
+        let hidden = "the reason could show a part of the password, because it is unclear where that ends; in the URL, write its @ as %40, / as %2F and ? as %3F";
         let opened = opened.map_err(|why| if is_ambiguous(url) { StoreError::new(hidden) } else { why });
         opened.map_err(|why| StoreError::new(format!("the PostgreSQL store cannot be opened: {why}")))
     }

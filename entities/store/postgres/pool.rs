@@ -11,7 +11,7 @@
 //! The connection of such a write counts until it has its answer, or until the server says that it no longer works on it. One connection
 //! is kept from writes, for that question and for reads.
 //!
-//! Statements wait in line for a connection. The first one has another connection opened, and takes whichever is free first. So a server
+//! Statements wait in line for a connection. The first one starts a new connection, and takes whichever is free first. So a server
 //! or a pooler that gives no more connections leaves the host those that it has.
 
 use std::{
@@ -119,7 +119,7 @@ type Counted = (Connection, OwnedSemaphorePermit);
 #[derive(Default)]
 struct Openings {
     tasks: JoinSet<Result<(), Fault>>,
-    /// When the last one began, unless one has ended since.
+    /// When the last one began, unless one has succeeded since. The next one waits for [`CONNECT_PATIENCE`], if there are other connections.
     began: Option<Instant>,
 }
 
@@ -261,8 +261,8 @@ impl Shared {
         let Server { target, slots, freed, line, .. } = &self.servers[server];
         let Openings { tasks, began } = &mut *line.lock().await;
         // a failure that nobody has waited for may be long over
-        while tasks.try_join_next().is_some() {
-            *began = None;
+        while let Some(opened) = tasks.try_join_next() {
+            began.take_if(|_| matches!(opened, Ok(Ok(()))));
         }
         let mut refusal = None::<(Fault, Instant)>;
         loop {
@@ -273,7 +273,7 @@ impl Shared {
             if let Some((fault, _)) = refusal.take_if(|(_, end)| has_none || *end <= Instant::now()) {
                 return Err(fault.why);
             }
-            began.take_if(|began| began.elapsed() >= CONNECT_PATIENCE);
+            began.take_if(|began| began.elapsed() >= CONNECT_PATIENCE || has_none && tasks.is_empty());
             if began.is_none()
                 && refusal.is_none()
                 && let Ok(slot) = slots.clone().try_acquire_owned()
@@ -285,9 +285,8 @@ impl Shared {
             tokio::select! {
                 biased;
                 Some(opened) = tasks.join_next() => {
-                    *began = None;
                     match opened.map_err(|_| ended())? {
-                        Ok(()) => {}
+                        Ok(()) => *began = None,
                         // a server that is full, or has another password, still serves the connections that are open
                         Err(fault) if fault.refusal.is_some() => refusal = Some((fault, Instant::now() + PERIOD)),
                         Err(fault) => return self.take_idle(server).ok_or(fault.why),

@@ -5,8 +5,8 @@
 //! | is the connection's own | are set once | are prepared once |
 //! | belongs to a pooler, which may lend it to others between transactions | are set in each transaction | have no name |
 //!
-//! The second kind leaves nothing in the session. It sends `BEGIN`, the statement and `COMMIT` in one write, so it takes one round trip, too,
-//! and a host that is paused holds no lock on a row.
+//! The second kind leaves nothing in the session. It sends `BEGIN`, the statement and `COMMIT` without waiting for an answer, so it takes one
+//! round trip, too. If a host is paused between these, the server ends its transaction after 5 s.
 
 use std::collections::BTreeMap;
 

@@ -123,7 +123,8 @@ pub(super) fn is_ambiguous(url: &str) -> bool {
     let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
     let has_stray_sign =
         |option: &str| option.contains('@') && !option.starts_with("user=") && !option.starts_with("password=");
-    (user.contains(':') || path.contains(':')) && (path.contains('@') || query.split('&').any(has_stray_sign))
+    (user.contains(':') || path.contains(':'))
+        && (user.contains('?') || path.contains('@') || query.split('&').any(has_stray_sign))
 }
 
 impl Options {
@@ -334,6 +335,14 @@ mod tests {
         for (url, variables, expected) in cases {
             assert_eq!(targets(url, variables).unwrap(), expected);
         }
+    }
+
+    #[test]
+    fn a_url_is_ambiguous_if_the_rest_of_a_password_can_be_read_as_something_else() {
+        let ambiguous = ["ada:p@s/s@a/shop", "ada:12/34@a/shop", "ada:p@s?s@a", "a:5432?user=u&password=p@ss"];
+        assert!(ambiguous.iter().all(|url| is_ambiguous(&format!("postgres://{url}"))));
+        let clear = ["ada:p@s@a/shop", "ada:p/s@a/shop", "a:5432/shop?user=u@v&password=p@ss", "a/sh@p"];
+        assert!(!clear.iter().any(|url| is_ambiguous(&format!("postgres://{url}"))));
     }
 
     #[test]

@@ -153,3 +153,15 @@ fn a_stuck_message_has_the_timeout_or_the_panic_of_its_handler_and_a_long_wait_i
         }
     });
 }
+
+#[test]
+fn the_messages_of_many_senders_leave_an_outbox_the_room_that_its_own_ones_need() {
+    in_bank(
+        |entities| entities.outbox_limit(2),
+        async |bank| {
+            let expiry = vec![Add(1), Tell("ledger".into(), vec![Add(1)])];
+            crowd(&bank, 40, "show", &[TellAfter(3_000, "show".into(), expiry)]).await;
+            bank.until(async || bank.show("ledger").await.balance == 40).await;
+        },
+    );
+}

@@ -115,6 +115,8 @@ fn a_state_is_migrated_once_and_its_calls_messages_alarms_and_watches_go_to_a_ho
         net.stop(0);
         sleep(Duration::from_secs(1)).await;
         assert_eq!(purse(&net, 0).watch(Pay(0)).next().await, Some(Ok(200)));
+        assert_eq!(purse(&net, 0).read_cached(Pay(0)).await, Ok(200));
+        assert_eq!(row(&net, "0").await.state.unwrap(), r#"{"amount":2}"#);
         for key in 0..8 {
             assert_eq!(purse(&net, key).send(Pay(0)).await, Ok(200));
             assert_eq!(row(&net, &key.to_string()).await.state.unwrap(), r#"{"amount":200}"#);

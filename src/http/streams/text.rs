@@ -36,13 +36,9 @@ impl Event {
         let open = json.strip_suffix(if shared.is_empty() { "}" } else { "null}" }).unwrap_or_default();
         let name = event.get("event").and_then(Value::as_str).unwrap_or_default();
         // an id has only digits, letters and a hyphen
-        let (own, end) = match id {
-            Some(id) => {
-                (["event: ", name, "\nid: ", id, "\ndata: ", open, ",\"id\":\"", id, "\"}\n\n"].concat(), id.len() + 11)
-            }
-            None => (["event: ", name, "\ndata: ", open, "}\n\n"].concat(), 3),
-        };
-        Event { cut: own.len() - end, own: own.into(), shared }
+        let (line, field) = id.map(|id| (format!("id: {id}\n"), format!(r#","id":"{id}""#))).unwrap_or_default();
+        let head = format!("event: {name}\n{line}data: {open}");
+        Event { cut: head.len(), own: (head + &field + "}\n\n").into(), shared }
     }
 
     /// Bytes take several times as much in JSON.
