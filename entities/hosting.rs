@@ -56,7 +56,7 @@ impl<E: Entity> Entities<E> {
             methods: Vec::new(),
             internal: BTreeSet::new(),
             resources: Resources::default(),
-            quota: Quota::new(Quota::MAX_MESSAGES),
+            quota: Quota::new(1_024),
             idle,
             memory: None,
             wakes_per_second: 1_000,
@@ -108,8 +108,8 @@ impl<E: Entity> Entities<E> {
         Entities { wakes_per_second: wakes_per_second.max(1), ..self }
     }
 
-    /// Lowers the limit on the one-way messages of one handler, on those that wait in an entity, and on its delayed ones. The hard bound
-    /// for accepted work is 16 times as many. Range: 1 to 1,024, which is the default.
+    /// Sets the limit on the one-way messages of one handler, on those that wait in an entity, and on its delayed ones. The hard bound
+    /// for accepted work is 16 times as many. Each write of an entity writes all its messages. Range: 1 to 4,096. Default: 1,024.
     pub fn outbox_limit(self, messages: usize) -> Entities<E> {
         Entities { quota: Quota::new(messages), ..self }
     }
@@ -148,7 +148,7 @@ impl<E: Entity> Entities<E> {
             let sender = Sender::of(node, &gid, kind);
             let status = Status::new(kind, memory.or(node.memory().map(|bytes| bytes / 16)).unwrap_or(1 << 30));
             let (plain, in_use, stated) = (
-                plain::offer(sender.clone(), names, &internal),
+                plain::offer(sender.clone(), names, internal.clone()),
                 Some((store.begin_use(), node.keep_topics_open())).into(),
                 None.into(),
             );

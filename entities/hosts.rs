@@ -91,6 +91,11 @@ impl Hosts {
         }
     }
 
+    /// Whether any host can read a state of this version.
+    pub(crate) fn can_read(&self, version: u32) -> bool {
+        self.peers.iter().any(|(host, _)| can_read(host, version))
+    }
+
     fn choose_among(&self, key: &str, is_able: impl Fn(&Provider) -> bool) -> Option<&Arc<Peer>> {
         let rank = |(provider, peer): &(Provider, Arc<Peer>)| (peer.is_avoided(), provider.draining);
         let able = || self.peers.iter().filter(|(provider, _)| is_able(provider));

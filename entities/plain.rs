@@ -20,7 +20,7 @@ use crate::{
     sender::Sender,
     trace::Trace,
     watch::{Item, Watcher},
-    wire::{DELETE, DROP, Envelope, INSPECT, KEYS, bad_argument, brief},
+    wire::{DELETE, DROP, Envelope, INSPECT, KEYS, bad_argument, brief, check_public},
 };
 
 #[derive(Deserialize)]
@@ -34,15 +34,18 @@ struct PlainCall {
     cached: bool,
 }
 
-/// Returns the offer that takes these messages but the `internal` ones, those of operators, and `delete` unless that is one of them.
-pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>, internal: &BTreeSet<&str>) -> AnyOffer {
+/// Returns the offer that takes these messages, those of operators, and `delete` unless that is one of them. It refuses the `internal` ones.
+pub(crate) fn offer(sender: Arc<Sender>, mut methods: Vec<&'static str>, internal: BTreeSet<&'static str>) -> AnyOffer {
     let deletes = !methods.contains(&"delete");
-    methods.retain(|name| !internal.contains(name));
     methods.extend(deletes.then_some("delete").into_iter().chain([KEYS, INSPECT, DROP, DELETE]));
     let (gid, kind) = (sender.gid.clone(), sender.kind.clone());
     AnyOffer::from_fn(kind, methods, move |incoming| {
         let sender = sender.clone();
-        async move { forward(sender, &incoming, deletes).await.map_err(|why| incoming.pass_on(why)) }
+        let checked = check_public(&internal, &incoming.method);
+        async move {
+            let forwarding = async { checked.map(|()| forward(sender, &incoming, deletes))?.await };
+            forwarding.await.map_err(|why| incoming.pass_on(why))
+        }
     })
     .only_in(gid)
     .keyed()

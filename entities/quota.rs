@@ -16,6 +16,9 @@ use std::ops::{Add, AddAssign};
 use chinwag::{CallError, ErrorKind};
 use serde::{Deserialize, Serialize};
 
+/// The highest limit on the count of messages. At its hard bound, a row has about 10 MB beside the bytes of the messages.
+const MAX_LIMIT: usize = 4_096;
+
 /// The limit on the bytes of messages.
 const MAX_BYTES: usize = 4 << 20;
 
@@ -103,10 +106,8 @@ impl Growth {
 pub(crate) struct Quota(Volume);
 
 impl Quota {
-    pub(crate) const MAX_MESSAGES: usize = 1_024;
-
     pub(crate) fn new(count: usize) -> Quota {
-        Quota(Volume { count: count.clamp(1, Quota::MAX_MESSAGES), bytes: MAX_BYTES })
+        Quota(Volume { count: count.clamp(1, MAX_LIMIT), bytes: MAX_BYTES })
     }
 
     /// Checks that the messages and publications of one handler fit into an empty outbox.

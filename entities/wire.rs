@@ -1,6 +1,6 @@
 //! What a sender and a host say to each other, and the limits that both check.
 
-use std::{fmt::Display, time::Duration};
+use std::{collections::BTreeSet, fmt::Display, time::Duration};
 
 use chinwag::{CallError, ErrorKind, Named};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -230,6 +230,12 @@ pub(crate) fn check_name_of_type(name: &str) -> Result<(), CallError> {
     is_valid
         .then_some(())
         .ok_or_else(|| bad_argument(format!("the name {name:?} must have 1 to 64 ASCII letters, digits, _ and -")))
+}
+
+/// Refuses a method that is among those for entities alone.
+pub(crate) fn check_public(internal: &BTreeSet<&str>, method: &str) -> Result<(), CallError> {
+    let why = || format!("only entities may send the message {method}");
+    if internal.contains(method) { Err(CallError::new(ErrorKind::Forbidden, why())) } else { Ok(()) }
 }
 
 pub(crate) fn check_size(what: &str, json: &str) -> Result<(), CallError> {

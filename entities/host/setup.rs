@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{CallError, ErrorKind, actors::sharing::OpenTopics};
+use chinwag::{CallError, actors::sharing::OpenTopics};
 use tokio::time::{Instant, timeout};
 
 use super::status::{COMMITS, PURGES, STORE, Status, count};
@@ -17,7 +17,7 @@ use crate::{
     resources::Resources,
     sender::Sender,
     store::{DueRow, DueRows, Identity, Pending, Store, StoreError, Use},
-    wire::{Reply, brief},
+    wire::{Reply, brief, check_public},
 };
 
 /// How long the store may take. It leaves a call with the default deadline the time to try another host.
@@ -59,8 +59,7 @@ impl Setup {
 
     /// Refuses a method that only entities may call.
     pub(super) fn check_public(&self, method: &str) -> Result<(), CallError> {
-        let why = || format!("only entities may send {method} to a {}", self.sender.kind);
-        if self.internal.contains(method) { Err(CallError::new(ErrorKind::Forbidden, why())) } else { Ok(()) }
+        check_public(&self.internal, method)
     }
 
     /// Returns the reply that sends a call to another host, if its state has a later version than the kind has here.
@@ -68,6 +67,9 @@ impl Setup {
         let later = state.map(|state| state.version).filter(|version| *version > self.version)?;
         let (kind, own) = (&self.sender.kind, self.version);
         let why = format!("the stored {kind} {key:?} has the version {later}, and this host knows only {own}");
+        if !self.sender.hosts().can_read(later) {
+            self.status.note("entities", format!("{why}, and no other host can read it"));
+        }
         Some(Reply::Away { why, may_have_run, needs_version: Some(later) })
     }
 

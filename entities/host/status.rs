@@ -177,6 +177,9 @@ impl Status {
             report.count(name, count.load(Relaxed));
         }
         let mut troubles: Vec<String> = self.troubles().values().map(|(what, _)| what.clone()).collect();
+        // the reads and the commits of a store that is away fail alike
+        troubles.sort_unstable();
+        troubles.dedup();
         troubles.extend(self.stuck().troubles());
         if !troubles.is_empty() {
             report.trouble(troubles.join("; "));

@@ -321,7 +321,7 @@ async fn a_message_for_entities_alone_is_refused_from_a_tool_on_every_way_and_in
 
     let shop = host.node.group("shop");
     let plain = host.node.call("shop".parse().unwrap(), "note", "untaken", (json!({"key": "bob"}),)).await;
-    assert_eq!(plain.unwrap_err().kind, ErrorKind::UnknownMethod);
+    assert_eq!(plain.unwrap_err().kind, ErrorKind::Forbidden);
     let bob = shop.entity::<Note>("bob").with_deadline(PATIENCE);
     assert_eq!(bob.watch(Untaken).next().await.unwrap().unwrap_err().kind, ErrorKind::Forbidden);
     // the first rumor shows that this way reaches the host

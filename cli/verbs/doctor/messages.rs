@@ -42,7 +42,8 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
             let advice = match part.starts_with("entities.") {
                 true => {
                     "Repair the store or the handler; the host retries by itself. `chinwag entities show GROUP KIND KEY` lists the messages \
-                     that an entity has yet to deliver, and `chinwag entities drop GROUP KIND KEY ID` gives one up."
+                     that an entity has yet to deliver, and `chinwag entities drop GROUP KIND KEY ID` gives one up. \
+                     `chinwag entities delete GROUP KIND KEY` deletes a state that cannot be read."
                 }
                 false if part == "singleton actors" => {
                     "Start or reconnect members of its group. It then runs again by itself."

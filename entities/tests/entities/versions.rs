@@ -11,7 +11,7 @@ use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::bank::Database;
+use crate::bank::{Database, metrics};
 
 /// Version 0 counts euros and version 1 cents, so each reads the other's JSON without an error.
 #[derive(Default, Serialize, Deserialize)]
@@ -141,6 +141,7 @@ fn a_state_is_migrated_once_and_its_calls_messages_alarms_and_watches_go_to_a_ho
             assert!(why.message.contains("version 1, which no host") && why.performed() == Performed::No, "{why}");
         }
         assert_eq!(row(&net, "0").await.state.unwrap(), r#"{"amount":500}"#);
+        assert!(metrics(&net.node(2)).await.troubles.values().any(|what| what.contains("no other host can read it")));
         assert_eq!(purse(&net, "new").send(Pay(1)).await, Ok(100));
     });
 }
