@@ -123,10 +123,10 @@ impl Quota {
         )))
     }
 
-    /// Returns the priority of the messages of an outbox. It is the highest one as soon as the outbox could refuse accepted work.
-    pub(crate) fn priority_of(self, held: Contents) -> Priority {
+    /// Whether an outbox could refuse accepted work. Its messages then have the highest priority.
+    pub(crate) fn is_jammed(self, held: Contents) -> bool {
         let (full, half) = (held.all() + self.0, self.0.times(HALF_BOUND));
-        if full.count > half.count || full.bytes > half.bytes { Priority::Freeing } else { Priority::Accepted }
+        full.count > half.count || full.bytes > half.bytes
     }
 
     /// Checks that an outbox has room for what a handler does to it.

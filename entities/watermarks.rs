@@ -9,9 +9,9 @@
 //! Groups that share a store send the messages of one row, each under its own name. A watermark names the group, because its hosts confirm
 //! it. But it covers the messages of all groups: no two hosts draw the same epoch, so the epoch shows that the row is the same.
 
-use std::{cmp::Ordering, collections::BTreeMap};
+use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{ledger::ID_TIME, wire::Number};
 
@@ -22,31 +22,33 @@ const MOST_SENDERS: usize = 8_192;
 #[serde(default)]
 pub(crate) struct Watermarks {
     horizon: u64,
-    /// The count of each epoch.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    senders: BTreeMap<SenderName, BTreeMap<u64, u64>>,
+    /// By the sender [without its group](without_group). They are stored as one object, by the whole names.
+    #[serde(
+        skip_serializing_if = "BTreeMap::is_empty",
+        serialize_with = "write_senders",
+        deserialize_with = "read_senders"
+    )]
+    senders: Senders,
 }
 
-/// A sender as `group/kind/key`. The names of one entity sort next to each other.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct SenderName(String);
+/// For each group, the sender as `group/kind/key`, and the count of each epoch.
+type Senders = BTreeMap<String, Vec<(String, Counts)>>;
+type Counts = BTreeMap<u64, u64>;
 
-/// Returns `/kind/key`, which is the least name of that entity.
 fn without_group(name: &str) -> &str {
-    &name[name.find('/').unwrap_or(name.len())..]
+    name.split_once('/').map_or(name, |(_, entity)| entity)
 }
 
-impl Ord for SenderName {
-    fn cmp(&self, other: &SenderName) -> Ordering {
-        let [own, other] = [self, other].map(|SenderName(name)| (without_group(name), name.len(), name));
-        own.cmp(&other)
-    }
+fn write_senders<S: Serializer>(senders: &Senders, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_map(senders.values().flatten().map(|(name, counts)| (name, counts)))
 }
 
-impl PartialOrd for SenderName {
-    fn partial_cmp(&self, other: &SenderName) -> Option<Ordering> {
-        Some(self.cmp(other))
+fn read_senders<'de, D: Deserializer<'de>>(from: D) -> Result<Senders, D::Error> {
+    let mut senders = Senders::new();
+    for (name, counts) in BTreeMap::<String, Counts>::deserialize(from)? {
+        senders.entry(without_group(&name).to_owned()).or_default().push((name, counts));
     }
+    Ok(senders)
 }
 
 /// What a receiver knows of a message.
@@ -75,18 +77,11 @@ impl Watermarks {
         now.max((self.horizon / 1_000) as i64 + 1) + ID_TIME
     }
 
-    /// Returns the watermarks of a sender in all groups.
-    fn of_entity(&mut self, from: &str) -> impl Iterator<Item = (&SenderName, &mut BTreeMap<u64, u64>)> {
-        let entity = without_group(from);
-        let later = self.senders.range_mut(SenderName(entity.to_owned())..);
-        later.take_while(move |(SenderName(name), _)| without_group(name) == entity)
+    fn count_of(&self, from: &str, epoch: u64) -> Option<u64> {
+        self.senders.get(without_group(from))?.iter().filter_map(|(_, counts)| counts.get(&epoch).copied()).max()
     }
 
-    fn count_of(&mut self, from: &str, epoch: u64) -> Option<u64> {
-        self.of_entity(from).filter_map(|(_, epochs)| epochs.get(&epoch).copied()).max()
-    }
-
-    pub(crate) fn covers(&mut self, from: &str, [epoch, count]: Number) -> bool {
+    pub(crate) fn covers(&self, from: &str, [epoch, count]: Number) -> bool {
         self.count_of(from, epoch).is_some_and(|last| count <= last)
     }
 
@@ -99,37 +94,43 @@ impl Watermarks {
                 self.horizon = horizon;
                 Arrival::TooOld(horizon)
             }
-            None if self.senders.len() >= MOST_SENDERS && self.of_entity(from).next().is_none() => Arrival::Full,
+            None if self.senders.len() >= MOST_SENDERS && !self.senders.contains_key(without_group(from)) => {
+                Arrival::Full
+            }
             None => Arrival::New,
         }
     }
 
     /// Remembers a message that was [new](Arrival::New).
     pub(crate) fn add(&mut self, from: &str, [epoch, count]: Number) {
+        let groups = self.senders.entry(without_group(from).to_owned()).or_default();
+        if groups.iter().all(|(name, _)| name != from) {
+            groups.push((from.to_owned(), Counts::new()));
+        }
         // a host of 4677255b looks only under the name of its own group
-        self.of_entity(from).filter_map(|(_, epochs)| epochs.get_mut(&epoch)).for_each(|last| *last = count);
-        self.senders.entry(SenderName(from.to_owned())).or_default().insert(epoch, count);
+        for (name, counts) in groups {
+            if name == from || counts.contains_key(&epoch) {
+                counts.insert(epoch, count);
+            }
+        }
     }
 
     pub(crate) fn list(&self) -> Vec<(String, Number)> {
-        let of_sender = |(SenderName(from), epochs): (&SenderName, &BTreeMap<u64, u64>)| {
-            Vec::from_iter(epochs.iter().map(|(epoch, count)| (from.clone(), [*epoch, *count])))
+        let of_sender = |(from, counts): &(String, Counts)| {
+            Vec::from_iter(counts.iter().map(|(epoch, count)| (from.clone(), [*epoch, *count])))
         };
-        self.senders.iter().flat_map(of_sender).collect()
+        self.senders.values().flatten().flat_map(of_sender).collect()
     }
 
     /// Forgets a watermark that its sender has confirmed, unless it has risen since. Returns whether it has.
     pub(crate) fn forget(&mut self, from: &str, [epoch, count]: Number) -> bool {
-        if self.count_of(from, epoch) != Some(count) {
-            return false;
-        }
+        let is_last = self.count_of(from, epoch) == Some(count);
+        let Some(groups) = self.senders.get_mut(without_group(from)).filter(|_| is_last) else { return false };
         // a lower one of another group would let the messages above it run again
-        let forget = |(SenderName(name), epochs): (&SenderName, &mut BTreeMap<u64, u64>)| {
-            epochs.remove(&epoch);
-            epochs.is_empty().then(|| SenderName(name.clone()))
-        };
-        for emptied in Vec::from_iter(self.of_entity(from).filter_map(forget)) {
-            self.senders.remove(&emptied);
+        groups.iter_mut().for_each(|(_, counts)| _ = counts.remove(&epoch));
+        groups.retain(|(_, counts)| !counts.is_empty());
+        if groups.is_empty() {
+            self.senders.remove(without_group(from));
         }
         self.horizon = self.horizon.max(count);
         true

@@ -195,7 +195,7 @@ impl Envelope {
         matches!(&*self.method, KEYS | INSPECT | OBSERVE | RENEW)
     }
 
-    /// Returns how much its handler may add to the outbox. A sender of 4677255b states no priority.
+    /// Returns how much its handler may add to the outbox. A one-way message is accepted work without saying so.
     pub(crate) fn priority(&self) -> Priority {
         match &self.post {
             _ if self.method == WAKE => Priority::Freeing,

@@ -9,6 +9,7 @@ use super::{job::Job, lanes::Lane, state::Host, stuck::STUCK_TIME};
 use crate::{
     answer::is_refusal,
     outbox::{Letter, Outcome},
+    quota::Priority,
     sender::Sender,
     turns::in_turn,
     wire::{Envelope, LETTER_TIME, Post, Posted, Reply, brief},
@@ -86,7 +87,7 @@ async fn send(host: &Host, lane: &Lane, batch: &[Rc<Letter>]) -> Result<Reply, C
             method,
             body,
             trace,
-            priority: lane.priority.get(),
+            priority: if lane.is_jammed.get() { Priority::Freeing } else { Priority::default() },
             id: Some(letter.call_id()),
             post: Some(Box::new(post)),
             ..Envelope::default()

@@ -14,10 +14,7 @@ use std::{
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::{
-    outbox::{Letter, Outbox},
-    quota::Priority,
-};
+use crate::outbox::{Letter, Outbox};
 
 /// The most lanes, and the bytes from which on no further one opens. The rows of the others are due, so the sweep finds them.
 const MOST_LANES: usize = 65_536;
@@ -53,7 +50,8 @@ pub(super) struct Lanes {
 pub(super) struct Lane {
     lanes: Rc<Lanes>,
     pub route: Route,
-    pub priority: Cell<Priority>,
+    /// Whether the outbox of its sender is [jammed](crate::quota::Quota::is_jammed).
+    pub is_jammed: Cell<bool>,
     turns: Rc<Semaphore>,
     waiting: RefCell<Vec<Rc<Letter>>>,
     /// The last message that has arrived. The row may still have it.
@@ -88,12 +86,12 @@ impl Lanes {
     }
 
     /// Gives the lanes of a key the messages of its committed row. Returns those that now need a task.
-    pub(super) fn fill(self: &Rc<Lanes>, key: &Arc<str>, outbox: &Outbox, priority: Priority) -> Vec<Rc<Lane>> {
+    pub(super) fn fill(self: &Rc<Lanes>, key: &Arc<str>, outbox: &Outbox, is_jammed: bool) -> Vec<Rc<Lane>> {
         // a lane whose messages have left the row must not go on sending them
         self.of_sender(key).iter().for_each(|lane| lane.set(Vec::new()));
         let fill = |letters: Vec<&Rc<Letter>>| {
             let lane = self.find_or_open((key.clone(), (letters[0].kind.clone(), letters[0].key.clone())))?;
-            lane.priority.set(priority);
+            lane.is_jammed.set(is_jammed);
             let last = lane.last.borrow().clone();
             let arrived =
                 last.and_then(|last| letters.iter().position(|letter| letter.is(&last))).map_or(0, |at| at + 1);
@@ -121,11 +119,11 @@ impl Lanes {
         if open.len() >= MOST_LANES / parts || self.bytes.get() >= MOST_BYTES / parts {
             return None;
         }
-        let (priority, waiting, last, is_taken) = Default::default();
+        let (is_jammed, waiting, last, is_taken) = Default::default();
         let new = || Rc::new(Semaphore::new(FOR_ONE_RECEIVER));
         let turns = self.receivers.borrow_mut().entry(route.1.clone()).or_insert_with(new).clone();
         let lane =
-            Rc::new(Lane { lanes: self.clone(), route: route.clone(), priority, turns, waiting, last, is_taken });
+            Rc::new(Lane { lanes: self.clone(), route: route.clone(), is_jammed, turns, waiting, last, is_taken });
         open.insert(route, Rc::downgrade(&lane));
         Some(lane)
     }

@@ -82,8 +82,8 @@ impl Posts {
         let (key, from) = (first.key.clone(), post.from.clone());
         let others = post.more.iter().map(|next| (next.id.clone(), next.post.as_ref().and_then(|post| post.number)));
         let names: Vec<Name> = std::iter::once((first.id.clone(), post.number)).chain(others).collect();
-        // messages for a few busy keys must leave the room of the host to calls and to other keys
-        let most_senders = if host.setup.status.is_half_empty() { MOST_SENDERS } else { 1 };
+        // messages for a few busy keys must leave some room of the host to calls and to other keys
+        let most_senders = if host.setup.status.is_below(3) { MOST_SENDERS } else { 1 };
         let (at_once, is_busy) = self.change(&key, |of_key| {
             let at_once = match of_key.senders.get(&from) {
                 Some(Some(_)) => of_key.senders.remove(&from).flatten().and_then(|missed| missed.reply_to(&names)),
@@ -98,7 +98,7 @@ impl Posts {
         let (more, mut after) = (std::mem::take(&mut post.more), post.number);
         first.post = Some(post);
         let mut replies = vec![enqueue(first)?];
-        for mut next in more.into_iter().take_while(|_| host.setup.status.is_half_empty()) {
+        for mut next in more.into_iter().take_while(|_| host.setup.status.is_below(2)) {
             let Some(post) = next.post.as_mut().filter(|_| after.is_some() && next.key == key) else { break };
             (post.after, after) = (after, post.number);
             let Ok(reply) = enqueue(next) else { break };

@@ -95,8 +95,10 @@ impl Status {
         Some(Room(self.clone(), bytes))
     }
 
-    pub(super) fn is_half_empty(&self) -> bool {
-        2 * self.calls.load(Relaxed) < MOST_CALLS && 2 * self.call_bytes.load(Relaxed) < MOST_CALL_BYTES
+    /// Whether less than so many quarters of the room are taken.
+    pub(super) fn is_below(&self, quarters: usize) -> bool {
+        self.calls.load(Relaxed) < MOST_CALLS / 4 * quarters
+            && self.call_bytes.load(Relaxed) < MOST_CALL_BYTES / 4 * quarters
     }
 
     pub(crate) async fn until_no_calls(&self) {

@@ -344,8 +344,7 @@ impl Activation {
     /// Sends the one-way messages of the record, which has to be a committed one.
     fn deliver(&self) {
         let outbox = &self.record.outbox;
-        for lane in
-            self.host.lanes.fill(&self.key, outbox, self.host.setup.quota.priority_of(contents(outbox.letters())))
+        for lane in self.host.lanes.fill(&self.key, outbox, self.host.setup.quota.is_jammed(contents(outbox.letters())))
         {
             let (host, key) = (self.host.clone(), self.key.clone());
             self.host.tasks.spawn(async move { courier::carry(&host, lane, |job| enqueue(&host, &key, job)).await });
