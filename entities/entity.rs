@@ -42,7 +42,7 @@ pub trait Entity: Default + Serialize + DeserializeOwned + 'static {
     /// the old state, for example for watches, so its result must depend on that state alone.
     ///
     /// # Errors
-    /// If the state cannot be migrated. The call then fails with `Unsupported`, and the state stays as it is.
+    /// If the state cannot be migrated. The call then fails with `Unsupported`, and the state stays as it is. A panic has the same effect.
     fn migrate_state(old: OldState<'_>) -> Result<Self, MigrationError> {
         old.read()
     }

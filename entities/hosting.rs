@@ -157,6 +157,7 @@ impl<E: Entity> Entities<E> {
                 sender,
                 store,
                 version,
+                check_state: |state| method::read::<E>(state).map(drop),
                 methods,
                 internal,
                 resources: Arc::new(resources),

@@ -1,6 +1,6 @@
 //! [`Method`]: a handler between JSON and JSON. The host knows no type of the application.
 
-use std::{marker::PhantomData, rc::Rc};
+use std::{any::Any, marker::PhantomData, panic::catch_unwind, rc::Rc};
 
 use chinwag::{CallError, ErrorKind};
 use futures_util::future::LocalBoxFuture;
@@ -10,7 +10,7 @@ use crate::{
     answer::{self, is_refusal},
     effects::Effects,
     entity::{Context, Entity, Handle, Message},
-    migration::OldState,
+    migration::{MigrationError, OldState},
     record::State,
     wire::{brief, check_size, unreadable},
 };
@@ -51,9 +51,8 @@ fn run<E: Entity, R: Serialize + DeserializeOwned>(
     handler: impl AsyncFnOnce(&mut E, &mut Context<E>) -> R + 'static,
 ) -> Handling {
     Box::pin(async move {
-        let old = state.as_ref().map(|State { json, version }| OldState { json, version: *version });
-        let is_migrated = old.is_some_and(|old| old.version < E::STATE_VERSION);
-        let entity = old.map(|old| if is_migrated { E::migrate_state(old) } else { old.read() }).transpose();
+        let is_migrated = state.as_ref().is_some_and(|state| state.version < E::STATE_VERSION);
+        let entity = state.as_ref().map(read::<E>).transpose();
         let mut entity = entity.map_err(|why| unreadable(E::KIND, &effects.call.key, &why))?.unwrap_or_default();
         // The stored text can differ from this, for example by fields of a later version. A read must leave it alone.
         let before = write("the state", &entity)?;
@@ -73,6 +72,22 @@ fn run<E: Entity, R: Serialize + DeserializeOwned>(
         }
         Ok(Handled { answer, state, migrated })
     })
+}
+
+/// Reads a state that has no later version than its kind, and migrates one of an earlier version.
+pub(crate) fn read<E: Entity>(State { json, version }: &State) -> Result<E, MigrationError> {
+    let old = OldState { json, version: *version };
+    if old.version >= E::STATE_VERSION {
+        return old.read();
+    }
+    catch_unwind(|| E::migrate_state(old))
+        .unwrap_or_else(|panic| Err(MigrationError::new(format!("migrate_state has panicked{}", words_of(&*panic)))))
+}
+
+/// Returns the text of a panic as the end of a sentence, or nothing if it has none.
+pub(crate) fn words_of(panic: &dyn Any) -> String {
+    let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
+    text.map(|text| format!(": {:?}", brief(text))).unwrap_or_default()
 }
 
 fn write(what: &str, value: &impl Serialize) -> Result<String, CallError> {

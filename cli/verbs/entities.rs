@@ -103,6 +103,7 @@ struct Inspection {
     now: f64,
     alarm: Option<f64>,
     version: Option<u32>,
+    unreadable: Option<String>,
     messages: Vec<Waiting>,
     #[serde(default)]
     omitted: usize,
@@ -134,7 +135,7 @@ pub(super) async fn run(EntitiesArgs { verb, connect }: EntitiesArgs) -> Result<
         }
         EntitiesVerb::Show { kind, key } => Hosts::of(kind)?.show(&key).await,
         EntitiesVerb::Drop { kind, key, id } => Hosts::of(kind)?.drop_message(&key, &id).await,
-        EntitiesVerb::Delete { kind, key } => Hosts::of(kind)?.ask("@delete", json!({"key": key})).await.map(drop),
+        EntitiesVerb::Delete { kind, key } => Hosts::of(kind)?.delete(&key).await,
     }
 }
 
@@ -201,21 +202,22 @@ impl Hosts {
 
     async fn show(&self, key: &str) -> Result<(), Failure> {
         let answer = self.ask("@inspect", json!({"key": key})).await?;
-        let Some(state) = answer.get("state") else {
-            return Err(Failure::Refused(format!("the {} {key:?} has no state, no alarm and no messages", self.kind)));
-        };
+        let state = answer.get("state").ok_or_else(|| self.missing(key))?;
         if self.is_json {
             return print_value(&answer, true);
         }
-        let (state, Inspection { now, alarm, version, messages, omitted }) = (written(state, false)?, read(answer)?);
+        let (state, Inspection { now, alarm, version, unreadable, messages, omitted }) =
+            (written(state, false)?, read(answer)?);
         let due = |time: f64| {
             if time > now { format!("due in {}", age(time - now)) } else { format!("overdue by {}", age(now - time)) }
         };
         let version = version.filter(|version| *version > 0).map(|version| format!("\nversion: {version}"));
+        let unreadable = unreadable.map(|why| format!("\nthe host cannot read this state: {}", OneLine(&why)));
         let shown = (omitted > 0).then(|| format!(", of which these are the first {}", messages.len()));
         print(&format!(
-            "state: {state}{}\nalarm: {}\nwaiting messages: {}{}",
+            "state: {state}{}{}\nalarm: {}\nwaiting messages: {}{}",
             version.unwrap_or_default(),
+            unreadable.unwrap_or_default(),
             alarm.map_or("none".to_owned(), due),
             messages.len() + omitted,
             shown.unwrap_or_default()
@@ -228,6 +230,18 @@ impl Hosts {
             print(&format!("  {}\n    {}", plain(&what), plain(&standing)))?;
         }
         Ok(())
+    }
+
+    fn missing(&self, key: &str) -> Failure {
+        Failure::Refused(format!("the {} {key:?} has no state, no alarm and no messages", self.kind))
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), Failure> {
+        // A mistyped key must not look deleted. A state that is too large to be shown can still be deleted.
+        if self.ask("@inspect", json!({"key": key})).await.is_ok_and(|answer| answer.get("state").is_none()) {
+            return Err(self.missing(key));
+        }
+        self.ask("@delete", json!({"key": key})).await.map(drop)
     }
 
     async fn drop_message(&self, key: &str, id: &str) -> Result<(), Failure> {

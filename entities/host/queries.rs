@@ -113,9 +113,12 @@ async fn inspect(host: &Host, key: &str) -> Result<Value, Fault> {
     };
     let mut letters = outbox_of(host, key, &snapshot)?.letters();
     let messages: Vec<Value> = letters.by_ref().take(SHOWN_MESSAGES).map(describe).collect();
+    let state = State::of(Some(row)).ok().flatten();
+    let checked = state.as_ref().filter(|state| state.version <= host.setup.version).map(host.setup.check_state);
     Ok(json!({
         "state": snapshot.state().map(shown),
-        "version": State::of(Some(row)).ok().flatten().map(|state| state.version),
+        "version": state.map(|state| state.version),
+        "unreadable": checked.and_then(Result::err).map(brief),
         "alarm": row.alarm,
         "messages": messages,
         "omitted": letters.count(),

@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 use super::status::{COMMITS, PURGES, STORE, Status, count};
 use crate::{
     method::Method,
+    migration::MigrationError,
     quota::Quota,
     record::State,
     resources::Resources,
@@ -29,6 +30,8 @@ pub(crate) struct Setup {
     pub store: Store,
     /// The version of the kind's state.
     pub version: u32,
+    /// Finds out whether the kind can read a state that has no later version.
+    pub check_state: fn(&State) -> Result<(), MigrationError>,
     pub methods: BTreeMap<&'static str, Method>,
     /// The methods that only entities may call.
     pub internal: BTreeSet<&'static str>,

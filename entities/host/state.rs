@@ -25,7 +25,7 @@ use super::{
 use crate::{
     answer::is_refusal,
     effects::{Effects, Wanted},
-    method::Handled,
+    method::{Handled, words_of},
     outbox::Delayed,
     record::State,
     sender::unique,
@@ -157,9 +157,8 @@ impl Host {
                 Ok(Ok(handled)) => handled,
                 Ok(Err(panic)) => {
                     count(&setup.status.counts.panics);
-                    let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
-                    let text = text.map(|text| format!(": {:?}", brief(text))).unwrap_or_default();
-                    let why = format!("the handler {} has panicked, and has changed nothing{text}", name());
+                    let why =
+                        format!("the handler {} has panicked, and has changed nothing{}", name(), words_of(&*panic));
                     // a missing resource unwinds with its own error
                     Err(panic.downcast().map_or(CallError::new(ErrorKind::Crashed, why), |why| *why))
                 }

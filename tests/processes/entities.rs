@@ -156,6 +156,7 @@ async fn an_operator_lists_and_shows_entities_and_drops_a_stuck_message_through_
     for (words, why) in [
         (&*dropping, "no waiting message"),
         ("entities show shop note b/1", "no state"),
+        ("entities delete shop note b/1", "no state"),
         ("entities keys shop nte", "lists the kinds"),
     ] {
         let printed = typed(&command(words), 200);

@@ -9,9 +9,13 @@ use chinwag_entities::{
 };
 use chinwag_simulation::{GROUP, Latency, Net, Simulation};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::bank::{Database, metrics};
+
+/// The amount at which the migration panics.
+const UNLUCKY: u64 = 13;
 
 /// Version 0 counts euros and version 1 cents, so each reads the other's JSON without an error.
 #[derive(Default, Serialize, Deserialize)]
@@ -24,8 +28,10 @@ impl<const VERSION: u32> Entity for Purse<VERSION> {
     const STATE_VERSION: u32 = VERSION;
 
     fn migrate_state(old: OldState<'_>) -> Result<Self, MigrationError> {
-        let cents = old.read::<Purse<0>>()?.amount.checked_mul(100);
-        cents
+        let euros = old.read::<Purse<0>>()?.amount;
+        assert!(euros != UNLUCKY, "unlucky");
+        euros
+            .checked_mul(100)
             .map(|amount| Purse { amount })
             .ok_or_else(|| MigrationError::new(format!("too much in version {}", old.version())))
     }
@@ -153,7 +159,7 @@ fn a_state_that_cannot_be_migrated_stays_until_it_is_deleted_which_keeps_its_cal
         purse(&net, "ada").send_with_id("first", Pay(1)).await.unwrap();
         purse(&net, "ada").send(PayLater).await.unwrap();
         let old = row(&net, "ada").await;
-        let calls = serde_json::from_str::<serde_json::Value>(&old.calls).unwrap()[2].to_string();
+        let calls = serde_json::from_str::<Value>(&old.calls).unwrap()[2].to_string();
         let row = Arc::new(Row { token: 1, state: Some(format!(r#"{{"amount":{}}}"#, u64::MAX)), calls, ..old });
         net.state::<Database>()
             .0
@@ -167,6 +173,28 @@ fn a_state_that_cannot_be_migrated_stays_until_it_is_deleted_which_keeps_its_cal
         sleep(Duration::from_secs(5)).await;
         assert_eq!(purse(&net, "ada").send_with_id("first", Pay(1)).await, Ok(100));
         assert_eq!(purse(&net, "ada").send(Pay(2)).await, Ok(300));
+    });
+}
+
+#[test]
+fn a_migration_that_panics_is_named_by_the_call_and_by_an_inspection() {
+    on_four_nodes(async |net| {
+        host::<0>(&net, 0).await;
+        purse(&net, "ada").send(Pay(UNLUCKY)).await.unwrap();
+        purse(&net, "bob").send(Pay(1)).await.unwrap();
+        host::<1>(&net, 1).await;
+        net.stop(0);
+        sleep(Duration::from_secs(1)).await;
+
+        let why = purse(&net, "ada").send(Pay(1)).await.unwrap_err();
+        let reason = r#"migrate_state has panicked: "unlucky""#;
+        assert!(why.kind == ErrorKind::Unsupported && why.message.ends_with(reason), "{why}");
+        for (key, unreadable) in [("ada", Some(reason)), ("bob", None)] {
+            let shown: Value =
+                net.node(3).group(GROUP).call("purse", "@inspect", (json!({"key": key}),)).await.unwrap();
+            assert_eq!(shown["unreadable"], json!(unreadable));
+        }
+        assert_eq!(row(&net, "ada").await.state.unwrap(), r#"{"amount":13}"#);
     });
 }
 
