@@ -12,6 +12,8 @@
 
 use std::time::Duration;
 
+use rand::seq::SliceRandom as _;
+
 use super::interface::Output;
 use super::machine::Swim;
 use super::standing::{Claim, Incarnation, Status, Update, supersedes};
@@ -21,7 +23,26 @@ use crate::{Chance, peer_id::PeerId};
 /// more than leave at once in a rolling restart.
 const SAMPLE: usize = 3;
 
+/// How many members are asked whether they stay: the oldest few, which a scale-down usually keeps, and some at random for each doubling of
+/// the cluster. Guesses: if all members stop together, each sends that many requests.
+const OLDEST: usize = 4;
+const PER_DOUBLING: usize = 3;
+
 impl<P: PeerId> Swim<P> {
+    /// Returns whether a peer would pass on news: it is alive, and not passive.
+    pub fn spreads_news(&self, peer: &P) -> bool {
+        self.status(peer) == Some(Status::Alive) && !self.is_passive(peer)
+    }
+
+    /// Chooses the peers that a leaving node asks to spread its farewell, when those that it has told first are leaving, too.
+    pub fn draw_heirs(&self, mut peers: Vec<P>, chance: &mut Chance) -> Vec<P> {
+        peers.retain(|peer| self.spreads_news(peer));
+        peers.sort_by_cached_key(|peer| self.incarnation_of(peer));
+        peers.get_mut(OLDEST..).unwrap_or_default().shuffle(chance);
+        peers.truncate(OLDEST + PER_DOUBLING * (self.known + 1).ilog2() as usize);
+        peers
+    }
+
     /// Takes an operator's word that a peer has left, because the peer cannot say so itself. It is no longer probed, and is readmitted
     /// when it restarts. A peer that still runs contradicts this, unless it is passive.
     #[must_use = "the outputs are the protocol"]

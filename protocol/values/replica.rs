@@ -333,12 +333,11 @@ impl Replica {
         key: Text,
         value: Option<Packed>,
     ) -> Result<(Key, Entry), CallError> {
-        self.write(
-            now,
-            time_of_day,
-            Key(map.clone(), Slot::Key(key)),
-            value.unwrap_or_else(|| bytes::Bytes::new().into()),
-        )
+        let key = Key(map.clone(), Slot::Key(key));
+        match value {
+            Some(value) => self.write(now, time_of_day, key, value),
+            None => self.remove(now, time_of_day, key),
+        }
     }
 
     /// Adds to a counter. Returns the write, for the other members.

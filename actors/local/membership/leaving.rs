@@ -1,6 +1,6 @@
 //! Leaving the cluster, entering it again, and removing a member that cannot leave by itself.
 
-use std::future::ready;
+use std::{collections::BTreeMap, future::ready};
 
 use actix::{Context, ResponseFuture};
 use chinwag_protocol::{
@@ -9,11 +9,10 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     member_list::Removal,
     peer::{Body, Entry, Ping},
-    swim::{Input, Status},
+    swim::Input,
     value::Value,
 };
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
-use rand::seq::SliceRandom as _;
 use tokio::time::timeout_at;
 
 use super::{
@@ -21,11 +20,6 @@ use super::{
     state::MembershipState,
 };
 use crate::wiring::state::NodeState;
-
-/// How many members are asked whether they stay: the oldest few, which a scale-down usually keeps, and some at random for each doubling of
-/// the cluster. Guesses: if all members stop together, each sends that many requests.
-const OLDEST: usize = 4;
-const PER_DOUBLING: usize = 3;
 
 impl Membership {
     /// Leaves. Completes when the first peers have the farewell, at the latest after [`FAREWELL`].
@@ -87,22 +81,16 @@ impl Membership {
         let (state, shared) = (self.state.clone(), self.membership.clone());
         async move |first: Vec<String>| {
             let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
-            let takes_part = |member: &Member| {
-                let swim = &shared.borrow().swim;
-                swim.status(&member.nid) == Some(Status::Alive) && !swim.is_passive(&member.nid)
-            };
             let (first, others): (Vec<_>, Vec<_>) =
                 all.iter().partition(|(sid, _)| first.iter().any(|peer| peer == sid.as_str()));
-            let first = first.into_iter().map(|(_, member)| member).filter(|member| takes_part(member));
-            if staying(&state, first).await.is_some() {
+            let first = first.into_iter().map(|(_, member)| member);
+            if staying(&state, first.filter(|member| shared.borrow().swim.spreads_news(&member.nid))).await.is_some() {
                 return;
             }
-            let mut others =
-                Vec::from_iter(others.into_iter().map(|(_, member)| member).filter(|member| takes_part(member)));
-            others.sort_by_cached_key(|member| shared.borrow().swim.incarnation_of(&member.nid));
-            state.chance(|chance| others.get_mut(OLDEST..).unwrap_or_default().shuffle(chance));
-            others.truncate(OLDEST + PER_DOUBLING * all.len().max(1).ilog2() as usize);
-            if let Some(member) = staying(&state, others.into_iter()).await {
+            let others = BTreeMap::from_iter(others.into_iter().map(|(_, member)| (member.nid, member)));
+            let heirs =
+                state.chance(|chance| shared.borrow().swim.draw_heirs(others.keys().copied().collect(), chance));
+            if let Some(member) = staying(&state, heirs.iter().map(|nid| others[nid])).await {
                 // if this fails, the members remove this node as one that has failed
                 let _ = state.ask(&member.node, ping, FAREWELL).await;
             }
