@@ -2,15 +2,23 @@
 
 use std::{
     fs,
+    iter::repeat,
     net::{SocketAddr, TcpListener},
+    process::Command,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use chinwag::{Builder, Node, Remote};
+use chinwag::{Builder, Node, NodeAddr, Remote};
 use tokio::net::{TcpStream, UdpSocket};
 
-use crate::support::{counter, folder::Folder, needs, off_thread, raw, stop, until};
+use crate::support::{
+    counter,
+    folder::Folder,
+    needs, off_thread,
+    process::{is_unshared, unshared},
+    raw, stop, until,
+};
 
 fn builder() -> Builder {
     Node::builder().port(0).group("town")
@@ -62,21 +70,27 @@ async fn nodes_with_one_function_start_a_cluster_and_merge_once_it_names_them() 
     stop(nodes).await;
 }
 
+const SERVFAIL: u8 = 2;
+const NXDOMAIN: u8 = 3;
+
 /// Starts a DNS server that has one SRV record with this port for each name, and 127.0.0.1 as each address. It fails while there is no port.
-async fn dns_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
-    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+/// It has no name in the domain `office`.
+async fn dns_server(at: &str, port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
+    let socket = UdpSocket::bind(at).await.unwrap();
     let address = socket.local_addr().unwrap();
     actix::spawn(async move {
         let mut query = [0; 512];
         while let Ok((_, from)) = socket.recv_from(&mut query).await {
             let end = 12 + query[12..].iter().position(|byte| *byte == 0).unwrap() + 5;
-            let (kind, port) = (query[end - 3], *port.lock().unwrap());
+            let is_unknown = query[..end - 4].ends_with(b"\x06office\0");
+            let (kind, port) = (query[end - 3], port.lock().unwrap().filter(|_| !is_unknown));
             let data = match (kind, port) {
                 (33, Some(port)) => [&[0, 0, 0, 0][..], &port.to_be_bytes(), b"\x04node\x06consul\0"].concat(),
                 (1, Some(_)) => vec![127, 0, 0, 1],
                 _ => Vec::new(),
             };
-            let (code, answers) = (if port.is_some() { 0x80 } else { 0x82 }, u8::from(!data.is_empty()));
+            let failure = if is_unknown { NXDOMAIN } else { SERVFAIL };
+            let (code, answers) = (0x80 | port.map_or(failure, |_| 0), u8::from(!data.is_empty()));
             let mut reply = [&query[..2], &[0x85, code, 0, 1, 0, answers, 0, 0, 0, 0], &query[12..end]].concat();
             if !data.is_empty() {
                 reply.extend([0xc0, 12, 0, kind, 0, 1, 0, 0, 0, 0, 0, data.len() as u8].into_iter().chain(data));
@@ -90,7 +104,7 @@ async fn dns_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
 #[actix::test]
 async fn a_node_waits_while_the_lookup_of_srv_records_fails_and_then_joins_through_them() {
     let port = Arc::new(Mutex::new(None));
-    let name = format!("_chinwag._tcp.service.consul@{}", dns_server(port.clone()).await);
+    let name = format!("_chinwag._tcp.service.consul@{}", dns_server("127.0.0.1:0", port.clone()).await);
     let nodes = vec![builder().start().await.unwrap(), builder().join(format!("dnssrv+{name}")).start().await.unwrap()];
     until_waiting(&nodes[1], "SRV _chinwag._tcp.service.consul").await;
     *port.lock().unwrap() = Some(nodes[0].addr().port());
@@ -98,6 +112,50 @@ async fn a_node_waits_while_the_lookup_of_srv_records_fails_and_then_joins_throu
     stop(nodes).await;
     let refused = builder().join_srv("name@server").start().await.unwrap_err().to_string();
     assert!(refused.contains("the server is IP or IP:PORT"), "{refused}");
+}
+
+#[track_caller]
+fn on_a_machine_of_its_own(test: &str) {
+    if needs::has_programs(&["ip", "mount"]) {
+        unshared(&["--mount", "--net"], test);
+    }
+}
+
+/// Gives such a machine the addresses 10.9.0.1 to 10.9.0.3, and these files in `/etc`.
+fn set_up_machine(files: &[(&str, &str)]) -> Folder {
+    let folder = Folder::new("etc");
+    fs::create_dir_all(folder.path()).unwrap();
+    for (name, text) in files.iter().chain(&[("nsswitch.conf", "hosts: files dns\n")]) {
+        fs::write(folder.0.join(name), text).unwrap();
+    }
+    let lines = "ip link set lo up
+        for host in 1 2 3; do ip address add 10.9.0.$host/32 dev lo; done
+        for file in *; do mount --bind $file /etc/$file; done";
+    assert!(Command::new("sh").args(["-ec", lines]).current_dir(folder.path()).status().unwrap().success());
+    folder
+}
+
+#[test]
+fn a_failed_lookup_counts_although_a_search_domain_has_no_such_name() {
+    on_a_machine_of_its_own("seeds::with_a_search_domain");
+}
+
+#[actix::test]
+#[ignore = "needs namespaces of its own"]
+async fn with_a_search_domain() {
+    if !is_unshared() {
+        return;
+    }
+    let _files = set_up_machine(&[("resolv.conf", "nameserver 127.0.0.1\nsearch office\n")]);
+    let port = Arc::new(Mutex::new(None));
+    dns_server("127.0.0.1:53", port.clone()).await;
+
+    let newcomer = builder().join_srv("_chinwag._tcp.service.consul");
+    let nodes = vec![builder().start().await.unwrap(), newcomer.start().await.unwrap()];
+    until_waiting(&nodes[1], "Server Failure").await;
+    *port.lock().unwrap() = Some(nodes[0].addr().port());
+    until_together(&nodes).await;
+    stop(nodes).await;
 }
 
 #[actix::test]
@@ -125,6 +183,38 @@ async fn a_cluster_on_ipv6_forms_gossips_and_removes_a_member() {
     stop(nodes).await;
 }
 
+/// Passes each connection on to the next of these addresses.
+async fn forward(listener: tokio::net::TcpListener, addresses: impl Iterator<Item = SocketAddr>) {
+    for to in addresses {
+        let mut client = listener.accept().await.unwrap().0;
+        actix::spawn(
+            async move { tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(to).await?).await },
+        );
+    }
+}
+
+#[test]
+fn a_node_with_a_secret_is_joined_through_the_name_and_the_mapped_port_that_it_advertises() {
+    on_a_machine_of_its_own("seeds::behind_a_port_mapping");
+}
+
+#[actix::test]
+#[ignore = "needs namespaces of its own"]
+async fn behind_a_port_mapping() {
+    if !is_unshared() {
+        return;
+    }
+    let _files = set_up_machine(&[("hosts", "10.9.0.1 one.test\n")]);
+    let mapping = tokio::net::TcpListener::bind("10.9.0.1:31001").await.unwrap();
+    actix::spawn(forward(mapping, repeat("10.9.0.2:8001".parse().unwrap())));
+    let closed = || builder().secret("c0ffee00c0ffee00c0ffee00").ip("0.0.0.0");
+    let first = closed().port(8001).advertise(NodeAddr::new("one.test", 31001));
+    let second = closed().port(8002).advertise(NodeAddr::new("10.9.0.3", 8002)).join("one.test:31001");
+    let nodes = vec![first.start().await.unwrap(), second.start().await.unwrap()];
+    until_together(&nodes).await;
+    stop(nodes).await;
+}
+
 #[actix::test]
 async fn a_balancer_that_first_leads_a_newcomer_to_itself_does_not_leave_it_alone() {
     let balancer = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -132,12 +222,7 @@ async fn a_balancer_that_first_leads_a_newcomer_to_itself_does_not_leave_it_alon
     first.group("town").counter("visits").add(7).await.unwrap();
     let second = builder().join(balancer.local_addr().unwrap().to_string()).start().await.unwrap();
     let (own, other) = (second.server().address(), first.server().address());
-    actix::spawn(async move {
-        for to in [own; 4].into_iter().chain(std::iter::repeat(other)) {
-            let (mut client, mut server) = (balancer.accept().await.unwrap().0, TcpStream::connect(to).await.unwrap());
-            actix::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
-        }
-    });
+    actix::spawn(forward(balancer, [own; 4].into_iter().chain(repeat(other))));
     second.ready().await.unwrap();
     assert_eq!(second.group("town").counter("visits").get(), 7);
     stop(vec![first, second]).await;

@@ -93,3 +93,24 @@ fn a_node_without_a_terminal_reads_its_file_again() {
         printed => Err(printed.out + &printed.err),
     });
 }
+
+#[test]
+fn a_node_without_a_terminal_reads_its_file_of_seeds_again() {
+    if !has_programs(&["setsid"]) {
+        return;
+    }
+    let (folder, other) = (Folder::new("seeded"), Process::start(&["--port", "0"]));
+    let seeds = folder.0.join("seeds");
+    fs::write(&seeds, "").unwrap();
+    let mut command = Command::new("setsid");
+    command.args([PROGRAM, "--json", "--port", "0", "--join-file"]).arg(&seeds).env_remove("NOTIFY_SOCKET");
+    let mut node = Process::up(command.stderr(Stdio::piped()));
+    let log = StreamReader::start(node.child.stderr.take().unwrap());
+    fs::write(&seeds, other.node.to_string()).unwrap();
+    node.signal("-HUP");
+    log.shows("the settings were read again");
+    wait_for(|| match typed(&format!("members --connect {}", node.node), 120) {
+        printed if printed.out.contains(&other.node.to_string()) => Ok(()),
+        printed => Err(printed.out + &printed.err),
+    });
+}
