@@ -30,6 +30,8 @@ pub(super) struct History {
     pub ledger: Rc<RefCell<Ledger>>,
     /// What clients have asked and were answered.
     pub journal: Rc<RefCell<Journal>>,
+    /// The nodes that a check after the last event has found without a probe for another node.
+    pub seen_without_relays: RefCell<BTreeSet<usize>>,
     /// The longest mean latency.
     pub latency: Duration,
     /// Whether a clock runs at a wrong rate.

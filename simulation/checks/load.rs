@@ -37,15 +37,12 @@ pub(super) fn unfinished_changes<'a>(net: &'a Net, _: &'a History) -> CheckFutur
 }
 
 /// The parts of the load that must become empty when nothing happens any more.
-pub(super) const MUST_EMPTY: [&str; 7] = [
-    "calls",
-    "relayedCalls",
-    "gossip.ownInFlight",
-    "gossip.queued",
-    "gossip.waiting",
-    "gossip.wanted",
-    "membership.relays",
-];
+pub(super) const MUST_EMPTY: [&str; 6] =
+    ["calls", "relayedCalls", "gossip.ownInFlight", "gossip.queued", "gossip.waiting", "gossip.wanted"];
+
+/// The probes that a node makes for others. If a round trip exceeds the timeout of a probe, new ones keep coming, and some node has one at
+/// almost any time. So each node has to be without one at some time, and not all at once.
+pub(super) const RELAYS: &str = "membership.relays";
 
 pub(super) fn unfinished_work<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
@@ -54,8 +51,20 @@ pub(super) fn unfinished_work<'a>(net: &'a Net, history: &'a History) -> CheckFu
         let waits_for_values = reporting(net).any(|node| net.node(node).waits_for().contains_key("values"));
         let has_detours = (history.ledger.borrow().uses_topics || waits_for_values) && lists_silent_member(net).await;
         let names = MUST_EMPTY.into_iter().filter(|name| !has_detours || !matches!(*name, "calls" | "relayedCalls"));
-        remaining(net, &names.collect::<Vec<_>>()).await
+        let relays = unfinished_relays(net, history).await;
+        remaining(net, reporting(net), &names.collect::<Vec<_>>()).await.or(relays)
     })
+}
+
+pub(super) async fn unfinished_relays(net: &Net, history: &History) -> Option<String> {
+    let mut found = None;
+    for node in reporting(net).filter(|node| !history.seen_without_relays.borrow().contains(node)) {
+        match remaining(net, [node], &[RELAYS]).await {
+            Some(what) => found = found.or(Some(what)),
+            None => history.seen_without_relays.borrow_mut().extend([node]),
+        }
+    }
+    found
 }
 
 /// Whether a running node has a member in its group whose host is gone.
@@ -72,12 +81,12 @@ async fn lists_silent_member(net: &Net) -> bool {
 }
 
 pub(super) fn unsent_requests<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
-    Box::pin(remaining(net, &["gossip.requests"]))
+    Box::pin(remaining(net, reporting(net), &["gossip.requests"]))
 }
 
-/// What is left of these parts on the running nodes.
-async fn remaining(net: &Net, names: &[&str]) -> Option<String> {
-    for node in reporting(net) {
+/// What is left of these parts on these nodes.
+async fn remaining(net: &Net, nodes: impl IntoIterator<Item = usize>, names: &[&str]) -> Option<String> {
+    for node in nodes {
         let load = match load_of(net, node).await {
             Ok(load) => load,
             Err(why) => return Some(why),

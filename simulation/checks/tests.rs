@@ -7,11 +7,11 @@ use chinwag_protocol::swim::Status;
 
 use super::{
     groups::{Statuses, joins, mixed_clusters, puts, unknown_groups_after_restart},
-    load::{MUST_EMPTY, load_of},
+    load::{MUST_EMPTY, RELAYS, load_of, unfinished_relays},
     messages::unperformed_own_messages,
 };
 use crate::{
-    Simulation,
+    Latency, Simulation,
     history::{History, Told},
     scenario::Demand,
 };
@@ -25,9 +25,28 @@ fn nodes_report_every_part_of_the_load_that_must_empty() {
         load_of(&net, 0).await.unwrap()
     });
     let load = loads.unwrap();
-    for name in MUST_EMPTY.iter().chain(&["gossip.requests"]) {
+    for name in MUST_EMPTY.iter().chain(&["gossip.requests", RELAYS]) {
         assert!(load.contains_key(*name), "{name}: {:?}", load.keys());
     }
+}
+
+#[test]
+fn probes_for_others_are_unfinished_only_until_each_node_was_without_one() {
+    let far = Simulation::realistic(1).nodes(8).latency(Latency::Constant(250));
+    let test = far.run(|net| async move {
+        let new = || History::new(8, &[], true, BTreeSet::new());
+        let (history, mut found) = (new(), Vec::new());
+        net.advance(Duration::from_secs(10)).await;
+        for _ in 0..200 {
+            net.advance(Duration::from_millis(100)).await;
+            if unfinished_relays(&net, &new()).await.is_some() {
+                found.push(unfinished_relays(&net, &history).await.is_some());
+            }
+        }
+        // each of these times had a node with such a probe
+        assert_eq!((found.first(), found.last()), (Some(&true), Some(&false)));
+    });
+    test.unwrap();
 }
 
 #[test]
