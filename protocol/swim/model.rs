@@ -5,6 +5,7 @@
 //! incarnations are bounded, and with them the state space.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use stateright::{Checker, Model, Property};
@@ -21,7 +22,8 @@ const LATE: Duration = Duration::from_secs(3_600);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
-    nodes: Vec<Swim<u32>>,
+    /// A step shares the machines that it leaves alone with the state before it, so that these are neither copied nor compared.
+    nodes: Vec<Arc<Swim<u32>>>,
     said: BTreeSet<Update<u32>>,
     down: Option<u32>,
     restarted: bool,
@@ -74,7 +76,7 @@ impl State {
     }
 
     fn node(&mut self, at: u32) -> &mut Swim<u32> {
-        &mut self.nodes[at as usize]
+        Arc::make_mut(&mut self.nodes[at as usize])
     }
 
     /// Makes two nodes compare their views.
@@ -101,9 +103,10 @@ impl State {
     fn is_quiet(&self) -> bool {
         (0..NODES).filter(|at| self.up(*at)).all(|at| {
             self.said.iter().all(|said| {
-                let mut node = self.nodes[at as usize].clone();
+                let mut node = Swim::clone(&self.nodes[at as usize]);
                 let outputs = node.handle(START, Input::Update(*said), &mut chance());
-                outputs.is_empty() && normal(node) == normal(self.nodes[at as usize].clone())
+                normalize(&mut node);
+                outputs.is_empty() && node == *self.nodes[at as usize]
             })
         })
     }
@@ -115,7 +118,7 @@ fn chance() -> Chance {
 }
 
 /// Removes what is not part of the core: times, and the comparisons that a timer would begin.
-fn normal(mut node: Swim<u32>) -> Swim<u32> {
+fn normalize(node: &mut Swim<u32>) {
     for member in &mut node.members {
         member.date(0);
     }
@@ -123,7 +126,6 @@ fn normal(mut node: Swim<u32>) -> Swim<u32> {
     node.probing.retries.clear();
     (node.drift.changed, node.drift.differs_since, node.comparing.comparison, node.comparing.company) =
         (START, None, None, false);
-    node
 }
 
 fn boot(me: u32, life: u64) -> Swim<u32> {
@@ -145,8 +147,14 @@ impl Model for Group {
                 let incarnation = Incarnation::of_life(LIFE);
                 let _ = node.handle(START, Input::Know(peer, incarnation), &mut chance());
             }
+            normalize(node);
         }
-        vec![State { nodes, said: BTreeSet::new(), down: None, restarted: false }]
+        vec![State {
+            nodes: nodes.into_iter().map(Arc::new).collect(),
+            said: BTreeSet::new(),
+            down: None,
+            restarted: false,
+        }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
@@ -178,25 +186,25 @@ impl Model for Group {
             Action::Fail { at, peer } => {
                 // Once for the accusation and once for the retry. More failures change nothing.
                 if !state.nodes[at as usize].suspicions.get(&peer).is_some_and(|case| case.mine) {
-                    state.nodes[at as usize].accuse(START, peer, &mut chance());
-                    state.nodes[at as usize].accuse(START, peer, &mut chance());
+                    state.node(at).accuse(START, peer, &mut chance());
+                    state.node(at).accuse(START, peer, &mut chance());
                 }
                 state.settle(at, false);
             }
             Action::Reach { at, peer, exchange } => {
                 let stated = state.nodes[peer as usize].incarnation();
                 // There is at most one exchange per second, so let it be another second.
-                state.nodes[at as usize].heard(LATE, peer, &Statement::of(stated), true);
+                state.node(at).heard(LATE, peer, &Statement::of(stated), true);
                 state.settle(at, exchange);
             }
             Action::Decide { at, peer } => {
-                state.nodes[at as usize].judge(LATE, peer);
+                state.node(at).judge(LATE, peer);
                 state.settle(at, false);
             }
             Action::Hear { at, update } => state.input(at, Input::Update(update)),
             Action::Crash { at } => state.down = Some(at),
             Action::Restart { at, seed } => {
-                state.nodes[at as usize] = boot(at, LIFE + 1);
+                state.nodes[at as usize] = Arc::new(boot(at, LIFE + 1));
                 let (peer, incarnation) = (at, Incarnation::of_life(LIFE + 1));
                 state.said.insert(Update { peer, incarnation, claim: Claim::Alive, by: peer });
                 state.down = None;
@@ -204,7 +212,7 @@ impl Model for Group {
                 state.compare(at, seed);
             }
         }
-        state.nodes = state.nodes.into_iter().map(normal).collect();
+        state.nodes.iter_mut().filter_map(Arc::get_mut).for_each(normalize);
         (state != *last).then_some(state)
     }
 
