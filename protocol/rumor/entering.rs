@@ -19,7 +19,7 @@ use super::choice::following;
 use super::gossip::Gossip;
 use super::message::{Answer, Content, History, Id, Request, Rumor};
 use super::seen::Birth;
-use super::stage::{Candidate, Earlier, Entering, Open, Stage};
+use super::stage::{Candidate, Earlier, Entering, Entry, Open, Stage};
 use super::turn::Turn;
 use super::{Output, Timer, Token, micros};
 use crate::peer_id::PeerId;
@@ -37,6 +37,9 @@ const ROUNDS: u32 = 3;
 /// The number of ids in a page of history, in pages of a comparison. It is large, because an operator waits for the
 /// entry.
 const PAGES: usize = 4;
+
+/// A timer that is later than this shows that the process was paused, and not merely busy. A guess.
+const PAUSE: Duration = Duration::from_secs(1);
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether this node has entered, so that it performs, pulls and compares rumors.
@@ -62,10 +65,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Returns whether this process has just started, and is about to learn the history from its seed. A push of an earlier release may have
-    /// waited at its sender until the port opened. Its age leaves that time out, so only the history shows whether it is from before the start.
+    /// Notes how late the tick is. What the node reads next may have waited in a socket for that long, which its age leaves out.
+    pub(super) fn note_pause(&mut self, now: Duration) {
+        if let Some(entry) = &mut self.entry {
+            entry.paused = entry.paused.max(self.schedule.overdue(micros(now)));
+        }
+    }
+
+    /// Returns whether a push has to wait for the history, because its age may leave out a wait. One of an earlier release may have waited
+    /// at its sender until this process opened its port, and any may have waited while this process was paused.
     pub(super) fn awaits_history(&self, turn: &Turn<'_, P, M>) -> bool {
-        !self.has_entered() && turn.now < self.config.transit && turn.view.is_joining()
+        let was_paused = |entry: &Entry<P>| entry.promised == Birth::MAX && entry.paused > micros(PAUSE);
+        let has_just_started = turn.now < self.config.transit && turn.view.is_joining();
+        !self.has_entered() && (has_just_started || self.entry.as_deref().is_some_and(was_paused))
     }
 
     /// Returns whether a rumor was started before this node entered the group.
@@ -76,9 +88,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 born <= entry.promised.saturating_add(slack) && history.covers(&rumor.id, rumor.former)
             })
         };
-        // Births are known to within the time of transit, and a member that tells the history can lie.
+        // Births are known to within the time of transit and of a pause, and a member that tells the history can lie.
         self.is_older_than_entry(rumor, born)
-            || covers(&entry.earlier, 2 * micros(self.config.transit))
+            || covers(&entry.earlier, 2 * micros(self.config.transit) + entry.paused)
             || covers(&entry.belated, 0)
     }
 
@@ -173,6 +185,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
                 self.stage = Stage::Entering(Box::new(Entering {
                     begun: micros(turn.now),
+                    paused: self.entry.as_ref().map_or(0, |entry| entry.paused),
                     alive: through.is_some(),
                     is_overdue: false,
                     candidates,
@@ -269,6 +282,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Stage::Entering(entering) = &mut self.stage else { return };
         let limit =
             if entering.alive { self.config.entry_time } else { self.config.entry_silence.min(self.config.entry_time) };
+        // peers were not silent while this process was paused
+        let paused = self.entry.as_ref().map_or(0, |entry| entry.paused);
+        if paused > entering.paused.max(micros(PAUSE)) {
+            (entering.begun, entering.paused) = (micros(turn.now).min(entering.begun + paused), paused);
+        }
         let spent = Duration::from_micros((micros(turn.now) - entering.begun).unsigned_abs());
         if spent >= limit && !entering.is_overdue {
             entering.is_overdue = true;

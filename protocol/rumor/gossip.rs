@@ -105,7 +105,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             store: Store::default(),
             traffic: None,
             stage: Stage::Outside,
-            entry: Some(Box::new(Entry { came: 0, promised: Birth::MAX, earlier: None, belated: None })),
+            entry: Some(Box::new(Entry { came: 0, promised: Birth::MAX, paused: 0, earlier: None, belated: None })),
             former: None,
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
@@ -358,6 +358,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         request: Request<P, M>,
         arc: Option<Handover>,
     ) -> (Answer<P, M>, bool) {
+        self.note_pause(turn.now);
         let awaits_history = self.awaits_history(turn);
         if matches!(self.stage, Stage::Outside)
             && let Some(from) = from
@@ -404,6 +405,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     fn take(&mut self, turn: &mut Turn<'_, P, M>, input: Input<P, M>) {
+        self.note_pause(turn.now);
         match input {
             Input::Start => {
                 // A random time within the first tick, so that nodes that start together do not tick together.

@@ -92,6 +92,11 @@ impl ComparisonSchedule {
         self.due > latest
     }
 
+    /// Returns for how long the present tick has been over.
+    pub(super) fn overdue(&self, now: Birth) -> Birth {
+        if self.due == Birth::MIN { 0 } else { now.saturating_sub(self.due).max(0) }
+    }
+
     /// Notes that the node has taken an arc.
     pub(super) fn note_arc(&mut self, now: Duration) {
         (self.last_arc, self.has_had_arcs) = (now.as_millis() as u32, true);

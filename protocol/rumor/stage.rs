@@ -20,7 +20,10 @@ pub(super) enum Stage<P> {
 
 #[derive(Clone, Debug)]
 pub(super) struct Entering<P> {
+    /// When it began, moved on by the pauses of the process since.
     pub(super) begun: Birth,
+    /// The last [`Entry::paused`] that `begun` allows for.
+    pub(super) paused: Birth,
     /// Whether a peer with a history is known to be alive, so that it is worth waiting for it.
     pub(super) alive: bool,
     /// Whether the time for the entry is over. The node then takes part, judges rumors by their age, and asks on.
@@ -41,6 +44,8 @@ pub(super) struct Entry<P> {
     pub(super) came: Birth,
     /// The time from which the node performs every rumor, or `Birth::MAX` until it has said so.
     pub(super) promised: Birth,
+    /// The longest time for which the process is known to have stood still.
+    pub(super) paused: Birth,
     /// The history from before `promised`.
     pub(super) earlier: Option<Box<Earlier<P>>>,
     /// A history that came after `promised`. Its younger rumors are due to the node.

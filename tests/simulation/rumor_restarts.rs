@@ -7,7 +7,10 @@ use chinwag::{GroupActor, Offer, Remote, Settings};
 use chinwag_simulation::{Disk, Latency, Net, Simulation};
 use futures_util::future::join_all;
 
-use crate::sink::{Note, Sink, failures};
+use crate::{
+    sink::{Note, Sink, failures},
+    support::form::one_in,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -242,6 +245,33 @@ fn a_rumor_that_has_waited_in_a_socket_is_not_new_to_a_node_that_has_restarted_s
         net.advance(MINUTE).await;
         assert_eq!((sinks[1].got(), sinks[2].got()), (vec![0, 1], vec![0, 1]));
     });
+}
+
+#[test]
+fn a_node_that_is_paused_soon_after_its_restart_repeats_no_rumor_and_misses_no_new_one() {
+    let repeats = |moment: &u64| {
+        let cluster = Simulation::realistic(*moment).nodes(3).seeds([0]).latency(Latency::Constant(5));
+        let run = cluster.run(async |net| {
+            net.advance(10 * SECOND).await;
+            net.tell(0, "older");
+            net.advance(2 * SECOND).await;
+            net.crash(2);
+            net.tell(1, "old");
+            net.advance(SECOND / 5).await;
+            net.restart(2);
+            let before = net.heard(2).len();
+            net.advance(Duration::from_millis(*moment)).await;
+            net.pause(2);
+            net.advance(18 * SECOND).await;
+            net.resume(2);
+            net.advance(10 * SECOND).await;
+            net.tell(0, "new");
+            net.advance(5 * SECOND).await;
+            Vec::from_iter(net.heard(2)[before..].iter().map(|heard| heard.message.to_string()))
+        });
+        run.unwrap() != ["new"]
+    };
+    assert_eq!(Vec::from_iter(one_in(4, (0..160).step_by(4).chain((160..700).step_by(15))).filter(repeats)), [0; 0]);
 }
 
 #[test]
