@@ -409,7 +409,7 @@ impl<P: PeerId> Swim<P> {
         if member.status().is_known() && std::mem::replace(&mut member.contact, Contact::Answered) != Contact::Answered
         {
             self.vouching.reported -= 1;
-            self.note_verified(&peer);
+            self.note_verified(now, peer);
             self.admit_votes(now, peer);
         }
     }

@@ -123,7 +123,11 @@ impl<P: PeerId> Swim<P> {
             Input::Closed(peer) => self.closed(now, peer),
             Input::Met(peer, incarnation) => self.meet(now, peer, incarnation),
             Input::Update(update) => {
+                let had_room = !self.vouching.lacks_some;
                 self.learn(now, update, chance);
+                if had_room && self.vouching.lacks_some {
+                    self.verify_reported(now, chance);
+                }
                 self.note_announced(now, &update.peer);
             }
             Input::Told(update) if update.claim == Claim::Left && update.by == update.peer => {

@@ -49,13 +49,19 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Notes the first answer of a member, which may complete a sample.
-    pub(super) fn note_verified(&mut self, peer: &P) {
+    /// Notes the first answer of a member, which may complete a sample. News for which there was no room does not come again, so the node
+    /// then compares with that member.
+    pub(super) fn note_verified(&mut self, now: Duration, peer: P) {
         let (open, listed) = &mut self.vouching.sample;
-        if let Some(at) = open.iter().position(|other| other == peer) {
+        if let Some(at) = open.iter().position(|other| *other == peer) {
             open.swap_remove(at);
             if open.is_empty() {
                 self.vouching.vouched = self.vouching.vouched.max(GROWTH * *listed);
+                if self.vouching.lacks_some {
+                    self.begin_comparison(now, peer);
+                    // the members that it finds are no strangers, and need no rumor
+                    self.comparing.company &= self.vouching.lacks_some;
+                }
             }
         }
     }

@@ -49,6 +49,8 @@ pub(super) struct Search {
     has_lost: bool,
     /// How many members may be asked without a pause.
     credit: usize,
+    /// Whether another member is to be asked beside the leader.
+    doubts_leader: bool,
 }
 
 impl Search {
@@ -116,7 +118,8 @@ impl Search {
         is_due: bool,
         draw: u64,
     ) -> Option<Nid> {
-        if !is_due && self.credit == 0 {
+        let doubts_leader = std::mem::take(&mut self.doubts_leader);
+        if !is_due && !doubts_leader && self.credit == 0 {
             return None;
         }
         self.credit = self.credit.saturating_sub(1);
@@ -128,12 +131,15 @@ impl Search {
             self.outcomes.keys().find(|member| is_behind(member)).filter(|leader| *leader < me && !self.is_brief);
         let unasked = others.find(|member| !self.has_asked(member));
         match leader.filter(|leader| unasked.is_none_or(|unasked| **leader < unasked)) {
-            // another member is asked beside the leader, in case the leader cannot finish
-            Some(leader) => {
+            Some(leader) if is_due && !asking.contains(leader) => {
+                (self.credit, self.doubts_leader) = (0, draw.is_multiple_of(4));
+                Some(*leader)
+            }
+            // the leader may be unable to finish
+            Some(_) => {
                 self.credit = 0;
                 let other = unasked.or_else(|| self.silent().find(|member| !asking.contains(member)).copied());
-                let asks_leader = !asking.contains(leader) && (!draw.is_multiple_of(4) || other.is_none());
-                if asks_leader { Some(*leader) } else { other }.filter(|_| is_due)
+                other.filter(|_| is_due || doubts_leader)
             }
             None if unasked.is_some() => unasked,
             None => {

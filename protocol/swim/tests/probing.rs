@@ -219,6 +219,23 @@ fn a_cluster_that_grows_by_news_costs_a_node_a_few_samples() {
 }
 
 #[test]
+fn a_node_without_room_for_news_takes_a_sample_and_compares_at_once() {
+    let mut node = Node::among([1]);
+    let mut outputs =
+        Vec::from_iter((2..1_002).flat_map(|peer| node.tell(Input::Update(says(1, peer, 0, Claim::Alive)))));
+    let (mut probes, mut comparisons) = (0, 0);
+    while let Some(output) = outputs.pop() {
+        comparisons += usize::from(matches!(output, Output::Sync { .. }));
+        if let Output::Probe { token, peer, .. } = output {
+            probes += 1;
+            outputs.extend(node.tell(Input::Outcome { token, outcome: well(peer) }));
+        }
+    }
+    assert_eq!((probes, comparisons), (8, 1));
+    assert!(node.swim.turned_away() > 0 && node.swim.reported().1 > 1_000);
+}
+
+#[test]
 fn of_many_farewells_a_few_are_checked_unless_one_is_denied() {
     for (outcome, asked, status) in
         [(Outcome::Refused, 3..=5, Status::Left), (well(0), 50..=50, Status::Alive)].into_iter()
