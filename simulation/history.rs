@@ -179,6 +179,19 @@ impl History {
         self.replaced.extend(self.puts.insert((group.to_owned(), on), put));
     }
 
+    /// Records that all members of a group are to list a node, or not. What a removed node lists itself is open.
+    pub(super) fn edit(&mut self, net: &Net, group: &str, member: usize, is_listed: bool) {
+        self.puts.retain(|(name, on), _| name != group || is_listed || *on != member);
+        for put in self.puts.values_mut().filter(|put| put.group == group) {
+            if let Some(place) = put.members.iter().position(|other| *other == member) {
+                put.members.remove(place);
+                put.lives.remove(place);
+            }
+            put.members.extend(is_listed.then_some(member));
+            put.lives.extend(is_listed.then(|| net.life(member)));
+        }
+    }
+
     pub(super) fn join(&mut self, net: &Net, node: usize, through: &[usize], ungrouped: bool) {
         let (before, after) = (self.cluster_of_address(node), through.first().map(|seed| self.cluster(net, *seed)));
         // a restarted node is given its group, which asks for a merge with whoever first answers at the address of a member

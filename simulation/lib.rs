@@ -196,6 +196,8 @@ pub struct Simulation {
     is_early: bool,
     /// Whether the nodes have the handlers that a swarm draws.
     has_handlers: bool,
+    /// Whether nodes can spawn the nodes that run alone.
+    has_spawns: bool,
     tracing: Tracing,
 }
 
@@ -234,6 +236,7 @@ impl Simulation {
             absent_seeds: 0,
             is_early: false,
             has_handlers: false,
+            has_spawns: false,
             tracing: Tracing::Off,
         }
     }
@@ -666,6 +669,7 @@ impl Simulation {
                 views,
                 acquainted: self.acquainted,
                 has_handlers: self.has_handlers,
+                has_spawns: self.has_spawns,
                 sharing: Sharing::default(),
                 members: Default::default(),
                 settings,

@@ -47,7 +47,7 @@ const BUFFER: Duration = Duration::from_millis(2);
 /// How often a receiver notices the bytes of a batch that takes long.
 const PART: Duration = Duration::from_millis(50);
 
-/// Returns when TCP tries again that has tried in vain since a time. The attempts in between are not simulated, because nothing has changed.
+/// Returns the time of TCP's next retransmission, given that of its first attempt. Those in between would fail, and are not simulated.
 fn next_attempt(first: Instant) -> Instant {
     let attempts = first.elapsed().as_nanos().div_ceil(RETRANSMISSION.as_nanos()).max(1);
     first + RETRANSMISSION * u32::try_from(attempts).unwrap_or(u32::MAX)

@@ -4,6 +4,7 @@ pub(super) mod booting;
 mod faults;
 mod operating;
 mod rotating;
+mod spawning;
 mod waiting;
 
 use std::{
@@ -144,6 +145,7 @@ pub(super) struct Inner {
     /// Whether nodes that know each other have heard from each other at the start.
     pub acquainted: bool,
     pub has_handlers: bool,
+    pub has_spawns: bool,
     /// What the views share after they change.
     pub sharing: Sharing,
     /// The records of members, to which all nodes point.

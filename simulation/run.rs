@@ -26,7 +26,7 @@ use super::{
     history::{History, Sent, Told},
     lies::lie,
     runtime,
-    scenario::{Action, Link, SETTLED, Scenario, TICK},
+    scenario::{Action, Edit, Link, SETTLED, Scenario, TICK},
     sharing,
     streams::{self, Streams},
     timeline::Fault,
@@ -402,6 +402,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             history.join(net, *node, through, *ungrouped);
         }
         Action::Put { group, on, members } => put(net, history, group, on, members),
+        Action::Edit { group, node, how, member } => edit(net, history, (group, *node), *how, *member),
         Action::Crash { node } => net.crash(*node),
         Action::Stop { node } => net.stop(*node),
         Action::Restart { node } => net.restart(*node),
@@ -511,6 +512,29 @@ fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[u
             }
         });
     }
+}
+
+/// Changes a group through a node that is up and has it.
+fn edit(net: &Net, history: &mut History, (gid, node): (&str, usize), how: Edit, member: usize) {
+    let put = history.puts().find(|put| put.group == gid && put.on == node && put.life == net.life(node));
+    let Some(mut members) = put.filter(|_| net.is_up(node) && net.lives(member)).map(|put| put.members.clone()) else {
+        return;
+    };
+    net.0.network.event(format_args!("{how:?} {member} in {gid} through {node}"));
+    history.edit(net, gid, member, how != Edit::Rem);
+    if how == Edit::Spawn {
+        members.push(member);
+        history.put(net, gid, member, &members);
+    }
+    let (group, gid, member) = (net.node(node).group(gid), gid.to_owned(), net.addr(member));
+    net.spawn_on(node, async move {
+        // the checks find what a failure has left undone
+        match how {
+            Edit::Add => drop(group.groups().add(&gid, member).await),
+            Edit::Rem => drop(group.groups().rem(&gid, member.sid().as_str()).await),
+            Edit::Spawn => drop(group.status().spawn(member).await),
+        }
+    });
 }
 
 /// Sends a message from one node to another, or to all if it is a rumor. Returns whether the node has accepted it.

@@ -398,6 +398,30 @@ pub enum Action {
         /// The node.
         node: usize,
     },
+    /// An operator changes a group on all its members, through one on which it was put.
+    Edit {
+        /// The group's name.
+        group: String,
+        /// The member that is called.
+        node: usize,
+        /// The change.
+        how: Edit,
+        /// The node that it concerns.
+        member: usize,
+    },
+}
+
+/// A change of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Edit {
+    /// `groups.add`.
+    Add,
+    /// `groups.rem`.
+    Rem,
+    /// `status.spawn`, of a node that has run alone so far.
+    Spawn,
 }
 
 fn is_false(value: &bool) -> bool {
@@ -438,7 +462,9 @@ impl Action {
             Action::Partition { sides } => sides.concat(),
             Action::Sever { sides } => sides.concat(),
             Action::Lag { from, to, .. } => [&from[..], &to[..]].concat(),
-            Action::Cut { from, to } | Action::Break { from, to } => vec![*from, *to],
+            Action::Cut { from, to } | Action::Break { from, to } | Action::Edit { node: from, member: to, .. } => {
+                vec![*from, *to]
+            }
             Action::Heal {} | Action::Check {} | Action::Loss { .. } | Action::Latency { .. } | Action::Rotate {} => {
                 Vec::new()
             }
@@ -623,6 +649,7 @@ impl Scenario {
         let has_handlers = self.works() > 0 || self.has_client(|what| what.handler().is_some());
         Simulation {
             has_handlers,
+            has_spawns: self.events.iter().any(|event| matches!(event.what, Action::Edit { how: Edit::Spawn, .. })),
             absent_seeds: self.absent_seeds,
             is_early: self.early,
             overrides,

@@ -3,9 +3,10 @@
 use chinwag_protocol::{
     call::{Answer, Call, CallError, ErrorKind, GroupReply, Remote, Reply},
     group::{Group, GroupConfig},
-    identity::{Gid, Nid},
+    identity::{Gid, Nid, NodeAddr},
     value::{Text, Value},
 };
+use futures_util::future::join_all;
 
 use super::comm::{every_member, members, patient, record_all};
 use crate::{
@@ -42,6 +43,14 @@ async fn change(scope: Scope, method: &'static str, arguments: Vec<Value>) -> Re
         let silent =
             replies.errors.iter().filter(|(_, why)| is_missed(why)).filter_map(|(sid, _)| members.get(sid.as_str()));
         defer(&scope, method, &change, Some(silent.map(|member| member.nid).collect())).await;
+    }
+    if matches!(method, "add" | "rem") {
+        // a node that was spawned meanwhile may have been given the group as it was before
+        let (caller, now) = (scope.caller().on_its_own(), super::comm::members(&scope).await.unwrap_or_default());
+        let added = change.get(1).and_then(|node| NodeAddr::from_value(node).ok()).map(|node| node.key());
+        let later = now.iter().filter(|(_, member)| !members.contains(&member.nid) && Some(member.nid) != added);
+        let call = Call::new(Gid::local(), "groups", method, change);
+        join_all(later.map(|(_, member)| caller.call_on(&member.node, call.clone()))).await;
     }
     Ok(replies.into())
 }

@@ -113,8 +113,13 @@ async fn admit(scope: Scope, born: NodeAddr) -> Result<(), CallError> {
                 }
             }
         }
-        defer(&scope, "add", &add, Some(silent.into_iter().collect())).await;
+        defer(&scope, "admit", &add, Some(silent.into_iter().collect())).await;
         members = caller.members(gid).await?;
     }
+    // a verdict would have taken a member out of `all`, too
+    let all = caller.members(&Gid::all()).await?;
+    let is_removed = |nid| !members.contains(nid) && all.contains(nid) && *nid != born.key();
+    let listed = given.iter().filter(|(_, member)| is_removed(&member.nid));
+    try_join_all(listed.map(|(sid, _)| caller.call_on(&born, change("rem", sid.as_str().into())))).await?;
     Ok(())
 }

@@ -104,7 +104,7 @@ pub(crate) struct SimulateArgs {
     pub(crate) swarm: Option<u64>,
     /// Kinds of failures that a swarm draws besides losses, partitions and crashes: usual, all, none, or a
     /// comma-separated list of silent, restarts, clocks, puts, late-puts, early, returns, joins, large-joins, clusters,
-    /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing, slow, zones, lists, limits, retention, and for an
+    /// takeovers, merges, lies, disks, secrets, applications, seeds, sharing, slow, zones, lists, limits, retention, edits, and for an
     /// operator's day rolls, drains, outages, leaves, jumps, cuts, splits, lags, losses, borders, streams, backlogs
     #[arg(long, value_name = "KINDS", requires = "swarm", value_parser = kinds, default_value = "usual")]
     pub(super) kinds: Kinds,

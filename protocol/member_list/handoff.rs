@@ -13,8 +13,8 @@
 //! versions, and a change that failed or was undone reaches nobody. What is absent: storage. A node that restarts holds no changes.
 
 use std::{
-    collections::BTreeMap,
-    sync::{Arc, Weak},
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError, Weak},
 };
 
 use super::MemberList;
@@ -54,6 +54,25 @@ struct Hint {
     /// The group as it was put before the change.
     before: Weak<GroupConfig>,
     rights: Rights,
+    /// If a node is admitted: the members that it learns of anyway.
+    introduced: Mutex<BTreeSet<Nid>>,
+}
+
+impl Hint {
+    fn new(gid: &Gid, change: GroupChange, before: Weak<GroupConfig>, rights: Rights) -> Arc<Hint> {
+        Arc::new(Hint { gid: gid.clone(), change, before, rights, introduced: Mutex::default() })
+    }
+
+    /// Returns those of some nodes that an admitted one has yet to meet, each of them once.
+    fn strangers<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeAddr>) -> Vec<&'a NodeAddr> {
+        let GroupChange::Admit(newcomer) = &self.change else { return Vec::new() };
+        let mut introduced = self.introduced.lock().unwrap_or_else(PoisonError::into_inner);
+        nodes.into_iter().filter(|node| node.key() != newcomer.key() && introduced.insert(node.key())).collect()
+    }
+}
+
+fn members_of<'a>(groups: &'a Groups, gid: &Gid) -> impl Iterator<Item = &'a NodeAddr> + use<'a> {
+    groups.entry(gid).into_iter().flat_map(|entry| entry.members.iter()).map(|(_, member)| &member.node)
 }
 
 /// The changes that wait for one peer.
@@ -106,8 +125,11 @@ impl Handoff {
         let away = [false, true].into_iter().flat_map(|left| list.expected_in(among, &entry.config, left));
         let away: Vec<&NodeAddr> = away.map(|(_, node)| node).collect();
         let before = groups.entry(&gid).map_or_else(|_| Weak::new(), |entry| Arc::downgrade(&entry.config));
-        let hint = |change| Arc::new(Hint { gid: gid.clone(), change, before: before.clone(), rights });
+        let hint = |change| Hint::new(&gid, change, before.clone(), rights);
         let missed = hint(change.clone());
+        if !away.is_empty() {
+            missed.strangers(members_of(groups, &gid).chain(away.iter().copied()));
+        }
         for node in &away {
             self.add(node.key(), missed.clone(), swim);
             if let GroupChange::Admit(newcomer) = &change {
@@ -120,8 +142,15 @@ impl Handoff {
 
     /// Notes that these members have not answered a change that this node has made, too.
     #[doc(hidden)]
-    pub fn repeat(&mut self, silent: &[Nid], (gid, change, rights): (Gid, GroupChange, Rights), swim: &Swim<Nid>) {
-        let missed = Arc::new(Hint { gid, change, before: Weak::new(), rights });
+    pub fn repeat(
+        &mut self,
+        silent: &[Nid],
+        (gid, change, rights): (Gid, GroupChange, Rights),
+        groups: &Groups,
+        swim: &Swim<Nid>,
+    ) {
+        let missed = Hint::new(&gid, change, Weak::new(), rights);
+        missed.strangers(members_of(groups, &gid));
         silent.iter().for_each(|peer| self.add(*peer, missed.clone(), swim));
         self.drop_oldest();
     }
@@ -174,6 +203,21 @@ impl Handoff {
             !waiting.hints.is_empty()
         });
         due
+    }
+
+    /// Lets an admitted node and the members that have come since meet each other. Call this before [`delivered`](Self::delivered).
+    ///
+    /// Two members that were apart may each have admitted a node. The delivery that is answered later finds both in its sender's group.
+    #[doc(hidden)]
+    pub fn introduce(&mut self, delivery: &Delivery, groups: &Groups, swim: &Swim<Nid>) {
+        let hint = self.peers.get(&delivery.to.key()).and_then(|waiting| waiting.hints.get(&delivery.number)).cloned();
+        let Some(hint @ Hint { gid, change: GroupChange::Admit(newcomer), .. }) = hint.as_deref() else { return };
+        for stranger in hint.strangers(members_of(groups, gid)) {
+            for (peer, added) in [(stranger, newcomer), (newcomer, stranger)] {
+                self.add(peer.key(), Hint::new(gid, GroupChange::Add(added.bare()), Weak::new(), hint.rights), swim);
+            }
+        }
+        self.drop_oldest();
     }
 
     /// Notes that a peer has answered a delivery.

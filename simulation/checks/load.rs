@@ -47,7 +47,7 @@ pub(super) const RELAYS: &str = "membership.relays";
 pub(super) fn unfinished_work<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         // Feeds, and nodes that wait for values, try a silent member through other members for as long as the group lists it. Each attempt
-        // is a call there. The replica of a ready node can wait, too, and without membership it does so for good.
+        // is a call there. The replica of a ready node can wait, too, and without membership that wait never ends.
         let waits_for_values =
             !history.watched || reporting(net).any(|node| net.node(node).waits_for().contains_key("values"));
         let has_detours = (history.ledger.borrow().uses_topics || waits_for_values) && lists_silent_member(net).await;

@@ -160,6 +160,7 @@ impl Net {
         environment.founding = life == 0 && !is_seeded;
         environment.clock = skew.clock();
         environment.threads = false;
+        environment.launcher = self.0.has_spawns.then(|| self.launcher());
         environment.zones.clone_from(&self.0.zones);
         environment.settings = settings;
         environment.services = self.0.setup.services.iter().cloned().chain(services).chain([record]).collect();

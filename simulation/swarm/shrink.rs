@@ -263,7 +263,7 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
                 number(node);
                 through.iter_mut().for_each(number);
             }
-            Action::Cut { from, to } | Action::Break { from, to } => {
+            Action::Cut { from, to } | Action::Break { from, to } | Action::Edit { node: from, member: to, .. } => {
                 number(from);
                 number(to);
             }

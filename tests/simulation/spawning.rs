@@ -74,3 +74,17 @@ fn a_member_that_has_missed_a_spawn_lists_the_new_node() {
         nursery.until_all_list(4).await;
     });
 }
+
+#[test]
+fn nodes_that_are_spawned_by_members_that_miss_each_other_list_each_other() {
+    with_team(async |nursery, [first, _, third]| {
+        for (parent, port) in [(&first, 4), (&third, 5)] {
+            [&first, &third].into_iter().for_each(|member| nursery.0.lose(member.addr(), "add"));
+            parent.group("team").status().spawn(at(port)).await.unwrap();
+        }
+        let fourth = nursery.1.borrow()[3].clone();
+        assert_eq!(fourth.groups().get("team").await.unwrap().len(), 4);
+        nursery.0.heal();
+        nursery.until_all_list(5).await;
+    });
+}

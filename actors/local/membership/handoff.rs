@@ -68,7 +68,7 @@ impl Membership {
             let has_lived =
                 |nid: &Nid| swim.status(nid).is_some_and(|status| status.is_known() || status == Status::Failed);
             let silent = Vec::from_iter(silent.iter().filter_map(wire::nid).filter(has_lived));
-            handoff.repeat(&silent, (gid, change, request.call.context.rights), swim);
+            handoff.repeat(&silent, (gid, change, request.call.context.rights), &groups, swim);
             return Ok(Response::Now(value(Value::Null)));
         }
         let is_missed = handoff.defer(&among, (gid, change, request.call.context.rights), list, &groups, swim);
@@ -106,7 +106,9 @@ impl Membership {
                 let is_done =
                     matches!(Outcome::of(&reply), Outcome::Answered | Outcome::Declined | Outcome::Unsupported);
                 if is_done {
-                    shared.borrow_mut().handoff.delivered(&delivery);
+                    let MembershipState { handoff, swim, .. } = &mut *shared.borrow_mut();
+                    handoff.introduce(&delivery, &state.groups.borrow(), swim);
+                    handoff.delivered(&delivery);
                 }
                 is_done
             };

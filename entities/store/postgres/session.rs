@@ -37,7 +37,7 @@ const OF_OWN: &str = "
     SELECT set_config('idle_session_timeout', '60s', false) WHERE current_setting('idle_session_timeout', true) IS NOT NULL;";
 
 /// Returns to the settings of the role and the database, where another client's would change what a statement does. `pg_dump` leaves an empty
-/// `search_path`, for example. `RESET ALL` would take the settings of others away for good, and to read `pg_settings` takes too long.
+/// `search_path`, for example. `RESET ALL` would discard the settings of others, and to read `pg_settings` takes too long.
 ///
 /// The transaction has begun as `READ WRITE`, which a standby refuses. It is read-only after all if the database says so.
 const OF_POOLED: &str = "
