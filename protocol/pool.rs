@@ -91,6 +91,20 @@ impl Pool {
     /// # Errors
     /// [`Refused`], and nothing has changed.
     pub fn take(&mut self, client: Client, amount: usize) -> Result<Place, Refused> {
+        self.check(client, amount).map(|()| self.charge(client, amount))
+    }
+
+    /// Adds an amount to what was taken, if its client could take it. Returns whether it has.
+    #[doc(hidden)]
+    pub fn take_more(&mut self, place: &Place, amount: usize) -> bool {
+        let is_granted = self.places.get(place.0).is_some_and(|(client, _)| self.check(*client, amount).is_ok());
+        if is_granted {
+            self.enlarge(place, amount);
+        }
+        is_granted
+    }
+
+    fn check(&self, client: Client, amount: usize) -> Result<(), Refused> {
         let free = self.most.saturating_sub(self.held);
         if amount > free {
             return Err(Refused::Full { most: self.most });
@@ -101,7 +115,7 @@ impl Pool {
                 return Err(Refused::Share { held, most: self.most });
             }
         }
-        Ok(self.charge(client, amount))
+        Ok(())
     }
 
     /// Takes an amount that cannot be refused any more, even if the pool is then more than full.

@@ -13,17 +13,16 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind},
-    link::posts::Letter,
+    call::{CallError, ErrorKind},
     packed::Packed,
     value::{Object, Text, Value},
 };
 
 use crate::{
     request::{
-        Invoke, Outcomes, Request, Response,
+        Invoke, Request, Response,
         form::{Form, Values},
-        letters::Letters,
+        letters::{Letters, Outcomes},
         span::Span,
     },
     runtime::{errors::unknown_method, owner::Owner, watch},
@@ -123,7 +122,7 @@ pub(crate) struct Method {
 pub(crate) type Perform<F> = Box<dyn Fn(Request, F, MailboxSeat) -> Response<<F as Form>::Answer> + Send + Sync>;
 
 /// Performs one-way messages, or returns `None` if each needs a request of its own. Nobody abandons them, so they take no [`MailboxSeat`].
-pub(crate) type PerformLetters = Box<dyn Fn(&Call, &[Letter]) -> Option<Outcomes> + Send + Sync>;
+pub(crate) type PerformLetters = Box<dyn Fn(&Letters<'_>) -> Option<Outcomes> + Send + Sync>;
 
 impl Invoke for Arc<Offered> {
     fn invoke(&self, request: Request) -> Response {
@@ -139,7 +138,7 @@ impl Invoke for Arc<Offered> {
         // a span needs the context of each letter
         let together = method.and_then(|method| method.perform_letters.as_ref()).filter(|_| !Span::is_enabled());
         together
-            .and_then(|perform| perform(letters.call, letters.letters))
+            .and_then(|perform| perform(&letters))
             .unwrap_or_else(|| letters.one_by_one(|request, message| self.invoke_packed(request, message)))
     }
 }

@@ -19,10 +19,12 @@
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, VecDeque, btree_map},
+    future::poll_fn,
     ops::Range,
-    panic::{AssertUnwindSafe, catch_unwind},
     pin::{Pin, pin},
     rc::{Rc, Weak},
+    sync::Arc,
+    task::{Context, Poll, Waker},
     time::Duration,
 };
 
@@ -34,7 +36,7 @@ use chinwag_protocol::{
     value::{Text, Value, memory_bytes},
 };
 use futures_util::{
-    FutureExt as _, StreamExt as _,
+    StreamExt as _,
     future::{OptionFuture, join_all, pending, select},
     stream::FuturesUnordered,
 };
@@ -44,16 +46,20 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{pipeline::Pipeline, rights::check_rights};
+use super::{
+    pipeline::Pipeline,
+    rights::{check_rights, may_ship_code},
+};
 use crate::{
     cluster::providers::{is_offered, name_in},
     limits::limiter::{Permit, client_of},
     persistence::backlog::{Receipt, Running},
-    request::{Outcomes, ReplyFuture, Request, Response, Source, letters::Letters, value},
-    runtime::{
-        errors::crashed,
-        task::{let_woken_tasks_run, spawn},
+    request::{
+        Request, Source,
+        letters::{Ended, Letters, MOST_AT_ONCE, Outcomes},
+        value,
     },
+    runtime::task::{let_woken_tasks_run, spawn},
     settings::defaults::TASK_BYTES,
     telemetry::{
         meters::Meter,
@@ -72,11 +78,8 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 /// The pause before a message is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The most letters that an actor gets at once. glibc keeps seven free blocks of each size at hand, and further ones cost ten times as much.
-/// The number doubles from one while the letters take less than [`QUICK`] together, and shrinks to what fits into that time otherwise.
-const MOST_AT_ONCE: usize = 6;
-
-/// How long actors may work on messages before the thread looks at its sockets and timers. A guess.
+/// How long actors may work on messages before the thread looks at its sockets and timers. A guess. The number of letters that an actor
+/// gets at once doubles from one while they take less than this together, and shrinks to what fits otherwise.
 const QUICK: Duration = Duration::from_millis(1);
 
 /// How many rumors of a line are stored as seen together at first, and again after a batch that took longer than [`BRISK`]. A crash loses those
@@ -120,7 +123,9 @@ type Absence = Rc<Cell<Option<Instant>>>;
 pub(crate) struct Accepted {
     call: Call,
     /// Each takes the place of the call's method and first argument.
-    letters: Option<Vec<Letter>>,
+    letters: Option<Arc<Vec<Letter>>>,
+    /// Whether the rights of each letter have to be checked.
+    may_ship_code: bool,
     /// How the contexts of the letters differ from that of the call.
     causes: Causes,
     /// The client that it is charged to.
@@ -147,7 +152,21 @@ impl Accepted {
         let of_letters = letters.iter().flatten().map(|letter| size_of::<Letter>() + letter.message.bytes().len());
         let bytes = memory_bytes(&call.arguments) + of_letters.sum::<usize>();
         let (causes, room, is_set_aside) = Default::default();
-        Accepted { call, letters, causes, origin, sender, rumor_of, bytes, arrived: Instant::now(), room, is_set_aside }
+        let may_ship_code = letters.iter().flatten().any(|letter| may_ship_code(&call, &letter.message));
+        let letters = letters.map(Arc::new);
+        Accepted {
+            call,
+            letters,
+            may_ship_code,
+            causes,
+            origin,
+            sender,
+            rumor_of,
+            bytes,
+            arrived: Instant::now(),
+            room,
+            is_set_aside,
+        }
     }
 
     /// Returns the one-way messages of a stream. Many posts of one letter can wait, so each is also charged its own size.
@@ -167,11 +186,21 @@ impl Accepted {
 
     /// The number of its messages.
     fn count(&self) -> usize {
-        self.letters.as_ref().map_or(1, Vec::len)
+        self.letters.as_ref().map_or(1, |letters| letters.len())
     }
 
-    fn letter(&self, index: usize) -> Option<&Letter> {
-        self.letters.as_ref()?.get(index)
+    fn letters(&self) -> &[Letter] {
+        self.letters.as_ref().map_or(&[], |letters| letters)
+    }
+
+    fn method(&self, index: usize) -> &Text {
+        self.letters().get(index).map_or(&self.call.method, |letter| &letter.method)
+    }
+
+    /// Returns the messages from an index on that have the same method.
+    fn alike(&self, first: usize) -> Range<usize> {
+        let method = self.method(first);
+        first..(first..self.count()).find(|index| self.method(*index) != method).unwrap_or(self.count())
     }
 }
 
@@ -206,42 +235,26 @@ impl Queued {
     }
 }
 
-/// Messages that have gone into the pipeline.
-enum Started {
-    Call(Option<Response>),
-    /// Letters for one method each, the last ones first. The inbox counts those that have a meter.
-    Letters(Vec<(Outcomes, Option<Rc<Meter>>)>),
+/// Messages that have gone into the pipeline together.
+struct Started {
+    message: Rc<Accepted>,
+    began: Instant,
+    outcomes: Outcomes,
+    /// Set if the inbox counts them.
+    meter: Option<Rc<Meter>>,
+    /// One for each that has not ended, on a node with a folder for its state.
+    running: Vec<Running>,
 }
 
 impl Started {
-    /// Returns the reply of the next message if it is there, or else its future. `took` is the time since the messages `began`.
-    fn next(&mut self, service: &Text, (began, took): (Instant, Duration)) -> Option<Result<Reply, ReplyFuture>> {
-        let runs = match self {
-            Started::Call(response) => return response.take().map(Response::now),
-            Started::Letters(runs) => runs,
-        };
-        let (outcome, meter) = loop {
-            let (outcomes, meter) = runs.last_mut()?;
-            // the code that writes an error is the application's, and may panic
-            match catch_unwind(AssertUnwindSafe(|| outcomes.next())) {
-                Ok(Some(outcome)) => break (outcome, &*meter),
-                Ok(None) => drop(runs.pop()),
-                Err(_) => break (Response::Now(Err(crashed(service))), &*meter),
-            }
-        };
-        let count = |outcome: Result<(), CallError>, meter: Option<&Meter>, took: Duration| {
-            meter.into_iter().for_each(|meter| meter.count(took, outcome.is_err()));
-            outcome.and_then(|()| value(Value::Null))
-        };
-        Some(match outcome {
-            Response::Now(outcome) => Ok(count(outcome, meter.as_deref(), took)),
-            Response::Later(outcome) => {
-                let (service, meter) = (service.clone(), meter.clone());
-                Err(Box::pin(AssertUnwindSafe(outcome).catch_unwind().map(move |outcome| {
-                    count(outcome.unwrap_or_else(|_| Err(crashed(&service))), meter.as_deref(), began.elapsed())
-                })))
-            }
-        })
+    /// Returns those that have ended since the last call, and whether that is all.
+    fn poll(&mut self, task: &mut Context<'_>) -> (Ended, bool) {
+        let mut ended = Ended::default();
+        let is_over = (self.outcomes.poll)(task, &mut ended).is_ready();
+        if let Some(meter) = &self.meter {
+            meter.count_many(ended.succeeded + ended.others.len(), self.began.elapsed(), ended.others.len());
+        }
+        (ended, is_over)
     }
 }
 
@@ -272,11 +285,11 @@ impl Inbox {
             call.method = letter.method.clone();
             self.pipeline.lacks(&call).is_some()
         };
-        letters.iter().all(lacks).then_some(why)
+        letters.chunk_by(|one, next| one.method == next.method).map(|alike| &alike[0]).all(lacks).then_some(why)
     }
 
     fn lacks(&self, message: &Accepted) -> Option<CallError> {
-        self.lacks_all(self.names_of(message), message.letters.as_deref().unwrap_or_default())
+        self.lacks_all(self.names_of(message), message.letters())
     }
 
     /// Returns how many messages of an origin have not ended.
@@ -494,85 +507,94 @@ impl Inbox {
 
     /// Ends the messages that have not begun.
     fn give_up(&self, mut queued: Queued, why: CallError) {
-        (queued.first()..queued.message.count()).for_each(|index| self.end(&queued.message, index, Err(&why)));
+        self.fail_from(&queued.message, queued.first(), &why);
         queued.tell(Err(why));
+    }
+
+    fn fail_from(&self, message: &Accepted, mut first: usize, why: &CallError) {
+        while first < message.count() {
+            let alike = message.alike(first);
+            self.end(message, alike.len(), Some((first, why)));
+            first = alike.end;
+        }
     }
 
     /// Puts the messages into the pipeline, and leaves those that take a while to a task.
     async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, at_once: &mut usize, absence: &Absence) {
-        let (message, mut later) = (queued.message.clone(), FuturesUnordered::new());
-        let (mut next, mut last) = (queued.first(), value(Value::Null));
-        while next < message.count() {
-            let (mut count, mut running) = ((message.count() - next).min(*at_once), Vec::<Running>::new());
+        let (message, mut later) = (queued.message.clone(), None::<FuturesUnordered<_>>);
+        let (mut alike, mut last) = (queued.first()..queued.first(), value(Value::Null));
+        let mut may_cross = queued.receipt.is_none();
+        while alike.start < message.count() {
+            if alike.is_empty() {
+                alike = message.alike(alike.start);
+            }
+            let (first, mut count, mut running) = (alike.start, alike.len().min(*at_once), Vec::new());
             if let Some(receipt) = queued.receipt.clone() {
                 // the service has room again when earlier messages end
                 let ending = async {
-                    while later.next().await.is_some() {}
+                    while OptionFuture::from(later.as_mut().map(FuturesUnordered::next)).await.flatten().is_some() {}
                     pending().await
                 };
                 match select(pin!(receipt.begin(count)), pin!(ending)).await.factor_first().0 {
                     Ok(begun) => (count, running) = (begun.len(), begun),
                     Err(why) => {
-                        (next..message.count()).for_each(|index| self.end(&message, index, Err(&why)));
+                        self.fail_from(&message, first, &why);
                         queued.tell(Err(why));
                         break;
                     }
                 }
             }
-            let (mut worked, began) = (self.handing_over.lock().await, Instant::now());
-            let indices = next..next + count;
-            let mut started = self.start(&message, indices.clone());
+            let mut worked = self.handing_over.lock().await;
+            let mut started =
+                Started { running, ..self.start(&message, first..first + count, may_cross.then(|| alike.clone())) };
             let_woken_tasks_run().await;
-            let took = began.elapsed();
+            let took = started.began.elapsed();
             let fitting = count * QUICK.as_micros() as usize / (took.as_micros() as usize).max(1);
-            (next, *at_once) = (indices.end, fitting.clamp(1, MOST_AT_ONCE.min(2 * *at_once)));
+            *at_once = fitting.clamp(1, MOST_AT_ONCE.min(2 * *at_once));
             *worked += took;
             if *worked >= QUICK {
                 *worked = Duration::ZERO;
                 yield_now().await;
             }
             drop(worked);
-            if let Some(Letter { method, .. }) = message.letter(indices.start) {
-                let Call { gid, service, .. } = &message.call;
+            if message.letters.is_some() {
+                let (Call { gid, service, .. }, method) = (&message.call, message.method(first));
                 let reports = &self.pipeline.caller.doors().reports;
                 reports.ran_without_pause(&format_args!("{gid}.{service}.{method}"), took);
             }
-            for index in indices {
-                let Some(reply) = started.next(&message.call.service, (began, took)) else { break };
-                let running = running.pop();
-                let is_taken = match reply {
-                    Ok(reply) => {
-                        last = match reply {
-                            Ok(_) if absence.get().is_none() => reply,
-                            _ => Box::pin(self.retry((&message, index), (began, reply), absence)).await,
-                        };
-                        self.end(&message, index, last.as_ref().map(drop));
-                        last.as_ref().err().is_none_or(|why| why.performed() != Performed::No)
-                    }
-                    Err(reply) => {
-                        let (inbox, message, absence) = (self.clone(), message.clone(), absence.clone());
-                        later.push(async move {
-                            let reply = inbox.retry((&message, index), (began, reply.await), &absence).await;
-                            inbox.end(&message, index, reply.as_ref().map(drop));
-                            drop(running);
-                            reply
-                        });
-                        true
-                    }
-                };
+            alike.start += count;
+            if let Some(crossing) = started.outcomes.crossing.take() {
+                alike.start = crossing.await;
+                may_cross = alike.is_empty();
+            }
+            if started.meter.is_some() {
+                (first..alike.start).for_each(|_| self.pipeline.state.meters.count_served());
+            }
+            let (ended, is_over) = started.poll(&mut Context::from_waker(Waker::noop()));
+            let mut note_taken = |is_taken: bool| {
                 if is_taken && queued.outcome.is_some() && message.letters.is_some() && message.rumor_of.is_some() {
                     queued.tell(value(Value::Null));
                 }
+            };
+            note_taken(ended.succeeded > 0 || !is_over);
+            // one after the other, which keeps the order of those that were refused
+            for concluding in self.conclude(&mut started, ended, absence) {
+                last = Box::pin(concluding).await;
+                note_taken(last.as_ref().err().is_none_or(|why| why.performed() != Performed::No));
+            }
+            if !is_over {
+                later.get_or_insert_default().push(self.clone().await_rest(started, absence.clone()));
             }
         }
-        if later.is_empty() || message.letters.is_some() {
+        let later = later.filter(|later| !later.is_empty());
+        if later.is_none() {
             // the permits are free when the sender goes on
-            if later.is_empty() {
-                queued.release();
-            }
+            queued.release();
+        }
+        if later.is_none() || message.letters.is_some() {
             queued.tell(last);
         }
-        if !later.is_empty() {
+        if let Some(mut later) = later {
             spawn(async move {
                 let mut last = value(Value::Null);
                 while let Some(reply) = later.next().await {
@@ -584,32 +606,68 @@ impl Inbox {
         }
     }
 
-    /// Puts a call, or the letters with these indices, into the pipeline.
-    fn start(&self, message: &Accepted, indices: Range<usize>) -> Started {
-        let (mut call, clock) = (self.names_of(message), self.pipeline.state.clock);
-        (call.arguments, call.context) = (message.call.arguments.clone(), message.call.context.clone());
-        let Some(letters) = &message.letters else {
-            return Started::Call(Some(self.pipeline.clone().run(Source::Inbox, Request::one_way(call, clock))));
-        };
-        let (mut runs, mut first) = (Vec::with_capacity(1), indices.start);
-        for letters in letters[indices].chunk_by(|one, next| one.method == next.method) {
-            call.method = letters[0].method.clone();
-            runs.push(self.pipeline.run_letters(Letters {
-                call: &call,
-                letters,
-                causes: (&message.causes, first),
-                clock,
-            }));
-            first += letters.len();
+    /// Ends the messages that have succeeded. Returns a future for each other one, which tries it again if that may help, and ends it.
+    fn conclude(
+        self: &Rc<Inbox>,
+        started: &mut Started,
+        Ended { succeeded, others }: Ended,
+        absence: &Absence,
+    ) -> Vec<impl Future<Output = Reply> + use<>> {
+        if succeeded > 0 {
+            absence.set(None);
+            self.end(&started.message, succeeded, None);
+            started.running.truncate(started.running.len().saturating_sub(succeeded));
         }
-        runs.reverse();
-        Started::Letters(runs)
+        let conclude = |(index, reply)| {
+            let (inbox, message, absence) = (self.clone(), started.message.clone(), absence.clone());
+            let (began, running) = (started.began, started.running.pop());
+            async move {
+                let reply = inbox.retry((&message, index), (began, reply), &absence).await;
+                inbox.end(&message, 1, reply.as_ref().err().map(|why| (index, why)));
+                drop(running);
+                reply
+            }
+        };
+        others.into_iter().map(conclude).collect()
+    }
+
+    /// Waits for the messages that take a while, and returns the last reply.
+    async fn await_rest(self: Rc<Inbox>, mut started: Started, absence: Absence) -> Reply {
+        let (mut concluding, mut last) = (FuturesUnordered::new(), value(Value::Null));
+        let poll = |task: &mut Context<'_>| {
+            let (ended, is_over) = started.poll(task);
+            concluding.extend(self.conclude(&mut started, ended, &absence));
+            while let Poll::Ready(Some(reply)) = concluding.poll_next_unpin(task) {
+                last = reply;
+            }
+            if is_over && concluding.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+        };
+        poll_fn(poll).await;
+        last
+    }
+
+    /// Puts a call into the pipeline, or the letters with these indices, which have one method.
+    fn start(&self, message: &Rc<Accepted>, indices: Range<usize>, crossing: Option<Range<usize>>) -> Started {
+        let (mut call, clock, began) = (self.names_of(message), self.pipeline.state.clock, Instant::now());
+        call.method = message.method(indices.start).clone();
+        (call.arguments, call.context) = (message.call.arguments.clone(), message.call.context.clone());
+        let (outcomes, meter) = match &message.letters {
+            Some(all) => {
+                let letters = Letters { call: &call, all, indices, crossing, causes: &message.causes, clock };
+                self.pipeline.run_letters(letters, message.may_ship_code)
+            }
+            None => {
+                let response = self.pipeline.clone().run(Source::Inbox, Request::one_way(call, clock));
+                (Outcomes::of(&message.call, vec![(0, response)]), None)
+            }
+        };
+        Started { message: message.clone(), began, outcomes, meter, running: Vec::new() }
     }
 
     /// Tries a message again for as long as its service is full, or the program may replace its actor. It was `tried` at that time.
     async fn retry(
         &self,
-        (message, index): (&Accepted, usize),
+        (message, index): (&Rc<Accepted>, usize),
         (tried, mut reply): (Instant, Reply),
         absence: &Absence,
     ) -> Reply {
@@ -637,11 +695,12 @@ impl Inbox {
             debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             is_outdated = false;
             clock.sleep(RETRY_PAUSE).await;
-            match self.start(message, index..index + 1).next(&message.call.service, (Instant::now(), Duration::ZERO)) {
-                Some(Ok(next)) => reply = next,
-                Some(Err(next)) => reply = next.await,
-                None => break,
-            }
+            let mut started = self.start(message, index..index + 1, None);
+            let ended = |task: &mut Context<'_>| match started.poll(task) {
+                (mut ended, true) => Poll::Ready(ended.others.pop()),
+                _ => Poll::Pending,
+            };
+            reply = poll_fn(ended).await.map_or_else(|| value(Value::Null), |(_, reply)| reply);
         }
         reply
     }
@@ -675,23 +734,22 @@ impl Inbox {
         self.pipeline.caller.doors().has_ended()
     }
 
-    /// Notes that a message has ended, and reports it if it has failed.
-    fn end(&self, message: &Accepted, index: usize, outcome: Result<(), &CallError>) {
+    /// Notes that so many messages for one method have ended. A failure has the index of one, and is reported.
+    fn end(&self, message: &Accepted, count: usize, failure: Option<(usize, &CallError)>) {
         if let btree_map::Entry::Occupied(mut left) = self.unfinished.borrow_mut().entry(message.origin) {
-            *left.get_mut() -= 1;
+            *left.get_mut() -= count;
             if *left.get() == 0 {
                 left.remove();
             }
         }
-        let Err(why) = outcome else { return };
-        let Call { gid, service, method, .. } = &message.call;
-        let name = format!("{gid}.{service}.{}", message.letter(index).map_or(method, |letter| &letter.method));
+        let Some((index, why)) = failure else { return };
+        let name = format!("{}.{}.{}", message.call.gid, message.call.service, message.method(index));
         let is_skipped = is_missing(why) && self.is_for_others(message);
         // a node that ends reports its messages together
         if is_skipped || message.call.is_protocol() || why.is_refused_as(&ErrorKind::Stopping) || self.has_ended() {
             return log::debug!(target: "chinwag::messages", cause:% = why; "{name} was not performed: {why}");
         }
         let kind = if message.rumor_of.is_some() { MessageKind::Rumor } else { MessageKind::OneWay };
-        self.pipeline.caller.doors().reports.message_failed(kind, &name, why);
+        self.pipeline.caller.doors().reports.messages_failed(count, kind, &name, why);
     }
 }

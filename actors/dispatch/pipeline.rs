@@ -18,7 +18,7 @@ use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
 use super::{
-    rights::{check_rights, check_rights_of_packed, may_ship_code},
+    rights::{check_rights, check_rights_of_packed},
     route::{Kind, Route},
     table::Table,
 };
@@ -26,9 +26,9 @@ use crate::{
     cluster::providers::{is_offered, was_keyed},
     limits::limiter::Permit,
     request::{
-        FromPeer, Outcomes, ReplyFuture, Request, Response, Source,
+        FromPeer, ReplyFuture, Request, Response, Source,
         form::{Form, Values},
-        letters::Letters,
+        letters::{Letters, Outcomes},
     },
     runtime::{
         errors::{crashed, deadline_exceeded, unknown_method},
@@ -236,16 +236,17 @@ impl Pipeline {
         }
     }
 
-    /// Begins typed messages of the inbox, which are checked and routed together. The caller counts each if there is a meter, and catches
-    /// a panic of its outcome.
-    pub(super) fn run_letters(self: &Rc<Pipeline>, letters: Letters<'_>) -> (Outcomes, Option<Rc<Meter>>) {
+    /// Begins typed messages of the inbox, which are checked and routed together unless one `may_ship_code`. The caller counts each if
+    /// there is a meter.
+    pub(super) fn run_letters(
+        self: &Rc<Pipeline>,
+        letters: Letters<'_>,
+        may_ship_code: bool,
+    ) -> (Outcomes, Option<Rc<Meter>>) {
         let call = letters.call;
-        let is_plain =
-            !call.is_protocol() && !letters.letters.iter().any(|letter| may_ship_code(call, &letter.message));
         let routed = check_rights(call).and_then(|()| self.route(call));
         match &routed {
-            Ok(Routed::Here(route, _)) if is_plain => {
-                letters.letters.iter().for_each(|_| self.state.meters.count_served());
+            Ok(Routed::Here(route, _)) if !call.is_protocol() && !may_ship_code => {
                 (route.service.invoke_letters(letters), Some(self.meter(&routed, call)))
             }
             _ => {

@@ -138,6 +138,11 @@ impl fmt::Debug for Limiter {
 }
 
 impl Permit {
+    /// Adds an amount to the permit, if its client could take it. Returns whether it has.
+    pub(crate) fn take_more(&self, amount: usize) -> bool {
+        self.place.as_ref().is_some_and(|place| self.limiter.lock().pool().take_more(place, amount))
+    }
+
     /// Adds an amount to the permit, or as much of it as is free.
     pub(crate) fn enlarge(&self, amount: usize) {
         if let Some(place) = &self.place {

@@ -196,13 +196,13 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
 
     /// Returns the actor if the node of the caller offers it.
     pub(super) fn local(&self, caller: &Caller) -> Option<&Local<M>> {
+        if !self.to.target.is_of(&caller.doors().me) {
+            return None;
+        }
         // an actor that does not answer is noticed by a timer, and only a thread with a runtime has timers
         Handle::try_current().ok()?;
         if let Some(local) = self.local.get() {
             return Some(local);
-        }
-        if !self.to.node().is_same_node(&caller.doors().me) {
-            return None;
         }
         let offered = caller.doors().offers.find(self.to.service())?;
         let method = offered.methods.iter().find(|method| method.name == self.to.method)?;
@@ -302,7 +302,8 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     fn begin(&self, message: M, packed: impl FnOnce(&Packed)) -> Result<Begun<M>, CallError> {
         let caller = self.caller()?;
         let Some(local) = self.local(caller) else {
-            return self.begin_packed(self.to.pack(&message).inspect(packed)?);
+            return self
+                .begin_packed(self.to.write(&message).map(|bytes| bytes::Bytes::from(bytes).into()).inspect(packed)?);
         };
         if local.offered.is_withdrawn() {
             return self.anew().begin(message, packed);
@@ -376,8 +377,8 @@ impl Destination {
         &self.target.key.actor
     }
 
-    pub(super) fn pack<M: Serialize>(&self, message: &M) -> Result<Packed, CallError> {
-        Packed::new(message)
+    pub(super) fn write<M: Serialize>(&self, message: &M) -> Result<Vec<u8>, CallError> {
+        Packed::write(message)
             .map_err(|why| CallError::argument(&format!("{}.{}", self.service(), self.method), 1, "message", why))
     }
 

@@ -2,7 +2,7 @@
 
 use std::{
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
 };
 
 use chinwag_protocol::{
@@ -35,13 +35,17 @@ use crate::{
     },
     request::options,
     runtime::watch,
-    wiring::{caller::Caller, messages::Broadcast},
+    wiring::{
+        caller::Caller,
+        messages::Broadcast,
+        outboxes::{Key, Outbox},
+    },
 };
 
 /// How a message to all members travels.
 enum RumorForm {
-    /// In a bundle.
-    Letter(Letter),
+    /// In a bundle, as these bytes.
+    Letter(Vec<u8>),
     /// As a rumor of its own, which is all that the earliest releases take.
     Value(Value),
 }
@@ -92,6 +96,8 @@ pub(super) struct ActorInGroup<M: RemoteMessage> {
     /// The tags that a member must have.
     pub(super) with: Vec<(Text, Value)>,
     known: Mutex<Option<Known<M>>>,
+    /// Found with the first message of `spread`.
+    outbox: OnceLock<Arc<Outbox>>,
     /// Held until a rumor is in its outbox, so that none overtakes one that waits for the members to be read.
     turn: tokio::sync::Mutex<()>,
     /// Passes once the last one-way message has its member, if it had to wait for the members to be read.
@@ -139,9 +145,22 @@ impl<M: RemoteMessage> ActorInGroup<M> {
 
     /// The members that offer the actor. This asks the node only if something has changed.
     pub(super) async fn offering(&self) -> Result<Arc<Offering<RemoteRecipient<M>>>, CallError> {
-        if let Some(offering) = self.known_offering() {
-            return Ok(offering);
+        match self.known_offering() {
+            Some(offering) => Ok(offering),
+            // the box keeps the future of each message small
+            None => Box::pin(self.find_offering()).await,
         }
+    }
+
+    /// Waits until earlier rumors are in their outbox.
+    async fn take_turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        match self.turn.try_lock() {
+            Ok(turn) => turn,
+            Err(_) => Box::pin(unconstrained(self.turn.lock())).await,
+        }
+    }
+
+    async fn find_offering(&self) -> Result<Arc<Offering<RemoteRecipient<M>>>, CallError> {
         let gid = self.gid()?;
         // a change after this is a reason to ask again
         let (groups, facts) = (self.caller.doors().group_changes.subscribe(), self.caller.doors().facts.changes());
@@ -185,6 +204,7 @@ impl<M: RemoteMessage> GroupActor<M> {
             method: method.clone(),
             with,
             known: Mutex::default(),
+            outbox: OnceLock::new(),
             turn: tokio::sync::Mutex::default(),
             undecided: Mutex::default(),
         }))
@@ -233,13 +253,13 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// # Ok(()) });
     /// ```
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
-        let turn = unconstrained(self.0.turn.lock()).await;
+        let turn = self.0.take_turn().await;
         let doors = self.0.caller.doors();
         let offering = self.0.offering().await?;
         let to = (self.0.gid()?, &self.0.name);
         let message = match self.form_of(&offering, message)? {
-            RumorForm::Letter(letter) => {
-                let spreading = bundling::gossip(&self.0.caller, to, letter, self.options()).await?;
+            RumorForm::Letter(message) => {
+                let spreading = bundling::gossip(&self.0.caller, to, self.letter_of(message), self.options()).await?;
                 drop(turn);
                 return spreading.await;
             }
@@ -285,18 +305,22 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// # Ok(()) });
     /// ```
     pub async fn spread(&self, message: M) -> Result<(), CallError> {
-        let turn = unconstrained(self.0.turn.lock()).await;
+        let turn = self.0.take_turn().await;
         let caller = &self.0.caller;
         let offering = self.0.offering().await?;
         let to = (self.0.gid()?, &self.0.name);
-        let letter = match self.form_of(&offering, message)? {
-            RumorForm::Letter(letter) => letter,
+        let message = match self.form_of(&offering, message)? {
+            RumorForm::Letter(message) => message,
             RumorForm::Value(message) => {
-                bundling::until_started(caller.doors(), to).await;
-                return bundling::spread_alone(caller, to.0, || self.rumor_of(message.clone())).await;
+                let alone = async {
+                    bundling::until_started(caller.doors(), to).await;
+                    bundling::spread_alone(caller, to.0, || self.rumor_of(message.clone())).await
+                };
+                return Box::pin(alone).await;
             }
         };
-        let room = bundling::accept(caller, to, letter, self.options(), None).await?;
+        let outbox = self.0.outbox.get_or_init(|| caller.doors().outboxes.of(&Key::of_group(to.0, to.1.clone())));
+        let room = bundling::spread(caller, (to, outbox), (&self.0.method, message), self.options()).await?;
         drop(turn);
         if let Some(room) = room {
             // nothing is sent, and the channel closes
@@ -317,19 +341,23 @@ impl<M: RemoteMessage> GroupActor<M> {
             self.rumor_of(message.clone()).size()?;
             return Ok(RumorForm::Value(message));
         }
-        let letter = Letter { method: self.0.method.clone(), message: pack(&message)? };
+        let message = Packed::write(&message).map_err(unsendable)?;
         // such a letter is a bundle of its own, and any bundle of shorter ones fits
-        if letter.message.bytes().len() > MOST_BYTES {
-            let alone =
-                peer::Bundle { actor: self.0.name.clone(), letters: vec![letter.clone()], options: self.options() };
-            alone.into_message().size()?;
+        if message.len() > MOST_BYTES {
+            let letters = vec![self.letter_of(message.clone())];
+            peer::Bundle { actor: self.0.name.clone(), letters, options: self.options() }.into_message().size()?;
         }
-        Ok(RumorForm::Letter(letter))
+        Ok(RumorForm::Letter(message))
+    }
+
+    fn letter_of(&self, message: Vec<u8>) -> Letter {
+        Letter { method: self.0.method.clone(), message: bytes::Bytes::from(message).into() }
     }
 
     /// Returns the options of a bundle, which say what tags a member must have.
     fn options(&self) -> Option<Value> {
-        options::arguments(Value::Null, &self.0.with).into_iter().nth(1)
+        let with = Some(&self.0.with).filter(|with| !with.is_empty())?;
+        options::arguments(Value::Null, with).into_iter().nth(1)
     }
 
     /// Returns a rumor for one message. Each member finds its own name of the actor.
@@ -422,6 +450,7 @@ impl Group {
             method: method.into(),
             with: Vec::new(),
             known: Mutex::default(),
+            outbox: OnceLock::new(),
             turn: tokio::sync::Mutex::default(),
             undecided: Mutex::default(),
         }))

@@ -1,51 +1,31 @@
 //! A method of an offered actor: reads the message that a call holds, sends it to the actor, and turns the result into a reply.
 
-use std::{
-    fmt,
-    future::ready,
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicBool, Ordering},
-    },
+use std::sync::{
+    Arc, Weak,
+    atomic::{AtomicBool, Ordering},
 };
 
 use actix::{Message, ResponseFuture};
 use chinwag_protocol::{
     call::{Answer, Call, CallContext, CallError, ErrorKind},
     identity::Gid,
-    link::posts::Letter,
-    packed::Packed,
-    value::{ConversionError, Text, Value},
+    value::{Text, Value},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use super::receiver::{LocalAddress, Receiver, RemoteMessage, Scoped, Sent};
+use super::delivering::Delivering;
+use super::receiver::{LocalAddress, Name, Receiver, RemoteMessage, Scoped, Sent};
 use crate::{
     cluster::{
         numbers::Attempt,
         offered::{MailboxSeat, Method, Perform, PerformLetters},
     },
     handle::NodeHandle,
-    request::{Request, Response, form::Form},
-    runtime::errors::{crashed, stopping},
+    request::{Request, Response, form::Form, letters::Letters},
+    runtime::errors::stopping,
     service::Scope,
     wiring::{caller::Caller, doors::Doors, reading::reading_as, tags::check_tags},
 };
-
-/// The name of a method for errors, `inventory.reserve`.
-#[derive(Clone)]
-struct Name {
-    service: Text,
-    method: Text,
-}
-
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.service, self.method)
-    }
-}
 
 /// Creates a method whose handler takes the message alone. The node may have ended, so the method does not keep it alive.
 pub(crate) fn plain<M: RemoteMessage>(
@@ -179,50 +159,11 @@ fn perform<M: RemoteMessage, F: Form>(address: Arc<LocalAddress<M>>, name: Name,
 }
 
 fn perform_letters<M: RemoteMessage>(address: Arc<LocalAddress<M>>, name: Name, node: Weak<Doors>) -> PerformLetters {
-    Box::new(move |call: &Call, letters: &[Letter]| {
+    Box::new(move |letters: &Letters<'_>| {
         let LocalAddress::Plain(receiver) = &*address else { return None };
-        let doors = node.upgrade().filter(|doors| check_tags(doors, &name, call.arguments.get(1)).is_ok())?;
-        // the code that reads a message is the application's, and may panic
-        let send = |letter: &Letter| match catch_unwind(AssertUnwindSafe(|| Packed::read::<M>(&letter.message))) {
-            Ok(Ok(message)) => match receiver.send(message) {
-                Sent::Replaced(result) => Told::InMailbox(result),
-                sent => Told::boxed(sent, name.clone()),
-            },
-            Ok(Err(why)) => Told::Boxed(Box::pin(ready(Err(malformed(&name, why))))),
-            Err(_) => Told::Boxed(Box::pin(ready(Err(crashed(&name))))),
-        };
-        let told: Vec<Told<M>> = reading_as(Caller::new(doors), || letters.iter().map(send).collect());
-        let name = name.clone();
-        Some(Box::new(told.into_iter().map(move |told| told.outcome(&name))))
+        check_tags(&*node.upgrade()?, &name, letters.call.arguments.get(1)).ok()?;
+        Some(Delivering::begin(receiver, &name, &node, letters))
     })
-}
-
-/// A one-way message that has been sent to its actor.
-enum Told<M: RemoteMessage> {
-    /// The actor is one that the node has created. Its result can be looked at without a future.
-    InMailbox(oneshot::Receiver<M::Result>),
-    Boxed(ResponseFuture<Result<(), CallError>>),
-}
-
-impl<M: RemoteMessage> Told<M> {
-    fn boxed(sent: Sent<M>, name: Name) -> Told<M> {
-        Told::Boxed(Box::pin(async move { Packed::check_result(&sent.result(&name).await?) }))
-    }
-
-    fn outcome(self, name: &Name) -> Response<()> {
-        match self {
-            Told::InMailbox(mut result) => match result.try_recv() {
-                Ok(result) => Response::Now(Packed::check_result(&result)),
-                Err(TryRecvError::Closed) => Response::Now(Err(crashed(name))),
-                Err(TryRecvError::Empty) => Told::<M>::boxed(Sent::Replaced(result), name.clone()).outcome(name),
-            },
-            Told::Boxed(outcome) => Response::Later(outcome).polled(),
-        }
-    }
-}
-
-fn malformed(name: &Name, why: ConversionError) -> CallError {
-    CallError::argument(&name.to_string(), 1, "message", why)
 }
 
 /// Reads the message of a call, unless the call is for members with other tags.
@@ -234,7 +175,7 @@ fn read<M: DeserializeOwned>(
 ) -> Result<M, CallError> {
     check_tags(doors, name, request.call.arguments.get(1))?;
     let message = reading_as(Caller::new(doors.clone()), || form.read(&request.call));
-    message.map_err(|why| malformed(name, why))
+    message.map_err(|why| name.malformed(why))
 }
 
 fn answer<M, F: Form>(sent: Sent<M>, name: Name, place: MailboxSeat) -> Response<F::Answer>

@@ -26,6 +26,7 @@ mod all_members;
 mod bridge;
 mod changes;
 mod definition;
+mod delivering;
 mod each_group;
 mod group;
 mod idempotent;

@@ -1,6 +1,6 @@
 //! The messages of a [`RemoteRecipient`] whose results nobody waits for.
 
-use std::sync::Arc;
+use std::{ops::ControlFlow, sync::Arc};
 
 use actix::Message;
 #[cfg(doc)]
@@ -31,7 +31,7 @@ use crate::{
     wiring::{
         caller::Caller,
         doors::Doors,
-        outboxes::{Outgoing, Pacing},
+        outboxes::{Draft, Outgoing, Pacing},
     },
 };
 
@@ -41,6 +41,9 @@ enum Addressed<M> {
     Here(M),
     Remote(Letter),
 }
+
+/// Ends once there is room for further messages.
+type Room = Option<oneshot::Receiver<()>>;
 
 /// A message that needs room.
 struct Prepared<M> {
@@ -66,7 +69,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # Ok(()) });
     /// ```
     pub fn do_send(&self, message: M) -> Result<(), CallError> {
-        let prepared = self.prepare(message)?;
+        let ControlFlow::Continue(prepared) = self.prepare(message, Pacing::None)? else { return Ok(()) };
         let permit = reserve(self.caller()?.doors(), prepared.destination, prepared.bytes)?;
         self.accept(prepared, permit, Pacing::None).map(drop)
     }
@@ -95,20 +98,21 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         message: M,
         pacing: Pacing,
     ) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
-        let begun = self.prepare(message).and_then(|prepared| {
+        let begun = self.prepare(message, pacing).and_then(|prepared| {
+            let prepared = match prepared {
+                ControlFlow::Break(room) => return Ok(Ok(room)),
+                ControlFlow::Continue(prepared) => prepared,
+            };
             Ok(match reserve(self.caller()?.doors(), prepared.destination, prepared.bytes) {
                 Ok(permit) => Ok(self.accept(prepared, permit, pacing)?),
-                Err(_) => Err(Box::new((self.clone(), prepared))),
+                // the box keeps the future of each message small
+                Err(_) => Err(Box::pin(self.clone().accept_later(prepared, pacing))),
             })
         });
         async move {
             let room = match begun? {
                 Ok(room) => room,
-                Err(refused) => {
-                    let (address, prepared) = *refused;
-                    let permit = wait_for_room(address.caller()?.doors(), prepared.destination, prepared.bytes).await?;
-                    address.accept(prepared, permit, pacing)?
-                }
+                Err(refused) => refused.await?,
             };
             if let Some(room) = room {
                 // nothing is sent, and the channel closes
@@ -118,41 +122,43 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         }
     }
 
-    fn prepare(&self, message: M) -> Result<Prepared<M>, CallError> {
+    async fn accept_later(self, prepared: Prepared<M>, pacing: Pacing) -> Result<Room, CallError> {
+        let permit = wait_for_room(self.caller()?.doors(), prepared.destination, prepared.bytes).await?;
+        self.accept(prepared, permit, pacing)
+    }
+
+    /// Checks a message. It is on its way at once if it can join others that wait in its outbox.
+    fn prepare(&self, message: M, pacing: Pacing) -> Result<ControlFlow<Room, Prepared<M>>, CallError> {
         let (caller, to) = (self.caller()?, &self.to);
         caller.refuse_new_work()?;
         if self.has_stopped_here(caller) {
             return Err(has_stopped(to));
         }
-        let (context, destination) = (caller.one_way_context()?, destination(to.node(), to.service()));
-        match self.local(caller) {
-            Some(local) if local.offered.is_withdrawn() => self.anew().prepare(message),
+        let context = caller.one_way_context()?;
+        let (message, context, bytes) = match self.local(caller) {
+            Some(local) if local.offered.is_withdrawn() => return self.anew().prepare(message, pacing),
             // the message is not serialized, so what it points to is not counted
-            Some(_) => Ok(Prepared {
-                message: Addressed::Here(message),
-                context,
-                destination,
-                bytes: TASK_BYTES + size_of::<M>(),
-            }),
+            Some(_) => (Addressed::Here(message), context, TASK_BYTES + size_of::<M>()),
             None => {
-                let letter = Letter { method: to.method.clone(), message: to.pack(&message)? };
-                Ok(Prepared {
-                    bytes: letter.message.bytes().len(),
-                    message: Addressed::Remote(letter),
-                    context,
-                    destination,
-                })
+                let draft = Draft { method: &to.method, message: to.write(&message)?, context, options: None };
+                if let Some(room) = to.target.outbox(&caller.doors().outboxes)?.append(&draft, pacing) {
+                    return Ok(ControlFlow::Break(room));
+                }
+                let bytes = draft.message.len();
+                let (letter, context, _) = draft.into_parts();
+                (Addressed::Remote(letter), context, bytes)
             }
-        }
+        };
+        Ok(ControlFlow::Continue(Prepared {
+            message,
+            context,
+            destination: destination(to.node(), to.service()),
+            bytes,
+        }))
     }
 
     /// Puts a message on its way. If its sender is paced and many wait for the actor, this returns what ends once there is room.
-    fn accept(
-        &self,
-        prepared: Prepared<M>,
-        permit: Permit,
-        pacing: Pacing,
-    ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
+    fn accept(&self, prepared: Prepared<M>, permit: Permit, pacing: Pacing) -> Result<Room, CallError> {
         let caller = self.caller()?;
         let (doors, local) = (caller.doors(), self.local(caller));
         if matches!(prepared.message, Addressed::Here(_)) && local.is_some_and(|local| local.offered.is_withdrawn()) {
@@ -161,7 +167,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
         let Prepared { message, context, .. } = prepared;
         match (message, local.map(|local| &*local.address)) {
             (Addressed::Remote(letter), _) => {
-                let outgoing = Outgoing { letter, context, options: None, outcome: None, _permit: permit };
+                let outgoing = Outgoing { letters: letter.into(), context, options: None, outcome: None, permit };
                 return post(doors, &self.to.target, (outgoing, pacing));
             }
             (Addressed::Here(_), None) => return Err(has_stopped(&self.to)),

@@ -1,11 +1,12 @@
 //! Messages that can reach an actor of another node, and the addresses of actors in this program that take them.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use actix::{Actor, Addr, Handler, Message, Recipient, dev::ToEnvelope, prelude::RecipientRequest};
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::Gid,
+    value::{ConversionError, Text},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::oneshot;
@@ -13,6 +14,7 @@ use tokio::sync::oneshot;
 use crate::{
     runtime::{
         errors::crashed,
+        home::Home,
         supervise::{Supervised, not_running},
     },
     service::Scope,
@@ -167,7 +169,7 @@ where
     M: Message<Result: Send> + Send + 'static,
 {
     fn receiver(&self) -> Receiver<M> {
-        Receiver(Kind::Fixed(self.clone().recipient()))
+        Receiver::new(Kind::Fixed(self.clone().recipient()))
     }
 }
 
@@ -179,7 +181,7 @@ impl<M: Message<Result: Send> + Send + 'static> Instance for Recipient<M> {
 
 impl<M: Message<Result: Send> + Send + 'static> Accepts<M> for Recipient<M> {
     fn receiver(&self) -> Receiver<M> {
-        Receiver(Kind::Fixed(self.clone()))
+        Receiver::new(Kind::Fixed(self.clone()))
     }
 }
 
@@ -211,12 +213,20 @@ where
 {
     fn receiver(&self) -> Receiver<M> {
         let actor = self.0.clone();
-        Receiver(Kind::Replaced(Box::new(move |message| actor.send(message).map_or(Sent::Unstarted, Sent::Replaced))))
+        Receiver::new(Kind::Replaced(Box::new(move |message| {
+            actor.send(message).map_or(Sent::Unstarted, Sent::Replaced)
+        })))
     }
 }
 
 /// Delivers messages of one type to an actor of this program.
-pub struct Receiver<M: Message<Result: Send> + Send + 'static>(Kind<M>);
+pub struct Receiver<M: Message<Result: Send> + Send + 'static>(Arc<(Kind<M>, Home)>);
+
+impl<M: Message<Result: Send> + Send + 'static> Clone for Receiver<M> {
+    fn clone(&self) -> Receiver<M> {
+        Receiver(self.0.clone())
+    }
+}
 
 enum Kind<M: Message<Result: Send> + Send + 'static> {
     /// The address of the actor, as the application gave it.
@@ -232,14 +242,54 @@ impl<M: Message<Result: Send> + Send + 'static> fmt::Debug for Receiver<M> {
 }
 
 impl<M: Message<Result: Send> + Send + 'static> Receiver<M> {
+    fn new(kind: Kind<M>) -> Receiver<M> {
+        Receiver(Arc::new((kind, Home::default())))
+    }
+
+    pub(super) fn home(&self) -> &Home {
+        &self.0.1
+    }
+
+    /// Returns false if the actor has stopped, and is not replaced by the node.
+    pub(super) fn is_connected(&self) -> bool {
+        !matches!(&self.0.0, Kind::Fixed(recipient) if !recipient.connected())
+    }
+
     pub(crate) fn send(&self, message: M) -> Sent<M> {
-        match &self.0 {
-            Kind::Fixed(recipient) if !recipient.connected() => Sent::Stopped,
-            // An address whose mailbox is full keeps a message until its future is polled, and later ones overtake it. A new clone has a
-            // place of its own.
-            Kind::Fixed(recipient) => Sent::Fixed(recipient.clone().send(message)),
+        match &self.0.0 {
+            // a new clone has a place of its own in a full mailbox
+            Kind::Fixed(recipient) if recipient.connected() => Sent::Fixed(recipient.clone().send(message)),
+            _ => self.send_from_one_place(message),
+        }
+    }
+
+    /// Does the same without the three allocations of a clone. If the mailbox is full, the request keeps the message until it is polled.
+    /// The caller has to do that before it sends the next one.
+    pub(super) fn send_from_one_place(&self, message: M) -> Sent<M> {
+        match &self.0.0 {
+            Kind::Fixed(recipient) if recipient.connected() => Sent::Fixed(recipient.send(message)),
+            Kind::Fixed(_) => Sent::Stopped,
             Kind::Replaced(send) => send(message),
         }
+    }
+}
+
+/// The name of a method for errors, `inventory.reserve`.
+#[derive(Clone)]
+pub(super) struct Name {
+    pub service: Text,
+    pub method: Text,
+}
+
+impl Name {
+    pub(super) fn malformed(&self, why: ConversionError) -> CallError {
+        CallError::argument(&self.to_string(), 1, "message", why)
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.service, self.method)
     }
 }
 

@@ -37,7 +37,7 @@ use crate::{
         caller::Caller,
         doors::Doors,
         messages::Broadcast,
-        outboxes::{Item, Key, OF_NODE, Outbox, Outgoing, Pacing, Queue, bytes_of},
+        outboxes::{Draft, Item, Key, OF_NODE, Outbox, Outgoing, Pacing, Queue, bytes_of, runs_of},
     },
 };
 
@@ -70,6 +70,22 @@ pub(crate) async fn gossip(
     Ok(async move { told.await.map_err(ended)? })
 }
 
+/// Puts a message into the outbox of an actor in a group, and only reports its failure. If many wait, this returns what ends once there is
+/// room.
+pub(crate) async fn spread(
+    caller: &Caller,
+    (to, outbox): (Actor<'_>, &Outbox),
+    (method, message): (&Text, Vec<u8>),
+    options: Option<Value>,
+) -> Result<Option<oneshot::Receiver<()>>, CallError> {
+    let draft = Draft { method, message, context: context_of(caller), options };
+    if let Some(room) = outbox.append(&draft, Pacing::UntilRoom) {
+        return Ok(room);
+    }
+    let (letter, _, options) = draft.into_parts();
+    Box::pin(accept(caller, to, letter, options, None)).await
+}
+
 /// Spreads a message that has to be a rumor of its own, and only reports its failure. Returns once that has started.
 pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() -> Message) -> Result<(), CallError> {
     let doors = caller.doors();
@@ -83,7 +99,7 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
     let node = doors.clone();
     doors.post(Box::pin(async move {
         let (service, method, _) = sample.calls();
-        outcome_of(replies.await).err().into_iter().for_each(|why| report(&node, service, method, &why));
+        outcome_of(replies.await).err().into_iter().for_each(|why| report(&node, 1, (service, method), &why));
         drop(permit);
     }))
 }
@@ -109,7 +125,7 @@ fn context_of(caller: &Caller) -> CallContext {
 
 /// Puts a message into its outbox. Without an `outcome`, its failure is only reported, and if many wait, this returns what ends once there
 /// is room.
-pub(crate) async fn accept(
+async fn accept(
     caller: &Caller,
     (gid, actor): Actor<'_>,
     letter: Letter,
@@ -122,7 +138,8 @@ pub(crate) async fn accept(
         return Err(stopping(&"this message"));
     }
     let pacing = if outcome.is_none() { Pacing::UntilRoom } else { Pacing::None };
-    let letter = Item::Letter(Outgoing { letter, context: context_of(caller), options, outcome, _permit: permit });
+    let letter =
+        Item::Letter(Outgoing { letters: letter.into(), context: context_of(caller), options, outcome, permit });
     let outbox = doors.outboxes.of(&Key::of_group(gid, actor.clone()));
     let (room, needs_task) = outbox.with(OF_NODE, |queue| (queue.room(pacing), queue.push(letter)));
     if needs_task {
@@ -156,10 +173,10 @@ fn outcome_of(reply: Reply) -> Result<(), CallError> {
     check_first_peers(GroupReply::try_from(reply?)?, None)
 }
 
-/// Reports the failure of a message that nobody waits for. Members that refuse a rumor report that themselves.
-fn report(doors: &Doors, actor: &str, method: &str, why: &CallError) {
+/// Reports the failure of messages that nobody waits for. Members that refuse a rumor report that themselves.
+fn report(doors: &Doors, count: usize, (actor, method): (&str, &str), why: &CallError) {
     if why.kind != ErrorKind::Partial {
-        doors.reports.message_failed(MessageKind::Rumor, &format_args!("{actor}.{method}"), why);
+        doors.reports.messages_failed(count, MessageKind::Rumor, &format_args!("{actor}.{method}"), why);
     }
 }
 
@@ -236,8 +253,7 @@ impl Bundling {
     async fn start(&self, mut batch: Vec<Outgoing>) -> Option<(Vec<Outgoing>, Replies)> {
         loop {
             let first = batch.first()?;
-            let letters = batch.iter().map(|outgoing| outgoing.letter.clone()).collect();
-            let message = Bundle { actor: self.actor.clone(), letters, options: first.options.clone() }.into_message();
+            let message = Bundle::message_of(&self.actor, &runs_of(&batch), first.options.clone())?;
             if let Some(replies) = try_start(&self.doors, &self.gid, first.context.clone(), message).await {
                 return Some((batch, replies));
             }
@@ -261,11 +277,11 @@ impl Bundling {
         let bytes = bytes_of(&batch);
         let senders = batch.iter().filter(|outgoing| outgoing.outcome.is_some()).count();
         let returning = (senders > 1).then(|| self.with(|queue| queue.arrival_of(senders)));
-        for Outgoing { letter, outcome: sender, .. } in batch {
+        for Outgoing { letters, outcome: sender, .. } in batch {
             match (sender, &outcome) {
                 // an error means that the sender no longer waits
                 (Some(sender), _) => drop(sender.send(outcome.clone())),
-                (None, Err(why)) => report(&self.doors, &self.actor, &letter.method, why),
+                (None, Err(why)) => report(&self.doors, letters.count(), (&self.actor, &letters.first().method), why),
                 (None, Ok(())) => {}
             }
         }

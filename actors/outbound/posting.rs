@@ -26,7 +26,7 @@ use crate::{
     telemetry::reports::MessageKind,
     wiring::{
         doors::Doors,
-        outboxes::{Batch, Item, Outbox, Outgoing, Queue, Stream, Target, bytes_of},
+        outboxes::{Batch, Item, LETTER_BYTES, Outbox, Outgoing, Queue, Stream, Target, bytes_of, runs_of},
     },
 };
 
@@ -46,7 +46,7 @@ const SILENCE: Backoff = Backoff::new(RETRY_PAUSE, Duration::from_secs(1));
 /// [`ErrorKind::Busy`] if too many wait, or too many for this destination.
 pub(crate) fn reserve(doors: &Doors, destination: Client, bytes: usize) -> Result<Permit, CallError> {
     let full = |why| CallError::new(ErrorKind::Busy, format!("too many bytes of messages wait already: {why}"));
-    doors.budgets.posted.take(destination, size_of::<Item>() + bytes).map_err(full)
+    doors.budgets.posted.take(destination, LETTER_BYTES + bytes).map_err(full)
 }
 
 /// Returns whose share of that room the one-way messages to an actor take.
@@ -198,27 +198,29 @@ where
         let Some(mut stream) = queue.stream.take() else { return Next::Wait(None) };
         let Stream { id, is_windowed, ref mut window } = stream;
         // Only within this node does a context also say who the client is. A post for `comm` is refused as a whole if it is too deep.
-        let has_causes =
-            is_windowed && !self.target.node.is_same_node(&self.doors.me) && self.target.key.actor != "comm";
+        let has_causes = is_windowed && !self.target.is_of(&self.doors.me) && self.target.key.actor != "comm";
         let shares = |first: &Outgoing, next: &Outgoing| match has_causes {
             true => first.context.rights == next.context.rights,
             false => first.is_like(next),
         };
         let fill = || {
             let letters = Some(queue.take_letters(shares)).filter(|letters| !letters.is_empty())?;
-            let (count, bytes) = (letters.len(), bytes_of(&letters));
+            let count: usize = letters.iter().map(|outgoing| outgoing.letters.count()).sum();
+            let bytes = bytes_of(&letters);
             Some((Batch { letters, followers: Vec::new() }, count as u64, bytes + count * size_of::<Letter>()))
         };
         let write = |ticket: Ticket, batch: &[Outgoing], context: &CallContext| {
-            let letters = batch.iter().map(|outgoing| outgoing.letter.clone()).collect();
+            let (letters, runs) = (Vec::new(), runs_of(batch));
             let post = Post { stream: Some(id), first: ticket.first(), actor: self.target.key.actor.clone(), letters };
             let mut call = call_for(context);
             if !is_windowed {
-                return Next::Send(ticket, call, post.pack());
+                return Next::Send(ticket, call, post.pack_before(&runs, None));
             }
             // what the post has, a letter without a cause would inherit
             (call.context.request, call.context.trace, call.context.trace_state) = (None, None, None);
-            Next::Send(ticket, call, post.pack_with(&Causes::of(batch.iter().map(|outgoing| &outgoing.context))))
+            let contexts =
+                batch.iter().flat_map(|outgoing| std::iter::repeat_n(&outgoing.context, outgoing.letters.count()));
+            Next::Send(ticket, call, post.pack_before(&runs, Some(&Causes::of(contexts))))
         };
         let now = self.doors.now();
         let next = if let Some((ticket, batch)) = window.send(now, fill) {
@@ -311,30 +313,34 @@ where
     }
 
     fn report(&self, lost: &[Outgoing], why: &CallError) {
-        for Outgoing { letter, .. } in lost {
-            let Target { key, node, .. } = self.target;
-            self.doors.reports.message_failed(
-                MessageKind::OneWay,
-                &format_args!("{}.{} of {node}", key.actor, letter.method),
-                why,
-            );
+        for Outgoing { letters, .. } in lost {
+            self.report_lost(letters.count(), &letters.first().method, why);
         }
+    }
+
+    fn report_lost(&self, count: usize, method: &str, why: &CallError) {
+        let Target { key, node, .. } = self.target;
+        let name = format!("{}.{method} of {node}", key.actor);
+        self.doors.reports.messages_failed(count, MessageKind::OneWay, &name, why);
     }
 
     /// Sends the letters as calls, because their node has refused a post for this reason.
     async fn send_calls(&self, refusal: &CallError) {
         self.end_stream(refusal, false);
         // a letter stays in the queue until its call has ended, because this thread can end first
-        let first = |queue: &mut Queue| queue.first_letter().map(|first| (first.letter.clone(), first.context.clone()));
+        let first = |queue: &mut Queue| {
+            queue.first_letter().map(|first| (first.letters.first().clone(), first.context.clone()))
+        };
         while let Some((Letter { method, message }, context)) = self.with(first) {
-            let mut call = Call::new(Gid::local(), self.target.key.actor.clone(), method, Vec::new()).within(context);
+            let mut call =
+                Call::new(Gid::local(), self.target.key.actor.clone(), method.clone(), Vec::new()).within(context);
             call.context.time_left = PATIENCE;
             match (self.exchange)(call, message).await {
                 Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.doors.clock.sleep(RETRY_PAUSE).await,
                 Err(why) if why.is_refusal() => return self.give_up(&why),
                 reply => {
-                    let sent = self.with(|queue| queue.take_letters(|_, _| false));
-                    reply.err().into_iter().for_each(|why| self.report(&sent, &why));
+                    self.with(Queue::drop_letter);
+                    reply.err().into_iter().for_each(|why| self.report_lost(1, &method, &why));
                 }
             }
         }

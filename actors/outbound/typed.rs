@@ -53,7 +53,7 @@ impl Here {
         if let Some(transport) = doors.transport.get() {
             return Here::Node(transport);
         }
-        let threads = doors.comm_here.as_ref().filter(|_| !target.node.is_same_node(&doors.me));
+        let threads = doors.comm_here.as_ref().filter(|_| !target.is_of(&doors.me));
         threads.and_then(|threads| threads.transport(doors)).map_or(Here::None, Here::Own)
     }
 
@@ -74,7 +74,7 @@ impl Here {
 /// Sends a message from any thread, and returns the future of its answer. `call` has its context.
 pub(crate) fn send(doors: &Arc<Doors>, target: &Arc<Target>, call: Call, message: Packed) -> Answering {
     let is_waiting = |outbox: &Arc<Outbox>| outbox.with(OF_NODE, |queue| queue.is_pumped);
-    if target.node.is_same_node(&doors.me) && !target.outbox(&doors.outboxes).is_ok_and(is_waiting) {
+    if target.is_of(&doors.me) && !target.outbox(&doors.outboxes).is_ok_and(is_waiting) {
         return Answering::Boxed(Box::pin(to_itself(doors, call, message).map(|reply| reply?)));
     }
     let (replier, answer) = Replier::with_answer();
@@ -283,7 +283,7 @@ impl Pump {
         if replier.is_gone() {
             return;
         }
-        if self.target.node.is_same_node(&self.doors.me) {
+        if self.target.is_of(&self.doors.me) {
             let reply = to_itself(&self.doors, typed.call, typed.message);
             return drop(spawn(reply.map(|reply| replier.reply(reply.and_then(|reply| reply).map(Into::into)))));
         }

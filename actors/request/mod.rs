@@ -23,16 +23,16 @@ use actix::{
 };
 use chinwag_protocol::{
     call::{Answer, Call, CallContext, CallError, Client, ErrorKind, MAX_DEADLINE, Reply, Rights},
-    link::posts::Letter,
     packed::Packed,
     peer,
     rumor::Handover,
     value::Value,
 };
 use futures_util::FutureExt as _;
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::Instant;
 
-use self::letters::Letters;
+use self::letters::{Ended, Letters, Outcomes};
 use crate::runtime::{clock::Clock, errors::crashed, supervise::Delivery};
 
 /// A call on its way to the actor that answers it.
@@ -245,22 +245,45 @@ pub(crate) trait Invoke {
     }
 }
 
-/// What has become of some letters. One that has ended when it is taken needs no future.
-pub(crate) type Outcomes = Box<dyn Iterator<Item = Response<()>>>;
-
 impl Letters<'_> {
     /// Begins each letter as a request with its own context.
     pub(crate) fn one_by_one(self, invoke: impl Fn(Request, Packed) -> Response<Packed>) -> Outcomes {
-        let (causes, first) = self.causes;
-        let begin = |(index, letter): (usize, &Letter)| {
+        let begin = |index: usize| {
             let mut request = Request::one_way(self.call.clone(), self.clock);
-            causes.of_letter(index).into_iter().for_each(|cause| cause.apply(&mut request.call.context));
+            self.causes.of_letter(index).into_iter().for_each(|cause| cause.apply(&mut request.call.context));
             // the code that reads a message is the application's, and may panic
-            catch_unwind(AssertUnwindSafe(|| invoke(request, letter.message.clone())))
-                .unwrap_or_else(|_| Response::Now(Err(crashed(self.call))))
+            let begun = catch_unwind(AssertUnwindSafe(|| invoke(request, self.all[index].message.clone())));
+            let begun = begun.unwrap_or_else(|_| Response::Now(Err(crashed(self.call))));
+            (index, begun.map(|result| result?.check().and_then(|()| value(Value::Null))))
         };
-        let begun = Vec::from_iter((first..).zip(self.letters).map(begin));
-        Box::new(begun.into_iter().map(|response| response.polled().map(|result| result?.check())))
+        Outcomes::of(self.call, self.indices.clone().map(begin).collect())
+    }
+}
+
+impl Outcomes {
+    /// Returns the outcomes of requests that have made a call, each with its index.
+    pub(crate) fn of(call: &Call, mut fresh: Vec<(usize, Response)>) -> Outcomes {
+        let (service, mut slow) = (call.service.clone(), None::<FuturesUnordered<_>>);
+        let poll = move |task: &mut std::task::Context<'_>, ended: &mut Ended| {
+            let mut note = |index, reply| match reply {
+                Ok(Answer::Value(Value::Null)) => ended.succeeded += 1,
+                reply => ended.others.push((index, reply)),
+            };
+            for (index, response) in fresh.drain(..) {
+                match response {
+                    Response::Now(reply) => note(index, reply),
+                    Response::Later(reply) => slow
+                        .get_or_insert_default()
+                        .push(AssertUnwindSafe(reply).catch_unwind().map(move |reply| (index, reply))),
+                }
+            }
+            let Some(slow) = &mut slow else { return Poll::Ready(()) };
+            while let Some((index, reply)) = ready!(slow.poll_next_unpin(task)) {
+                note(index, reply.unwrap_or_else(|_| Err(crashed(&service))));
+            }
+            Poll::Ready(())
+        };
+        Outcomes { crossing: None, poll: Box::new(poll) }
     }
 }
 

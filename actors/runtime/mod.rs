@@ -5,6 +5,7 @@ pub mod clock;
 pub(crate) mod errors;
 pub(crate) mod extensions;
 pub(crate) mod hedge;
+pub(crate) mod home;
 pub(crate) mod owner;
 pub(crate) mod random;
 pub(crate) mod supervise;

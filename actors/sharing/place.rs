@@ -79,8 +79,11 @@ impl<M: Machine> NameInGroup<M> {
     }
 
     pub(super) fn read<T: DeserializeOwned>(&self, value: &Packed) -> Result<T, CallError> {
-        let read = reading(&self.caller, || value.read());
-        read.map_err(|why| CallError::new(ErrorKind::BadArgument, format!("a value of {self} has another type: {why}")))
+        reading(&self.caller, || value.read()).map_err(|why| self.unreadable(why))
+    }
+
+    pub(super) fn unreadable(&self, why: impl fmt::Display) -> CallError {
+        CallError::new(ErrorKind::BadArgument, format!("a value of {self} has another type: {why}"))
     }
 
     /// Logs and counts what a reader does not get.

@@ -2,13 +2,15 @@
 
 use std::{
     fmt,
+    future::poll_fn,
     marker::PhantomData,
-    pin::Pin,
+    panic::{AssertUnwindSafe, catch_unwind},
+    pin::{Pin, pin},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    task::{Context, Poll, ready},
+    task::{Context, Poll},
 };
 
 use actix::{Message, Recipient};
@@ -20,12 +22,17 @@ use chinwag_protocol::{
     value::{Text, Value},
 };
 use futures_util::{
-    FutureExt as _, Stream, StreamExt as _,
-    future::{AbortHandle, abortable},
+    FutureExt as _, Stream,
+    future::{AbortHandle, Abortable, select},
 };
 use serde::de::DeserializeOwned;
+use tokio::{
+    sync::oneshot,
+    task::{coop::consume_budget, unconstrained},
+};
 
 use super::place::{InTopic, NameInGroup, event};
+use crate::{runtime::home::Home, wiring::reading::reading};
 
 /// How many messages an actor gets before the node waits for it. A guess: enough to make the wait cheap, and few enough that an actor on
 /// the node's thread does not block it for long.
@@ -119,16 +126,28 @@ impl<M> Messages<M> {
     ) -> Poll<Option<Result<T, Gap>>> {
         let InTopic { place, id } = &self.0;
         let Ok(hub) = place.hub() else { return Poll::Ready(None) };
-        let item = ready!(hub.poll(*id, task, |topics| topics.take(*id))).map(|delivery| match delivery {
+        hub.poll(*id, task, |topics| topics.take(*id)).map(|delivery| Some(self.item_of(delivery?, read)))
+    }
+
+    /// Polls for the next few deliveries. Returns false after the last one.
+    fn poll_many(&self, task: &mut Context<'_>, deliveries: &mut Vec<Delivery>) -> Poll<bool> {
+        let InTopic { place, id } = &self.0;
+        let Ok(hub) = place.hub() else { return Poll::Ready(false) };
+        let take = |topics: &mut Topics| {
+            deliveries.extend(std::iter::from_fn(|| topics.take(*id)).take(AT_ONCE));
+            deliveries.first().map(drop)
+        };
+        hub.poll(*id, task, take).map(|taken| taken.is_some())
+    }
+
+    fn item_of<T>(&self, delivery: Delivery, read: impl FnOnce(&Packed) -> Result<T, CallError>) -> Result<T, Gap> {
+        let item = match delivery {
             Delivery::Message(message) => {
                 read(&message).map_err(|why| Gap { publisher: None, missed: Some(1), unreadable: Some(why.message) })
             }
             Delivery::Gap(gap) => Err(Gap { publisher: gap.publisher, missed: gap.missed, unreadable: None }),
-        });
-        if let Some(Err(gap)) = &item {
-            place.caller.doors().reports.gap(place, gap);
-        }
-        Poll::Ready(item)
+        };
+        item.inspect_err(|gap| self.0.place.caller.doors().reports.gap(&self.0.place, gap))
     }
 }
 
@@ -164,31 +183,93 @@ impl Subscription {
         M: Message<Result: Send> + DeserializeOwned + Send + 'static,
     {
         let (doors, gaps) = (messages.0.place.caller.doors().clone(), Arc::new(AtomicU64::new(0)));
-        let (counted, mut batches) = (gaps.clone(), messages.ready_chunks(AT_ONCE));
-        let (forward, forwarding) = abortable(async move {
-            while let Some(mut batch) = batches.next().await.filter(|_| to.connected()) {
-                let last = batch.pop_if(|item| item.is_ok());
-                for item in batch {
-                    match item {
-                        Ok(message) => to.do_send(message),
-                        Err(gap) => {
-                            counted.fetch_add(1, Ordering::Relaxed);
-                            on_gap.iter().for_each(|on_gap| on_gap.do_send(gap.clone()));
-                        }
-                    }
-                }
-                // A new clone has a place of its own in the mailbox. An error means that the actor has stopped, which the next turn finds.
-                if let Some(Ok(message)) = last {
-                    let _ = to.clone().send(message).await;
-                }
-            }
-        });
-        doors.post(Box::pin(forward.map(drop)))?;
+        let (forwarding, registration) = AbortHandle::new_pair();
+        let forwarder = Forwarder {
+            messages,
+            to,
+            on_gap,
+            gaps: gaps.clone(),
+            home: Home::default(),
+            subscription: forwarding.clone(),
+        };
+        doors.post(Box::pin(Abortable::new(forwarder.run(), registration).map(drop)))?;
         Ok(Subscription { forwarding, gaps })
     }
 
     /// Returns how many [gaps](Gap) the actor has had.
     pub fn gaps(&self) -> u64 {
         self.gaps.load(Ordering::Relaxed)
+    }
+}
+
+/// Gives an actor the messages of a topic.
+struct Forwarder<M: Message<Result: Send> + Send> {
+    messages: Messages<M>,
+    to: Recipient<M>,
+    on_gap: Option<Recipient<Gap>>,
+    gaps: Arc<AtomicU64>,
+    home: Home,
+    subscription: AbortHandle,
+}
+
+impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> {
+    /// Begins on the node's thread, and goes on on the actor's, which saves waking a thread for nearly each message.
+    async fn run(self) {
+        let (forwarder, mut deliveries) = (Arc::new(self), Vec::new());
+        while forwarder.home.elsewhere().is_none() {
+            if !forwarder.forward(&mut deliveries).await {
+                return;
+            }
+        }
+        let (there, (mut running, ended)) = (forwarder.clone(), oneshot::channel::<()>());
+        let rest = async move {
+            let forward = async {
+                let mut deliveries = Vec::new();
+                while there.forward(&mut deliveries).await {}
+            };
+            // the channel closes when the subscription is dropped
+            select(pin!(running.closed()), pin!(forward)).await;
+        };
+        forwarder.home.elsewhere().map(|home| home.spawn(rest));
+        // nothing is sent, and the channel closes
+        let _ = ended.await;
+        // that thread may have ended before the actor
+        while forwarder.forward(&mut deliveries).await {}
+    }
+
+    /// Sends the next few messages, and waits until the actor has handled the last one. Returns false once the subscription has ended.
+    async fn forward(&self, deliveries: &mut Vec<Delivery>) -> bool {
+        let Forwarder { messages, to, on_gap, gaps, home, subscription } = self;
+        if !poll_fn(|task| messages.poll_many(task, deliveries)).await || !to.connected() || subscription.is_aborted() {
+            return false;
+        }
+        let (place, count) = (&messages.0.place, deliveries.len());
+        // the code that reads a message is the application's, and may panic
+        let read = |message: &Packed| match catch_unwind(AssertUnwindSafe(|| message.read())) {
+            Ok(read) => read.map_err(|why| place.unreadable(why)),
+            Err(_) => Err(place.unreadable("reading it has panicked")),
+        };
+        let mut last = None;
+        reading(&place.caller, || {
+            for (number, delivery) in (1..).zip(deliveries.drain(..)) {
+                match messages.item_of(delivery, read) {
+                    Ok(message) if number == count => last = Some(message),
+                    Ok(message) => to.do_send(message),
+                    Err(gap) => {
+                        gaps.fetch_add(1, Ordering::Relaxed);
+                        on_gap.iter().for_each(|on_gap| on_gap.do_send(gap.clone()));
+                    }
+                }
+            }
+        });
+        match last {
+            // A new clone has a place of its own in the mailbox. An error means that the actor has stopped, which the next turn finds.
+            Some(message) => {
+                let mut handled = pin!(unconstrained(to.clone().send(message)));
+                let _ = poll_fn(|task| home.locate(task, |task| handled.as_mut().poll(task))).await;
+            }
+            None => consume_budget().await,
+        }
+        true
     }
 }

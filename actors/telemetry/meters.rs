@@ -47,9 +47,13 @@ pub(crate) struct TimeCounts {
 
 impl TimeCounts {
     pub(crate) fn count(&self, took: Duration) {
+        self.count_many(1, took);
+    }
+
+    fn count_many(&self, count: u64, took: Duration) {
         let (micros, class) = classify(took);
-        add(&self.micros, micros);
-        self.classes.get(class).into_iter().for_each(|counter| add(counter, 1));
+        add(&self.micros, micros.saturating_mul(count));
+        self.classes.get(class).into_iter().for_each(|counter| add(counter, count));
     }
 
     pub(crate) fn read(&self) -> Times {
@@ -67,8 +71,13 @@ pub(crate) struct Meter {
 impl Meter {
     /// Counts a call that was answered after this time.
     pub(crate) fn count(&self, took: Duration, failed: bool) {
-        add(&self.errors, failed.into());
-        self.times.count(took);
+        self.count_many(1, took, failed.into());
+    }
+
+    /// Counts calls that have taken the same time, of which some have failed.
+    pub(crate) fn count_many(&self, count: usize, took: Duration, failed: usize) {
+        add(&self.errors, failed as u64);
+        self.times.count_many(count as u64, took);
     }
 }
 

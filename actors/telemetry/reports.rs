@@ -58,13 +58,19 @@ pub(crate) struct Reports {
 impl Reports {
     /// Counts and logs a message that was not performed, or whose handler has failed.
     pub(crate) fn message_failed(&self, kind: MessageKind, method: &dyn fmt::Display, why: &CallError) {
+        self.messages_failed(1, kind, method, why);
+    }
+
+    /// Does the same for several messages.
+    pub(crate) fn messages_failed(&self, count: usize, kind: MessageKind, method: &dyn fmt::Display, why: &CallError) {
         let (reason, what) = match (why.performed(), &why.kind) {
             (Performed::Yes, _) => ("failed", "has failed"),
             (Performed::Unknown, _) => ("unknown", "may not have been performed"),
             (Performed::No, _) if is_missing(why) => ("missing", "was not performed"),
             (Performed::No, _) => ("refused", "was not performed"),
         };
-        *self.failures.lock().unwrap_or_else(PoisonError::into_inner).entry((kind, reason)).or_default() += 1;
+        *self.failures.lock().unwrap_or_else(PoisonError::into_inner).entry((kind, reason)).or_default() +=
+            count as u64;
         if let Some(method) = self.due(reason, method) {
             log::warn!(target: "chinwag::messages", cause:% = why; "a {} for {method} {what}: {why}", kind.name());
         }

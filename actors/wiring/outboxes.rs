@@ -23,7 +23,7 @@ use chinwag_protocol::{
     identity::{Gid, NodeAddr},
     link::{
         Lane,
-        posts::{Letter, MOST_BYTES, MOST_LETTERS},
+        posts::{Letter, LetterRun, MOST_BYTES, MOST_LETTERS},
     },
     value::{Text, Value},
     window::SendWindow,
@@ -41,6 +41,9 @@ const UNUSED: usize = 1_024;
 
 /// How many bytes may wait in a queue until `tell` and `spread` wait, too. A guess: several batches.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
+
+/// What a one-way message is charged beside its bytes.
+pub(crate) const LETTER_BYTES: usize = size_of::<Item>();
 
 /// The index of the queue that the node's thread empties.
 pub(crate) const OF_NODE: usize = 0;
@@ -79,13 +82,26 @@ pub(crate) struct Target {
     pub node: NodeAddr,
     pub key: Key,
     pub lane: Lane,
+    /// Whether the node is the caller itself.
+    is_own: OnceLock<bool>,
     /// Found with the first message. It is an error if the address is not valid.
     outbox: OnceLock<Result<Arc<Outbox>, CallError>>,
 }
 
 impl Target {
     pub(crate) fn new(node: NodeAddr, actor: Text) -> Target {
-        Target { lane: Lane::of(&actor), key: Key::of_node(&node, actor), node, outbox: OnceLock::new() }
+        Target {
+            lane: Lane::of(&actor),
+            key: Key::of_node(&node, actor),
+            node,
+            is_own: OnceLock::new(),
+            outbox: OnceLock::new(),
+        }
+    }
+
+    /// Returns whether the actor is one of the node that calls it.
+    pub(crate) fn is_of(&self, caller: &NodeAddr) -> bool {
+        *self.is_own.get_or_init(|| self.node.is_same_node(caller))
     }
 
     pub(crate) fn outbox(&self, outboxes: &Outboxes) -> Result<&Arc<Outbox>, CallError> {
@@ -122,14 +138,29 @@ impl From<&Settings> for CallBounds {
     }
 }
 
-/// A one-way message or a typed rumor.
-pub(crate) struct Outgoing {
-    pub letter: Letter,
+/// A one-way message or a typed rumor that has no place in a queue yet.
+pub(crate) struct Draft<'a> {
+    pub method: &'a Text,
+    pub message: Vec<u8>,
     pub context: CallContext,
     pub options: Option<Value>,
-    /// Gets the outcome, if the sender waits for it. A sender that gives up takes the message back.
+}
+
+impl Draft<'_> {
+    pub(crate) fn into_parts(self) -> (Letter, CallContext, Option<Value>) {
+        let letter = Letter { method: self.method.clone(), message: bytes::Bytes::from(self.message).into() };
+        (letter, self.context, self.options)
+    }
+}
+
+/// One-way messages or typed rumors that differ only in their bytes.
+pub(crate) struct Outgoing {
+    pub letters: LetterRun,
+    pub context: CallContext,
+    pub options: Option<Value>,
+    /// Gets the outcome, if there is one message and its sender waits for it. A sender that gives up takes the message back.
     pub outcome: Option<oneshot::Sender<Result<(), CallError>>>,
-    pub _permit: Permit,
+    pub permit: Permit,
 }
 
 impl Outgoing {
@@ -139,13 +170,18 @@ impl Outgoing {
     }
 
     fn bytes(&self) -> usize {
-        self.letter.message.bytes().len() + size_of::<Item>()
+        self.letters.bytes() + self.letters.count() * LETTER_BYTES
     }
 }
 
 /// Returns the bytes of the messages of a batch.
 pub(crate) fn bytes_of(batch: &[Outgoing]) -> usize {
-    batch.iter().map(|outgoing| outgoing.letter.message.bytes().len()).sum()
+    batch.iter().map(|outgoing| outgoing.letters.bytes()).sum()
+}
+
+/// Returns their letters.
+pub(crate) fn runs_of(batch: &[Outgoing]) -> Vec<&LetterRun> {
+    batch.iter().map(|outgoing| &outgoing.letters).collect()
 }
 
 /// A call that waits.
@@ -201,7 +237,8 @@ pub(crate) struct Queue {
     /// The transport of that thread, as a number, or `None` for the node's thread.
     carrier: Option<usize>,
     pub items: VecDeque<Item>,
-    /// The memory of its letters.
+    /// The number of its letters, and their memory.
+    letters: usize,
     bytes: usize,
     /// Whether a task empties it.
     pub is_pumped: bool,
@@ -213,15 +250,15 @@ pub(crate) struct Queue {
     senders: Vec<(Pacing, oneshot::Sender<()>)>,
     /// How many batches have left it.
     pub taken: u64,
-    /// Dropped once so many items wait.
+    /// Dropped once so many letters wait, or anything else does.
     awaited: Option<(usize, oneshot::Sender<()>)>,
 }
 
 impl Queue {
     fn new(bounds: CallBounds) -> Queue {
         let (under_way, waiting) = (Limiter::new(bounds.under_way), Limiter::new(bounds.waiting));
-        let (carrier, items, bytes, is_pumped, stream, senders, taken, awaited) = Default::default();
-        Queue { carrier, items, bytes, is_pumped, under_way, waiting, stream, senders, taken, awaited }
+        let (carrier, items, letters, bytes, is_pumped, stream, senders, taken, awaited) = Default::default();
+        Queue { carrier, items, letters, bytes, is_pumped, under_way, waiting, stream, senders, taken, awaited }
     }
 
     fn is_idle(&self) -> bool {
@@ -230,12 +267,31 @@ impl Queue {
 
     /// Adds an item, and returns whether the queue needs a task.
     pub(crate) fn push(&mut self, item: Item) -> bool {
-        if let Item::Letter(outgoing) = &item {
-            self.bytes += outgoing.bytes();
+        match &item {
+            Item::Letter(outgoing) => self.note_letters(outgoing.letters.count(), outgoing.bytes()),
+            _ => self.awaited = None,
         }
         self.items.push_back(item);
-        self.awaited.take_if(|(count, _)| *count <= self.items.len() || self.bytes >= MOST_BYTES);
         !std::mem::replace(&mut self.is_pumped, true)
+    }
+
+    /// Adds a message to the last item, if that is like it and gets the room for it. Returns whether it has.
+    pub(crate) fn append(&mut self, draft: &Draft<'_>) -> bool {
+        let Some(Item::Letter(last)) = self.items.back_mut() else { return false };
+        let is_like = last.outcome.is_none() && last.context == draft.context && last.options == draft.options;
+        let bytes = LETTER_BYTES + draft.message.len();
+        let is_taken = is_like && last.letters.takes(draft.method, &draft.message) && last.permit.take_more(bytes);
+        if is_taken {
+            last.letters.append(&draft.message);
+            self.note_letters(1, bytes);
+        }
+        is_taken
+    }
+
+    fn note_letters(&mut self, count: usize, bytes: usize) {
+        self.letters += count;
+        self.bytes += bytes;
+        self.awaited.take_if(|(count, _)| *count <= self.letters || self.bytes >= MOST_BYTES);
     }
 
     /// Returns what ends once there is room again, if many letters wait.
@@ -271,22 +327,35 @@ impl Queue {
 
     /// Takes the letters at the front that leave together. `shares` says whether a letter may go with the first one.
     pub(crate) fn take_letters(&mut self, shares: impl Fn(&Outgoing, &Outgoing) -> bool) -> Vec<Outgoing> {
-        let (mut batch, mut bytes) = (Vec::<Outgoing>::new(), 0);
+        let (mut batch, mut count, mut bytes) = (Vec::<Outgoing>::new(), 0, 0);
         self.taken += u64::from(self.first_letter().is_some());
         while let Some(next) = self.first_letter() {
-            let length = next.letter.message.bytes().len();
-            let has_room = batch.len() < MOST_LETTERS && bytes + length <= MOST_BYTES;
-            if batch.first().is_some_and(|first| !has_room || !shares(first, next)) {
+            count += next.letters.count();
+            bytes += next.letters.bytes();
+            if batch.first().is_some_and(|first| count > MOST_LETTERS || bytes > MOST_BYTES || !shares(first, next)) {
                 break;
             }
-            batch.reserve(if batch.is_empty() { MOST_LETTERS.min(self.items.len()) } else { 0 });
+            batch.reserve_exact(if batch.is_empty() { (MOST_LETTERS / count).min(self.items.len()) } else { 0 });
             let Some(Item::Letter(next)) = self.items.pop_front() else { break };
-            bytes += length;
+            self.letters -= next.letters.count();
             self.bytes -= next.bytes();
             self.senders.clear();
             batch.extend(Some(next).filter(|next| !next.outcome.as_ref().is_some_and(oneshot::Sender::is_closed)));
         }
         batch
+    }
+
+    /// Removes the first letter.
+    pub(crate) fn drop_letter(&mut self) {
+        let Some(Item::Letter(first)) = self.items.front_mut() else { return };
+        let before = first.bytes();
+        if !first.letters.advance() {
+            return drop(self.take_letters(|_, _| false));
+        }
+        self.bytes -= before - first.bytes();
+        self.letters -= 1;
+        self.taken += 1;
+        self.senders.clear();
     }
 
     /// Takes the first item if it is a call for which something holds and a place is free, and gives it that place.
@@ -307,6 +376,7 @@ impl Queue {
             self.items.push_front(Item::Call(Box::new(call)));
         }
         for outgoing in letters.into_iter().rev() {
+            self.letters += outgoing.letters.count();
             self.bytes += outgoing.bytes();
             self.items.push_front(Item::Letter(outgoing));
         }
@@ -321,7 +391,9 @@ impl Queue {
     /// Takes out the items for which something holds.
     pub(crate) fn extract(&mut self, holds: impl Fn(&Item) -> bool) -> Vec<Item> {
         let (taken, left): (Vec<Item>, Vec<Item>) = self.items.drain(..).partition(holds);
-        self.bytes = left.iter().map(|item| if let Item::Letter(left) = item { left.bytes() } else { 0 }).sum();
+        let letters = left.iter().filter_map(|item| if let Item::Letter(left) = item { Some(left) } else { None });
+        self.letters = letters.clone().map(|left| left.letters.count()).sum();
+        self.bytes = letters.map(Outgoing::bytes).sum();
         self.items = left.into();
         self.senders.retain(|_| self.bytes > MAX_QUEUED_BYTES);
         taken
@@ -329,7 +401,7 @@ impl Queue {
 
     /// Notes that its task ends. Whatever is left is dropped.
     pub(crate) fn rest(&mut self) -> VecDeque<Item> {
-        (self.is_pumped, self.bytes, self.awaited) = (false, 0, None);
+        (self.is_pumped, self.letters, self.bytes, self.awaited) = (false, 0, 0, None);
         self.senders = Vec::new();
         self.stream.take_if(|stream| !stream.window.is_empty());
         std::mem::take(&mut self.items)
@@ -338,8 +410,8 @@ impl Queue {
     /// Returns what ends once so many more letters wait, or a whole batch does.
     pub(crate) fn arrival_of(&mut self, more: usize) -> oneshot::Receiver<()> {
         let (arrived, arriving) = oneshot::channel();
-        if self.items.len() < MOST_LETTERS && self.bytes < MOST_BYTES {
-            self.awaited = Some((MOST_LETTERS.min(self.items.len() + more), arrived));
+        if self.letters < MOST_LETTERS && self.bytes < MOST_BYTES {
+            self.awaited = Some((MOST_LETTERS.min(self.letters + more), arrived));
         }
         arriving
     }
@@ -356,6 +428,14 @@ impl Outbox {
     /// Works on a queue.
     pub(crate) fn with<T>(&self, index: usize, work: impl FnOnce(&mut Queue) -> T) -> T {
         work(&mut self.lock()[index])
+    }
+
+    /// Adds a message to those that wait, unless that needs a new item, or a choice between queues. If it has, and many wait, the result
+    /// ends once there is room again.
+    pub(crate) fn append(&self, draft: &Draft<'_>, pacing: Pacing) -> Option<Option<oneshot::Receiver<()>>> {
+        let mut queues = self.lock();
+        let (queue, others) = queues.split_first_mut()?;
+        (others.iter().all(Queue::is_idle) && queue.append(draft)).then(|| queue.room(pacing))
     }
 
     /// Works on the queue that takes the next message of a thread, and on its index. `carrier` is the thread's own transport.

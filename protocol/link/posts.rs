@@ -54,24 +54,106 @@ pub struct Letter {
     pub message: Packed,
 }
 
+/// Consecutive letters for one method. All but the first are in the form of the wire, so they share one allocation.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct LetterRun {
+    first: Letter,
+    further: Vec<u8>,
+    count: usize,
+    /// The bytes of the messages.
+    bytes: usize,
+}
+
+impl From<Letter> for LetterRun {
+    fn from(first: Letter) -> LetterRun {
+        LetterRun { bytes: first.message.bytes().len(), first, further: Vec::new(), count: 1 }
+    }
+}
+
+impl LetterRun {
+    /// The longest message that is appended. A guess: a longer one costs more to copy than to keep apart.
+    const MAX_APPENDED: usize = 2 << 10;
+
+    pub const fn first(&self) -> &Letter {
+        &self.first
+    }
+
+    pub const fn count(&self) -> usize {
+        self.count
+    }
+
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns whether a message can be appended. The run then still fits into a batch.
+    pub fn takes(&self, method: &Text, message: &[u8]) -> bool {
+        let has_room = self.count < MOST_LETTERS && self.bytes + message.len() <= MOST_BYTES;
+        has_room && message.len() <= LetterRun::MAX_APPENDED && self.first.method == *method
+    }
+
+    pub fn append(&mut self, message: &[u8]) {
+        self.further = write_letter(&self.first.method, message, std::mem::take(&mut self.further));
+        self.count += 1;
+        self.bytes += message.len();
+    }
+
+    /// Removes the first letter. Returns false, and changes nothing, if it is the only one.
+    pub fn advance(&mut self) -> bool {
+        let Ok(([_, message], rest)) = read_letter(&self.further) else { return false };
+        let (message, taken) = (Bytes::copy_from_slice(message), self.further.len() - rest.len());
+        self.bytes -= std::mem::replace(&mut self.first.message, message.into()).bytes().len();
+        self.count -= 1;
+        self.further.drain(..taken);
+        true
+    }
+}
+
+fn write_letter(method: &str, message: &[u8], mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.reserve(method.len() + message.len() + 8);
+    // serializing into memory fails only for types without a length
+    bytes = postcard::to_extend(&(method, message.len()), bytes).unwrap_or_default();
+    bytes.extend_from_slice(message);
+    bytes
+}
+
+/// Returns the method and the message of the first letter, and what follows it.
+fn read_letter(bytes: &[u8]) -> Result<([&[u8]; 2], &[u8]), Malformed> {
+    postcard::take_from_bytes(bytes).map_err(|_| Malformed)
+}
+
 /// Appends letters to some bytes.
 pub(crate) fn write_letters(letters: &[Letter], mut bytes: Vec<u8>) -> Vec<u8> {
     bytes.reserve(letters.iter().map(|letter| letter.method.len() + letter.message.bytes().len() + 8).sum());
-    for Letter { method, message } in letters {
-        // serializing into memory fails only for types without a length
-        bytes = postcard::to_extend(&(method.as_str(), message.bytes().len()), bytes).unwrap_or_default();
-        bytes.extend_from_slice(message.bytes());
+    letters.iter().fold(bytes, |bytes, letter| write_letter(&letter.method, letter.message.bytes(), bytes))
+}
+
+/// Does the same for runs.
+pub(crate) fn write_runs(runs: &[&LetterRun], mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.reserve(runs.iter().map(|run| run.bytes + run.count * (run.first.method.len() + 8)).sum());
+    for LetterRun { first, further, .. } in runs {
+        bytes = write_letter(&first.method, first.message.bytes(), bytes);
+        bytes.extend_from_slice(further);
     }
     bytes
 }
 
 /// Reads letters, which share the bytes.
 pub(crate) fn read_letters(bytes: &Bytes) -> Result<Vec<Letter>, Malformed> {
-    let (mut letters, mut rest) = (Vec::new(), &bytes[..]);
+    let (mut letters, mut rest) = (Vec::<Letter>::new(), &bytes[..]);
     while !rest.is_empty() && letters.len() < MOST_LETTERS {
-        let ((method, length), after): ((&str, usize), _) = postcard::take_from_bytes(rest).map_err(|_| Malformed)?;
-        let (message, after) = after.split_at_checked(length).ok_or(Malformed)?;
-        letters.push(Letter { method: method.into(), message: bytes.slice_ref(message).into() });
+        let ([method, message], after) = read_letter(rest)?;
+        let method = match letters.last() {
+            Some(last) if last.method.as_bytes() == method => last.method.clone(),
+            _ => str::from_utf8(method).map_err(|_| Malformed)?.into(),
+        };
+        if letters.is_empty() {
+            // the others are probably about as long
+            letters
+                .reserve_exact(MOST_LETTERS.min(rest.len() / (rest.len() - after.len()).max(size_of::<Letter>()) + 1));
+        }
+        letters.push(Letter { method, message: bytes.slice_ref(message).into() });
         rest = after;
     }
     if rest.is_empty() { Ok(letters) } else { Err(Malformed) }
@@ -96,18 +178,25 @@ struct Head<'a>(Option<u32>, u64, &'a str);
 impl Post {
     /// Returns the post as the message of a call.
     pub fn pack(&self) -> Packed {
-        Packed::blob(|bytes| self.write(bytes))
+        self.pack_before(&[], None)
     }
 
     /// Does the same for a receiver that has answered with an update.
     pub fn pack_with(&self, causes: &Causes) -> Packed {
-        let forms = Vec::from_iter(causes.0.iter().map(|(index, cause)| (*index, cause.to_form())));
-        Packed::blob(|bytes| self.write(postcard::to_extend(&(WITH_CAUSES, forms), bytes).unwrap_or_default()))
+        self.pack_before(&[], Some(causes))
     }
 
-    fn write(&self, bytes: Vec<u8>) -> Vec<u8> {
-        let head = Head(self.stream, self.first, &self.actor);
-        write_letters(&self.letters, postcard::to_extend(&head, bytes).unwrap_or_default())
+    /// Does either, with further letters behind those of the post.
+    #[doc(hidden)]
+    pub fn pack_before(&self, runs: &[&LetterRun], causes: Option<&Causes>) -> Packed {
+        Packed::blob(|mut bytes| {
+            if let Some(causes) = causes {
+                let forms = Vec::from_iter(causes.0.iter().map(|(index, cause)| (*index, cause.to_form())));
+                bytes = postcard::to_extend(&(WITH_CAUSES, forms), bytes).unwrap_or_default();
+            }
+            let bytes = postcard::to_extend(&Head(self.stream, self.first, &self.actor), bytes).unwrap_or_default();
+            write_runs(runs, write_letters(&self.letters, bytes))
+        })
     }
 
     /// Reads a post of either form. One that has causes expects an update in its answer.

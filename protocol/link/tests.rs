@@ -194,3 +194,17 @@ fn each_letter_of_a_post_keeps_its_cause_and_an_earlier_release_cannot_mistake_s
     contexts[0].depth = MAX_DEPTH + 1;
     assert!(Post::read_with_causes(&post.pack_with(&Causes::of(&contexts)).as_blob().unwrap()).is_err());
 }
+
+#[test]
+fn a_run_is_written_as_its_letters_are() {
+    use super::posts::{Letter, LetterRun, Post};
+    let letter = |length: usize| Letter { method: "take".into(), message: Bytes::from(vec![7; length]).into() };
+    let letters = [3, 0, 200, 1].map(letter);
+    let mut run = LetterRun::from(letters[0].clone());
+    letters[1..].iter().for_each(|letter| run.append(letter.message.bytes()));
+    let post = |letters: &[Letter]| Post { stream: Some(1), first: 2, actor: "sink".into(), letters: letters.to_vec() };
+    for first in 0..letters.len() {
+        assert_eq!(post(&[]).pack_before(&[&run], None), post(&letters[first..]).pack());
+        assert_eq!((run.count(), run.advance()), (letters.len() - first, first + 1 < letters.len()));
+    }
+}

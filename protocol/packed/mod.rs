@@ -68,7 +68,16 @@ impl Packed {
     /// # Errors
     /// As [`Value::from_serialize`].
     pub fn new<T: Serialize + ?Sized>(message: &T) -> Result<Packed, ConversionError> {
-        write::after(&[], message).map(Packed)
+        Packed::write(message).map(|bytes| Packed(bytes.into()))
+    }
+
+    /// Does the same for a caller that may only copy the bytes, which saves an allocation.
+    ///
+    /// # Errors
+    /// As [`new`](Packed::new).
+    #[doc(hidden)]
+    pub fn write<T: Serialize + ?Sized>(message: &T) -> Result<Vec<u8>, ConversionError> {
+        write::after(&[], message)
     }
 
     /// Returns the bytes.
@@ -152,7 +161,7 @@ impl Packed {
             return Ok(Packed::NOTHING);
         }
         let head = if is_result::<R>() { &[] } else { OK };
-        write::after(head, result).map(Packed).map_err(|why| CallError::from(why).of_handler())
+        write::after(head, result).map(|bytes| Packed(bytes.into())).map_err(|why| CallError::from(why).of_handler())
     }
 
     /// Returns the error that an actor has returned, if any, for a message whose result nobody reads.

@@ -104,10 +104,19 @@ impl<'b> Reader<'b> {
         let is_map = dec::if_major(self.peek()?) == major::MAP;
         let left = if is_map { types::Map::len(self) } else { types::Array::len(self) }.map_err(malformed)?;
         self.below(|reader| {
-            let mut entries = Entries { reader, left, index: 0, key: "" };
+            let mut entries = Entries { reader, left, index: 0, key: "", fields: &[] };
             let item = read(&mut entries)?;
             if entries.left == Some(0) { Ok(item) } else { entries.end(is_map).map(|()| item) }
         })
+    }
+
+    /// Reads the next item if it is this text, and its length fits into its first byte.
+    #[inline]
+    fn skip_text(&mut self, text: &str) -> bool {
+        let head =
+            u8::try_from(text.len()).ok().filter(|length| *length < 24).map(|length| major::STRING << 5 | length);
+        let rest = head.and_then(|head| self.rest.strip_prefix(&[head])?.strip_prefix(text.as_bytes()));
+        rest.inspect(|rest| self.rest = rest).is_some()
     }
 
     #[inline]
@@ -260,8 +269,23 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         visitor.visit_unit()
     }
 
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Read<V::Value> {
+        if dec::if_major(self.peek()?) != major::MAP || self.is_raw() {
+            return self.deserialize_any(visitor);
+        }
+        self.container(|entries| {
+            entries.fields = fields;
+            visitor.visit_map(entries)
+        })
+    }
+
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f64 char str string unit unit_struct seq tuple tuple_struct map struct
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f64 char str string unit unit_struct seq tuple tuple_struct map
         identifier
     }
 }
@@ -274,6 +298,8 @@ struct Entries<'r, 'b> {
     /// The number of entries that have been begun.
     index: u32,
     key: &'b str,
+    /// The fields of the struct that is read. They usually come in this order, and then need no check of their UTF-8.
+    fields: &'static [&'static str],
 }
 
 impl Entries<'_, '_> {
@@ -332,7 +358,11 @@ impl<'de> MapAccess<'de> for Entries<'_, '_> {
         if !self.has_next()? {
             return Ok(None);
         }
-        self.key = self.reader.item()?;
+        let expected = self.fields.get(self.index as usize - 1).filter(|field| self.reader.skip_text(field));
+        self.key = match expected {
+            Some(field) => field,
+            None => self.reader.item()?,
+        };
         seed.deserialize(Key(self.key)).map(Some)
     }
 

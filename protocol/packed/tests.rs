@@ -192,3 +192,19 @@ fn raw_json_and_short_floats_keep_their_digits() {
         }
     }
 }
+
+#[test]
+fn the_fields_of_a_struct_are_read_in_any_order_and_beside_similar_names() {
+    #[derive(Debug, PartialEq, serde::Deserialize)]
+    struct Point {
+        x: u8,
+        xy: u8,
+    }
+    #[derive(serde::Serialize)]
+    struct Later {
+        xy: u8,
+        xz: u8,
+        x: u8,
+    }
+    assert_eq!(Packed::new(&Later { xy: 1, xz: 2, x: 3 }).unwrap().read(), Ok(Point { x: 3, xy: 1 }));
+}

@@ -2,7 +2,6 @@
 
 use std::{any::type_name, convert::Infallible, ops::Range};
 
-use bytes::Bytes;
 use cbor4ii::core::{
     enc::{self, Encode},
     types,
@@ -31,12 +30,12 @@ const UNKNOWN_LENGTH: u8 = 0x1f;
 const BREAK: u8 = 0xff;
 
 /// Returns `head`, followed by a value.
-pub(super) fn after<T: Serialize + ?Sized>(head: &[u8], value: &T) -> Result<Bytes, ConversionError> {
+pub(super) fn after<T: Serialize + ?Sized>(head: &[u8], value: &T) -> Result<Vec<u8>, ConversionError> {
     // a guess: most messages fit, so that they are not copied while they grow
     let mut writer = Writer(Vec::with_capacity(192));
     writer.0.extend_from_slice(head);
     value.serialize(&mut writer)?;
-    Ok(writer.0.into())
+    Ok(writer.0)
 }
 
 /// Returns whether a value is read back unchanged from the items of CBOR. These are many times shorter than its typed form.

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::Message;
 use crate::{
     call::{CallError, ErrorKind, Remote},
-    link::posts::{Letter, MOST_LETTERS, read_letters, write_letters},
+    link::posts::{Letter, LetterRun, MOST_LETTERS, read_letters, write_letters, write_runs},
     packed::Packed,
     value::{Text, Value},
 };
@@ -47,6 +47,16 @@ impl Bundle {
         let Some(first) = self.letters.first().filter(|_| self.options.is_none()) else { return self.to_message() };
         let count = u32::try_from(self.letters.len()).unwrap_or(u32::MAX);
         Message::of_letters(&self.actor, &first.method, count, write_letters(&self.letters, Vec::new()).into())
+    }
+
+    /// Returns the message of a bundle with the letters of some runs, or `None` if there are none.
+    #[doc(hidden)]
+    pub fn message_of(actor: &Text, runs: &[&LetterRun], options: Option<Value>) -> Option<Message> {
+        let (method, bytes) = (&runs.first()?.first().method, write_runs(runs, Vec::new()).into());
+        if options.is_some() {
+            return Some(Bundle { actor: actor.clone(), letters: read_letters(&bytes).ok()?, options }.to_message());
+        }
+        Some(Message::of_letters(actor, method, runs.iter().map(|run| run.count() as u32).sum(), bytes))
     }
 
     /// Reads the bundle in a message, or returns `None` if the message is a single call.

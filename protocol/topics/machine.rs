@@ -489,7 +489,9 @@ impl Topics {
                 }
             }
             self.figures.sent += topic.audience.len() as u64;
-            self.queues.push(now, &topic.subscribers, self.me, message);
+            if !topic.subscribers.is_empty() {
+                self.queues.push(now, &topic.subscribers, self.me, message.clone());
+            }
         }
         self.published.resize(PUBLISHED_BITS / 64, 0);
         let (word, bit) = bit_of(name);

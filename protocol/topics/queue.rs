@@ -173,7 +173,7 @@ impl Queues {
     }
 
     /// Gives subscribers a message, or a gap if they have no room. Returns whether publishers have to wait for one of them.
-    pub(super) fn push(&mut self, now: Duration, subscribers: &[u64], publisher: Nid, message: &Packed) -> bool {
+    pub(super) fn push(&mut self, now: Duration, subscribers: &[u64], publisher: Nid, mut message: Packed) -> bool {
         let (limit, length, mut holds_up) = (self.limit(), message.bytes().len(), false);
         let has_room = self.of_node.held() < self.of_node.most();
         for id in subscribers {
@@ -182,7 +182,10 @@ impl Queues {
             // a full queue still takes what was under way when its publishers began to wait
             if has_room && (queue.bytes < limit || queue.holds_up(now, limit, self.stall_time)) {
                 let share = ITEM_BYTES + length / subscribers.len();
-                queue.waiting.push_back((Delivery::Message(message.clone()), share));
+                // the first clone of some bytes allocates
+                let is_last = subscribers.last() == Some(id);
+                let message = if is_last { std::mem::replace(&mut message, Packed::NOTHING) } else { message.clone() };
+                queue.waiting.push_back((Delivery::Message(message), share));
                 (queue.bytes, self.bytes) = (queue.bytes + ITEM_BYTES + length, self.bytes + share);
             } else {
                 queue.missed += 1;

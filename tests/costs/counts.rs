@@ -144,7 +144,29 @@ async fn messages_and_rumors_take_few_system_calls_and_allocations() {
         (0..count).for_each(|_| sink.do_send(note()).unwrap());
         send(1).await;
     };
-    check("a one-way message", 1_000, [14.0, 0.1, 0.1, 0.0], tell).await;
+    check("a one-way message", 1_000, [8.5, 0.1, 0.1, 0.0], tell).await;
+    // as the README has it: the actor runs on the program's thread
+    let here = Sink.start();
+    nodes[1].offer(Offer::new("here", here.clone()).handles::<Note>("note")).await.unwrap();
+    let (actor, topic) =
+        (nodes[0].group("all").actor::<Note>("here", "note"), nodes[0].group("all").topic::<Note>("notes"));
+    actor.offered().await.unwrap();
+    let _subscription = nodes[1].group("all").topic::<Note>("notes").subscribe(here.recipient()).await.unwrap();
+    let address = actor.on(nodes[1].addr());
+    for (what, most) in [("tell", 9.0), ("spread", 9.5), ("publish", 9.5)] {
+        let stream = async |count| {
+            let heard = HEARD.load(Relaxed) + count;
+            for _ in 0..count {
+                match what {
+                    "tell" => address.tell(note()).await.unwrap(),
+                    "spread" => actor.spread(note()).await.unwrap(),
+                    _ => topic.publish(note()).await.unwrap(),
+                }
+            }
+            until(async || HEARD.load(Relaxed) >= heard).await;
+        };
+        check(&format!("{what} for another thread"), 2_000, [most, 0.1, 0.1, 0.0], stream).await;
+    }
     for size in [4, 8] {
         join(&mut nodes, size).await;
         let gossip = async |count| {

@@ -25,6 +25,7 @@ mod store;
 mod sink;
 #[path = "../support/mod.rs"]
 mod support;
+mod threads;
 mod tls;
 mod upgrades;
 

@@ -105,8 +105,8 @@ impl Heard {
         if matches!(way, Way::Received | Way::Pulled) {
             self.ages.count(hearing.age);
         }
-        let known = self.last.iter_mut().rev().find(|known| known.id == hearing.id && known.gid == hearing.gid);
-        match known {
+        let candidates = if matches!(way, Way::Repeated | Way::Pulled) { MOST } else { 0 };
+        match self.last.iter_mut().take(candidates).find(|known| known.id == hearing.id && known.gid == hearing.gid) {
             Some(known) => known.again = known.again.saturating_add(1),
             None if way != Way::Repeated => {
                 self.last.truncate(MOST - 1);

@@ -100,9 +100,8 @@ impl Gossip {
     /// Reports a rumor that does not reach the inbox.
     fn refuse(&self, message: &Message, why: CallError, outcome: oneshot::Sender<Reply>) {
         let (service, method, count) = message.calls();
-        (0..count).for_each(|_| {
-            self.caller.doors().reports.message_failed(MessageKind::Rumor, &format_args!("{service}.{method}"), &why)
-        });
+        let reports = &self.caller.doors().reports;
+        reports.messages_failed(count as usize, MessageKind::Rumor, &format_args!("{service}.{method}"), &why);
         drop(outcome.send(Err(why)));
     }
 

@@ -206,7 +206,7 @@ pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) ->
         if hub.with(|machine| machine.is_member()) {
             return Ok(());
         }
-        if !caller.members(gid).await?.contains(&me.key()) {
+        if !Box::pin(caller.members(gid)).await?.contains(&me.key()) {
             let why = format!(
                 "{me} is no member of {gid}, and only members have its topics and values; start it with --group {gid}"
             );

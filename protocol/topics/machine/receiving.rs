@@ -1,10 +1,11 @@
 //! Takes the feeds of the other members.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use super::{MOST_NAMED, Topics};
 use crate::{
     identity::Nid,
+    packed::Packed,
     routing::mix,
     topics::{
         directory::{Introduction, Presence},
@@ -63,8 +64,8 @@ impl Topics {
             }
             window.take(number + 1);
             window.pass(now, number + 1, items.iter().map(Item::bytes).sum());
-            for item in items.iter() {
-                self.take_item(now, from, item);
+            for mut item in Arc::unwrap_or_clone(items) {
+                self.take_item(now, from, &mut item);
             }
         }
         let (full, topics) = (&mut self.peers.get_mut(&from)?.full, &self.directory.topics);
@@ -72,8 +73,12 @@ impl Topics {
         Some(Outcome::Taken(full.iter().take(MOST_NAMED).cloned().collect()))
     }
 
-    fn take_item(&mut self, now: Duration, from: Nid, item: &Item) -> Option<()> {
-        match item {
+    fn take_item(&mut self, now: Duration, from: Nid, item: &mut Item) -> Option<()> {
+        let message = match item {
+            Item::Message(_, message) => Some(std::mem::replace(message, Packed::NOTHING)),
+            _ => None,
+        };
+        match &*item {
             Item::Message(name, _) | Item::Gap(name, _) => {
                 self.figures.received += u64::from(matches!(item, Item::Message(..)));
                 let topic = self.directory.topics.get_mut(name).filter(|topic| !topic.subscribers.is_empty())?;
@@ -87,14 +92,10 @@ impl Topics {
                     // the member's own report can come after this message
                     self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed: None });
                 }
-                match item {
-                    Item::Message(_, message) if self.queues.push(now, &topic.subscribers, from, message) => {
-                        self.peers.get_mut(&from)?.full.insert(name.clone());
-                    }
-                    Item::Gap(_, missed) => {
-                        self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed: *missed })
-                    }
-                    _ => {}
+                if let Item::Gap(_, missed) = *item {
+                    self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed });
+                } else if self.queues.push(now, &topic.subscribers, from, message?) {
+                    self.peers.get_mut(&from)?.full.insert(name.clone());
                 }
             }
             Item::Interest(name, is_late) => {

@@ -1,0 +1,56 @@
+//! [`Home`]: the thread of an actor, so that many messages can cross to it at once.
+//!
+//! An address does not say where its actor runs. But an actor wakes the task that waits for its answer, and it does so on its own thread.
+
+use std::{
+    sync::{Arc, OnceLock},
+    task::{Context, Poll, Wake, Waker},
+    thread::{self, ThreadId},
+};
+
+use actix::{Arbiter, ArbiterHandle};
+
+/// Where an actor runs, once it has answered. Clones share that.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Home(Arc<OnceLock<Option<ArbiterHandle>>>);
+
+impl Home {
+    /// Returns the actor's thread, if that is known to be another one than the sender's, and to run tasks.
+    pub(crate) fn elsewhere(&self) -> Option<&ArbiterHandle> {
+        self.0.get()?.as_ref()
+    }
+
+    /// Polls for answers of the actor, and notes where they come from. Nothing else may wake `poll`.
+    pub(crate) fn locate<T>(
+        &self,
+        task: &mut Context<'_>,
+        mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
+    ) -> Poll<T> {
+        match poll(task) {
+            Poll::Pending if self.0.get().is_none() => {
+                let locator =
+                    Locator { home: self.clone(), sender: thread::current().id(), task: task.waker().clone() };
+                poll(&mut Context::from_waker(&Arc::new(locator).into()))
+            }
+            polled => polled,
+        }
+    }
+}
+
+struct Locator {
+    home: Home,
+    sender: ThreadId,
+    task: Waker,
+}
+
+impl Wake for Locator {
+    fn wake(self: Arc<Locator>) {
+        let home = self.home.0.clone();
+        match Arbiter::try_current().filter(|_| thread::current().id() != self.sender) {
+            // a thread can have an arbiter that it does not run
+            Some(arbiter) => _ = arbiter.clone().spawn_fn(move || _ = home.set(Some(arbiter))),
+            None => _ = home.set(None),
+        }
+        self.task.wake_by_ref();
+    }
+}

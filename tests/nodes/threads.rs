@@ -1,0 +1,138 @@
+//! Messages for an actor on another thread than its node's, which cross to it in batches.
+
+use std::sync::{Arc, Mutex, mpsc};
+
+use actix::{Actor, ActorContext as _, Arbiter, Context, Handler, Message};
+use chinwag::{Node, Offer, RemoteRecipient};
+use serde::{Deserialize, Serialize};
+
+use crate::support::until;
+
+/// The number of the message at which the actor stops, and of those that it refuses one in a hundred.
+const LAST: u32 = 100_000;
+const REFUSED: u32 = 99;
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Result<(), String>")]
+struct Number(u32);
+
+#[derive(Clone, Default)]
+struct Numbers(Arc<Mutex<Vec<u32>>>);
+
+impl Numbers {
+    fn heard(&self) -> Vec<u32> {
+        self.0.lock().unwrap().clone()
+    }
+}
+
+impl Actor for Numbers {
+    type Context = Context<Numbers>;
+}
+
+impl Handler<Number> for Numbers {
+    type Result = Result<(), String>;
+
+    fn handle(&mut self, Number(number): Number, context: &mut Context<Numbers>) -> Self::Result {
+        self.0.lock().unwrap().push(number);
+        if number == LAST {
+            context.stop();
+        }
+        if number % 100 == REFUSED { Err("refused".to_owned()) } else { Ok(()) }
+    }
+}
+
+struct Pair {
+    sender: Node,
+    host: Node,
+    thread: Arbiter,
+    numbers: Numbers,
+    address: RemoteRecipient<Number>,
+}
+
+impl Pair {
+    /// Offers an actor on a thread of its own, whose mailbox has this capacity.
+    async fn start(capacity: usize) -> Pair {
+        let (thread, numbers) = (Arbiter::new(), Numbers::default());
+        let start = |numbers: Numbers| {
+            Numbers::start_in_arbiter(&thread.handle(), move |context| {
+                context.set_mailbox_capacity(capacity);
+                numbers
+            })
+        };
+        let offer = Offer::new("numbers", start(numbers.clone())).handles::<Number>("take");
+        let host = Node::builder().port(0).offer(offer).start().await.unwrap();
+        let sender = Node::builder().port(0).join(host.addr().to_string()).start().await.unwrap();
+        let address = sender.recipient(host.addr(), "numbers", "take");
+        Pair { sender, host, thread, numbers, address }
+    }
+
+    async fn failures(&self) -> u64 {
+        self.host.metrics().await.unwrap().message_failures.iter().map(|failures| failures.count).sum()
+    }
+}
+
+#[actix::test]
+async fn messages_keep_their_order_and_failures_are_counted_at_any_capacity_of_the_mailbox() {
+    for capacity in [1, 16] {
+        let pair = Pair::start(capacity).await;
+        for number in 0..5_000 {
+            pair.address.tell(Number(number)).await.unwrap();
+        }
+        pair.address.send(Number(5_000)).await.unwrap().unwrap();
+        assert_eq!(pair.numbers.heard(), Vec::from_iter(0..=5_000));
+        until("all failures are counted", async || pair.failures().await == 50).await;
+    }
+}
+
+#[actix::test]
+async fn a_blocked_thread_of_the_actor_keeps_no_message_from_its_mailbox() {
+    let pair = Pair::start(16).await;
+    for number in 0..1_000 {
+        pair.address.tell(Number(number)).await.unwrap();
+    }
+    pair.address.send(Number(1_000)).await.unwrap().unwrap();
+    let (release, blocked) = mpsc::channel::<()>();
+    pair.thread.spawn_fn(move || _ = blocked.recv());
+    (1_001..1_600).for_each(|number| pair.address.do_send(Number(number)).unwrap());
+    // a drain waits until the messages of the node are in their mailboxes
+    pair.sender.drain().await.unwrap();
+    assert_eq!(pair.numbers.heard().len(), 1_001);
+    drop(release);
+    until("the actor has all", async || pair.numbers.heard() == Vec::from_iter(0..1_600)).await;
+}
+
+#[actix::test]
+async fn each_message_behind_the_end_of_an_actor_reaches_the_next_one_or_is_counted() {
+    let pair = Pair::start(16).await;
+    for number in (0..2_000).map(|place| if place == 1_500 { LAST } else { 100 * (LAST + place) }) {
+        pair.address.tell(Number(number)).await.unwrap();
+    }
+    until("the actor has stopped", async || pair.numbers.heard().contains(&LAST)).await;
+    until("it is withdrawn", async || {
+        let next = Offer::new("numbers", pair.numbers.clone().start()).handles::<Number>("take");
+        pair.host.offer(next).await.is_ok()
+    })
+    .await;
+    let lost_on_the_way =
+        async || pair.sender.metrics().await.unwrap().message_failures.iter().map(|of| of.count).sum::<u64>();
+    let ended = async || pair.numbers.heard().len() as u64 + pair.failures().await + lost_on_the_way().await;
+    until("all have ended", async || ended().await == 2_000).await;
+    assert!(pair.numbers.heard().iter().filter(|number| **number != LAST).is_sorted_by(|one, next| one < next));
+}
+
+#[actix::test]
+async fn a_subscriber_gets_a_topic_in_order_until_its_subscription_is_dropped() {
+    let (node, numbers) = (Node::builder().port(0).start().await.unwrap(), Numbers::default());
+    let (topic, actor) = (node.group("all").topic::<Number>("numbers"), numbers.clone().start());
+    let subscription = topic.subscribe(actor.clone().recipient()).await.unwrap();
+    for number in 0..5_000 {
+        topic.publish(Number(number)).await.unwrap();
+    }
+    until("the actor has all", async || numbers.heard().len() == 5_000).await;
+    drop(subscription);
+    let mut witness = topic.messages().await.unwrap();
+    topic.publish(Number(5_000)).await.unwrap();
+    witness.next().await.unwrap().unwrap();
+    actor.send(Number(5_001)).await.unwrap().unwrap();
+    assert_eq!(numbers.heard(), Vec::from_iter((0..5_000).chain([5_001])));
+}
