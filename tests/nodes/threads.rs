@@ -67,7 +67,7 @@ impl Pair {
     }
 
     async fn failures(&self) -> u64 {
-        self.host.metrics().await.unwrap().message_failures.iter().map(|failures| failures.count).sum()
+        self.host.status().metrics().await.unwrap().message_failures.iter().map(|failures| failures.count).sum()
     }
 }
 
@@ -95,7 +95,7 @@ async fn a_blocked_thread_of_the_actor_keeps_no_message_from_its_mailbox() {
     pair.thread.spawn_fn(move || _ = blocked.recv());
     (1_001..1_600).for_each(|number| pair.address.do_send(Number(number)).unwrap());
     // a drain waits until the messages of the node are in their mailboxes
-    pair.sender.drain().await.unwrap();
+    pair.sender.drain().await;
     assert_eq!(pair.numbers.heard().len(), 1_001);
     drop(release);
     until("the actor has all", async || pair.numbers.heard() == Vec::from_iter(0..1_600)).await;
@@ -114,7 +114,7 @@ async fn each_message_behind_the_end_of_an_actor_reaches_the_next_one_or_is_coun
     })
     .await;
     let lost_on_the_way =
-        async || pair.sender.metrics().await.unwrap().message_failures.iter().map(|of| of.count).sum::<u64>();
+        async || pair.sender.status().metrics().await.unwrap().message_failures.iter().map(|of| of.count).sum::<u64>();
     let ended = async || pair.numbers.heard().len() as u64 + pair.failures().await + lost_on_the_way().await;
     until("all have ended", async || ended().await == 2_000).await;
     assert!(pair.numbers.heard().iter().filter(|number| **number != LAST).is_sorted_by(|one, next| one < next));
