@@ -6,7 +6,7 @@ use actix::{Actor, ActorContext as _, Arbiter, Context, Handler, Message};
 use chinwag::{Node, Offer, RemoteRecipient};
 use serde::{Deserialize, Serialize};
 
-use crate::support::until;
+use crate::{sink::metrics, support::until};
 
 /// The number of the message at which the actor stops, and of those that it refuses one in a hundred.
 const LAST: u32 = 100_000;
@@ -66,8 +66,10 @@ impl Pair {
         Pair { sender, host, thread, numbers, address }
     }
 
+    /// Returns the messages that either node has counted as failed.
     async fn failures(&self) -> u64 {
-        self.host.status().metrics().await.unwrap().message_failures.iter().map(|failures| failures.count).sum()
+        let of_both = [metrics(self.host.handle()).await, metrics(self.sender.handle()).await];
+        of_both.iter().flat_map(|metrics| &metrics.message_failures).map(|failures| failures.count).sum()
     }
 }
 
@@ -113,9 +115,7 @@ async fn each_message_behind_the_end_of_an_actor_reaches_the_next_one_or_is_coun
         pair.host.offer(next).await.is_ok()
     })
     .await;
-    let lost_on_the_way =
-        async || pair.sender.status().metrics().await.unwrap().message_failures.iter().map(|of| of.count).sum::<u64>();
-    let ended = async || pair.numbers.heard().len() as u64 + pair.failures().await + lost_on_the_way().await;
+    let ended = async || pair.numbers.heard().len() as u64 + pair.failures().await;
     until("all have ended", async || ended().await == 2_000).await;
     assert!(pair.numbers.heard().iter().filter(|number| **number != LAST).is_sorted_by(|one, next| one < next));
 }

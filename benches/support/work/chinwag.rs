@@ -152,9 +152,9 @@ fn listener() -> Service<Rc<RefCell<Had>>> {
         .method("had", |had, ()| had.borrow().clone())
 }
 
-/// A node with the actor. `protection` is `none`, `secret`, or the folder of the files for TLS.
+/// A node with the actor, which runs on this thread, as in the README. `protection` is `none`, `secret`, or the folder of the files for TLS.
 pub(super) fn node(protection: &str) -> Builder {
-    let offer = Offer::supervised("sink", |_| Sink::default())
+    let offer = Offer::new("sink", Sink::default().start())
         .handles::<Work>("work")
         .handles::<Note>("note")
         .handles::<Ask>("ask");
