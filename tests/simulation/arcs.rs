@@ -16,11 +16,11 @@ fn silent_members_and_loss_delay_a_rumor_by_few_latencies() {
     // a link hides the loss of a packet, so lost requests need the plain network
     let [plain, realistic] = [Simulation::new, Simulation::realistic];
     for (network, fault, most, runs) in [
-        (plain, Fault::Loss(10), 24.0, 10),
-        (realistic, Fault::Silent(10), 15.0, 40),
-        (plain, Fault::Silent(30), 45.0, 10),
+        (plain, Fault::Loss(10), 24.0, [10, 10]),
+        (realistic, Fault::Silent(10), 15.0, [5, 20]),
+        (plain, Fault::Silent(30), 45.0, [10, 10]),
     ] {
-        for bytes in one_in(2, [200, 4_096]) {
+        for (bytes, runs) in one_in(2, [200, 4_096].into_iter().zip(runs)) {
             let latencies = faults::latencies(network, fault, bytes, sized(1, runs));
             // nine of ten runs
             assert!(

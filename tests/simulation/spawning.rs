@@ -4,9 +4,16 @@ use std::{rc::Rc, time::Duration};
 
 use chinwag::{CallError, NodeAddr, NodeHandle, Value, membership::Settings};
 use chinwag_actors::launcher::{Launched, Launcher};
+use chinwag_simulation::{
+    kinds::Kind,
+    scenario::{Action, Edit, Scenario},
+};
 use futures_util::future::join_all;
 
-use crate::{support::until_within, testbed::*};
+use crate::{
+    support::{form::sized, until_within},
+    testbed::*,
+};
 
 /// Starts nodes on a testbed, and keeps their handles.
 #[derive(Clone)]
@@ -87,4 +94,16 @@ fn nodes_that_are_spawned_by_members_that_miss_each_other_list_each_other() {
         nursery.0.heal();
         nursery.until_all_list(5).await;
     });
+}
+
+#[test]
+fn a_swarm_edits_groups_and_each_ends_as_it_was_asked() {
+    let kinds = [Kind::Edits].into();
+    let spawns = |scenario: &Scenario| {
+        scenario.events.iter().any(|event| matches!(event.what, Action::Edit { how: Edit::Spawn, .. }))
+    };
+    let drawn = (0..).map(|seed| Scenario::drawn_with(seed, &kinds));
+    for scenario in drawn.filter(|scenario| scenario.nodes <= 10 && spawns(scenario)).take(sized(1, 8)) {
+        assert_eq!(scenario.run(false).unwrap().violations, [], "seed {}", scenario.seed);
+    }
 }
