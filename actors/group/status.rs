@@ -83,6 +83,16 @@ async fn spawn(scope: Scope, arguments: Vec<Value>) -> Reply {
 async fn admit(scope: Scope, born: NodeAddr) -> Result<(), CallError> {
     let (caller, gid) = (scope.caller().on_its_own(), scope.gid());
     let change = |method, node: Value| Call::new(Gid::local(), "groups", method, vec![gid.as_str().into(), node]);
+    // The node hears later who was started in the group, and must not add those whom an operator has removed. Without membership, or in an
+    // earlier release, these methods are missing.
+    if let Ok(lives) = caller.call_local("membership", "declared", vec![gid.as_str().into()]).await {
+        let inherit = Call::new(Gid::local(), "membership", "inherit", vec![gid.as_str().into(), lives]);
+        caller
+            .call_on(&born, inherit)
+            .await
+            .map(drop)
+            .or_else(|why| if why.is_answer() { Ok(()) } else { Err(why) })?;
+    }
     let entry = caller.doors().groups.deliver(Configuration(gid.clone())).await??;
     let mut given = Group::clone(&entry.members);
     given.add_under_sid(born.clone());

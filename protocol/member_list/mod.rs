@@ -183,7 +183,7 @@ impl MemberList {
         MemberList { table, ..MemberList::default() }
     }
 
-    /// Notes the members and groups that a former process has stored. Who is absent from such a group stays so.
+    /// Notes the members and groups that a former process has stored, or a parent hands over. Who is absent from such a group stays so.
     #[doc(hidden)]
     pub fn remember(&mut self, lives: BTreeMap<Nid, u64>, groups: BTreeSet<Gid>) {
         self.applied = (lives, groups);
@@ -306,7 +306,8 @@ impl MemberList {
     }
 
     /// Iterates over the living members that were started in a group, with the lives that say so.
-    fn started_in<'a>(&'a self, gid: &'a Gid, swim: &'a Swim<Nid>) -> impl Iterator<Item = (Nid, u64)> + 'a {
+    #[doc(hidden)]
+    pub fn started_in<'a>(&'a self, gid: &'a Gid, swim: &'a Swim<Nid>) -> impl Iterator<Item = (Nid, u64)> + 'a {
         let lives = |declared: &Declared| swim.status(&declared.nid).is_some_and(Status::is_known);
         self.declared.iter().filter(move |said| said.starts_in(gid) && lives(said)).map(|said| (said.nid, said.life))
     }

@@ -63,6 +63,17 @@ fn a_member_that_an_operator_has_removed_stays_out_for_newcomers_and_after_resta
 }
 
 #[test]
+fn a_newcomer_does_not_list_its_seed_if_an_operator_has_removed_that() {
+    formed(Simulation::realistic(1), 4, async |net| {
+        remove(net, 3).await;
+        net.join(4, &[3], &[Gid::new(GROUP).unwrap()]);
+        until_together(net, "all", &[0, 1, 2, 3, 4], BOUND).await;
+        net.advance(Duration::from_secs(10)).await;
+        assert_eq!(view(net, 4, GROUP).await.unwrap(), [0, 1, 2, 4]);
+    });
+}
+
+#[test]
 fn a_member_that_is_silent_during_a_change_makes_it_later() {
     formed(Simulation::realistic(1), 4, async |net| {
         net.partition([[2]]);

@@ -21,8 +21,11 @@ struct Nursery(Testbed, Rc<std::cell::RefCell<Vec<NodeHandle>>>);
 
 impl Nursery {
     fn start(&self, at: &NodeAddr) -> NodeHandle {
-        let node =
-            self.0.start_prepared(at, 1, Settings::default(), |given| given.launcher = Some(Rc::new(self.clone())));
+        self.start_with(at, Settings::default())
+    }
+
+    fn start_with(&self, at: &NodeAddr, settings: Settings) -> NodeHandle {
+        let node = self.0.start_prepared(at, 1, settings, |given| given.launcher = Some(Rc::new(self.clone())));
         self.1.borrow_mut().push(node.clone());
         node
     }
@@ -106,4 +109,21 @@ fn a_swarm_edits_groups_and_each_ends_as_it_was_asked() {
     for scenario in drawn.filter(|scenario| scenario.nodes <= 10 && spawns(scenario)).take(sized(1, 8)) {
         assert_eq!(scenario.run(false).unwrap().violations, [], "seed {}", scenario.seed);
     }
+}
+
+#[test]
+fn a_spawned_node_does_not_list_a_member_that_was_started_in_the_group_and_removed() {
+    in_virtual_time(async |network| {
+        let (nursery, mut settings) = (Nursery(network, Rc::default()), Settings::default());
+        settings.groups = vec!["team".parse().unwrap()];
+        settings.seeds = vec![(&at(1)).into()];
+        let [first, _, third] = [1, 2, 3].map(|port| nursery.start_with(&at(port), settings.clone()));
+        nursery.until_all_list(3).await;
+        first.group("team").groups().rem("team", third.sid().as_str()).await.unwrap();
+        first.group("team").status().spawn(at(4)).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        let born = nursery.1.borrow()[3].clone();
+        assert!(born.groups().get("all").await.unwrap().contains(&third.addr().key()));
+        assert_eq!(born.groups().get("team").await.unwrap(), first.groups().get("team").await.unwrap());
+    });
 }

@@ -473,8 +473,8 @@ impl Actor for Membership {
 }
 
 /// The methods of the service.
-pub(crate) const METHODS: [&str; 9] =
-    ["defer", "leave", "list", "look", "rejoin", "remove", "subscribe", "tag", "unsubscribe"];
+pub(crate) const METHODS: [&str; 11] =
+    ["declared", "defer", "inherit", "leave", "list", "look", "rejoin", "remove", "subscribe", "tag", "unsubscribe"];
 
 impl Handler<FromPeer> for Membership {
     type Result = Response<peer::Answer>;
@@ -519,6 +519,8 @@ impl Handler<Request> for Membership {
                     None => Err(CallError::new(ErrorKind::NotFound, format!("no subscription is named {shown:?}"))),
                 })
             }
+            "declared" => Response::Now(self.declared(argument)),
+            "inherit" => Response::Now(self.inherit(argument, request.call.arguments.get(1))),
             "defer" => {
                 let deferred = self.defer(&request);
                 self.drive([], context);

@@ -2,17 +2,22 @@
 //!
 //! Each of these is one step of the actor, so a newcomer that gives up its request is never a member without its groups.
 
+use std::collections::BTreeMap;
+
 use actix::{Context, Handler, Message, ResponseFuture};
 use chinwag_protocol::{
-    call::CallError,
+    call::{CallError, Reply},
+    group::GroupConfig,
     identity::{Gid, NodeAddr},
     member_list::Known,
     swim::{Incarnation, Input, Statement},
+    value::{Object, Value},
 };
 use futures_util::{FutureExt as _, future::try_join_all};
 
 use super::{actor::Membership, state::MembershipState};
 use crate::{
+    request::value,
     runtime::task::outlasting,
     wiring::messages::{Enter, Reconcile},
 };
@@ -20,6 +25,26 @@ use crate::{
 type Done = ResponseFuture<Result<(), CallError>>;
 
 impl Membership {
+    /// Performs `declared(gid)`.
+    pub(super) fn declared(&self, gid: &Value) -> Reply {
+        let (gid, membership) = (GroupConfig::from_value(gid)?.gid, self.membership.borrow());
+        let own = (self.state.nid, membership.swim.incarnation().life);
+        let lives = membership.list.started_in(&gid, &membership.swim).chain([own]);
+        value(Object::from_iter(lives.map(|(nid, life)| (nid.to_string(), life as f64))))
+    }
+
+    /// Performs `inherit(gid, lives)`.
+    pub(super) fn inherit(&self, gid: &Value, lives: Option<&Value>) -> Reply {
+        let gid = GroupConfig::from_value(gid)?.gid;
+        let life = |(nid, life): (&str, &Value)| Some((nid.parse().ok()?, life.as_f64()? as u64));
+        let lives: Option<BTreeMap<_, _>> =
+            lives.and_then(Value::as_object).and_then(|lives| lives.iter().map(life).collect());
+        let lives =
+            lives.ok_or_else(|| CallError::argument("membership.inherit", 2, "lives", "expected lives by NID"))?;
+        self.membership.borrow_mut().list.remember(lives, [gid].into());
+        value(Value::Null)
+    }
+
     /// Creates a group with a first member unless this node knows it. The future ends when the group's services run.
     fn found(&self, membership: &mut MembershipState, gid: &Gid, first: &NodeAddr, is_fresh: bool) -> Done {
         let MembershipState { list, swim, owned, .. } = membership;

@@ -270,7 +270,15 @@ impl Membership {
             .ok_or_else(|| CallError::argument("gossip.differences", 1, "node", "expected a NID"))?;
         let (membership, groups) = (self.membership.borrow(), self.state.groups.borrow());
         let listing = groups.listing(&nid).filter(|(gid, _)| !gid.is_all());
-        Ok(Differences::write(listing.map(|(_, entry)| membership.list.differences_of(entry, &nid, &membership.swim))))
+        let life = membership.swim.incarnation().life;
+        let (declared, _) = self.state.started_in(life);
+        Ok(Differences::write(listing.map(|(gid, entry)| {
+            let mut differences = membership.list.differences_of(entry, &nid, &membership.swim);
+            if declared.contains(gid) && !entry.members.contains(&self.state.nid) {
+                differences.without.insert(self.state.nid, life);
+            }
+            differences
+        })))
     }
 
     /// Returns a page of the groups that list a node.
