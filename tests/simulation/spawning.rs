@@ -119,7 +119,7 @@ fn a_spawned_node_does_not_list_a_member_that_was_started_in_the_group_and_remov
         settings.seeds = vec![(&at(1)).into()];
         let [first, _, third] = [1, 2, 3].map(|port| nursery.start_with(&at(port), settings.clone()));
         nursery.until_all_list(3).await;
-        first.group("team").groups().rem("team", third.sid().as_str()).await.unwrap();
+        assert!(first.group("team").groups().rem("team", third.sid().as_str()).await.unwrap().errors.is_empty());
         first.group("team").status().spawn(at(4)).await.unwrap();
         tokio::time::sleep(Duration::from_secs(30)).await;
         let born = nursery.1.borrow()[3].clone();
