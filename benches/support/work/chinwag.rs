@@ -152,12 +152,24 @@ fn listener() -> Service<Rc<RefCell<Had>>> {
         .method("had", |had, ()| had.borrow().clone())
 }
 
-/// A node with the actor, which runs on this thread, as in the README. `protection` is `none`, `secret`, or the folder of the files for TLS.
+/// A node with the actor, which runs on this thread as in the README, or with `CHINWAG_SUPERVISED` on the node's. `protection` is `none`,
+/// `secret`, or the folder of the files for TLS.
 pub(super) fn node(protection: &str) -> Builder {
-    let offer = Offer::new("sink", Sink::default().start())
-        .handles::<Work>("work")
-        .handles::<Note>("note")
-        .handles::<Ask>("ask");
+    let on_node = || {
+        Offer::supervised("sink", |_| Sink::default())
+            .handles::<Work>("work")
+            .handles::<Note>("note")
+            .handles::<Ask>("ask")
+            .into()
+    };
+    let here = || {
+        Offer::new("sink", Sink::default().start())
+            .handles::<Work>("work")
+            .handles::<Note>("note")
+            .handles::<Ask>("ask")
+            .into()
+    };
+    let offer: chinwag::AnyOffer = if std::env::var_os("CHINWAG_SUPERVISED").is_some() { on_node() } else { here() };
     let (builder, folder) =
         (Node::builder().port(0).group("work").offer(offer).service(listener()), Path::new(protection));
     match protection {
