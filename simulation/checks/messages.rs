@@ -210,7 +210,12 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             }
             let heard = net.heard(node).into_iter().filter(|heard| heard.life >= net.remembers(node));
             let heard: BTreeSet<_> = heard.map(|heard| heard.message).collect();
-            let is_due = |started: Duration| started >= net.remembers_since(node);
+            // a newcomer that finds no seed running has nobody to tell it which rumors predate it
+            let (timeline, began) = (net.timeline(), net.remembers_since(node));
+            let mut seeds = timeline.lives.iter().filter(|((seed, _), _)| timeline.seeds.contains(seed));
+            let is_told = timeline.seeds.is_empty() || seeds.any(|(_, life)| (life.ready..life.ended).contains(&began));
+            drop(timeline);
+            let is_due = |started: Duration| !is_told || started >= began;
             let is_missed = |message: &str| {
                 !heard.contains(message) && net.reach(message).curve.first().is_none_or(|(first, _)| is_due(*first))
             };
