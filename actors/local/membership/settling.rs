@@ -153,12 +153,11 @@ impl Rounds {
         };
         let drawn = state.chance(|chance| index::sample(chance, all.len(), all.len().min(4 * SAMPLE)));
         let drawn = drawn.into_iter().filter_map(|place| Some(all.member(place)?.1));
-        // Each costs a link, so later rounds ask the same ones. In a large cluster, nodes ask few, because so many of them ask.
-        let most = if all.len() > 4 * SAMPLE { SAMPLE / 4 } else { SAMPLE };
+        // further members in each round would each cost a link
         let asked_before = self.asked.take();
         let mut asked = Vec::<Member>::new();
         for member in asked_before.iter().filter_map(|member| all.by_nid(&member.nid)).chain(drawn).filter(is_fit) {
-            if asked.len() < most && !asked.contains(member) {
+            if asked.len() < SAMPLE && !asked.contains(member) {
                 asked.push(member.clone());
             }
         }
