@@ -98,6 +98,9 @@ pub(crate) struct SimulateArgs {
     #[arg(conflicts_with_all = ["fanout", "payload_bytes", "loss", "overlay", "runs", "protocol", "sweep", "csv", "swarm", "scenario"])]
     #[arg(conflicts_with_all = ["kinds", "kills", "death", "periods", "seconds", "protocol_period", "pause", "pause_every", "paused"])]
     pub(super) incident: Option<Incident>,
+    /// Begin the incident with nodes that know each other, which saves the time of their start
+    #[arg(long, requires = "incident")]
+    pub(super) formed: bool,
     /// Draw this many networks with failures from seeds, and check each after it has healed, instead of spreading a rumor
     #[arg(long, value_name = "SEEDS", allow_negative_numbers = true, conflicts_with_all = MEASURED)]
     #[arg(conflicts_with = "scenario")]

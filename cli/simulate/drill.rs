@@ -25,6 +25,7 @@ struct Report<'a> {
     nodes: usize,
     seed: u64,
     latency: String,
+    formed: bool,
     #[serde(flatten)]
     recovery: &'a Recovery,
     virtual_seconds: u64,
@@ -35,7 +36,7 @@ struct Report<'a> {
 /// Runs a drill. The exit code is 1 if the cluster has not recovered.
 pub(super) fn measure(args: &SimulateArgs, incident: Incident) -> Result<ExitCode, SimulateError> {
     let mut drill = Drill::new(incident, args.nodes);
-    (drill.seed, drill.latency) = (args.seed, args.latency);
+    (drill.seed, drill.latency, drill.formed) = (args.seed, args.latency, args.formed);
     let (_, plot) = args.open_files()?;
     let (began, steps) = (Instant::now(), RefCell::new((Steps::new(usual_seconds(incident), "virtual seconds"), 0)));
     let recovery = drill.run_with_progress(|now: Duration| {
@@ -48,6 +49,7 @@ pub(super) fn measure(args: &SimulateArgs, incident: Incident) -> Result<ExitCod
         nodes: drill.nodes,
         seed: drill.seed,
         latency: drill.latency.to_string(),
+        formed: drill.formed,
         recovery: &recovery,
         virtual_seconds: steps.into_inner().1,
         wall_seconds: began.elapsed().as_secs_f64(),
@@ -98,6 +100,9 @@ fn table(report: &Report<'_>) -> String {
         ),
         ("virtual time, wall time".to_owned(), format!("{} s, {:.1} s", report.virtual_seconds, report.wall_seconds)),
     ];
+    if report.formed {
+        rows.insert(2, ("shortcut".to_owned(), "the nodes began knowing each other".to_owned()));
+    }
     if let Some(bytes) = report.peak_memory_bytes {
         rows.push(("memory at the peak".to_owned(), format!("{:.1} MB", bytes as f64 / 1e6)));
     }

@@ -1,7 +1,7 @@
 //! [`Collecting`]: the accusations and refutations of many nodes travel as one rumor.
 //!
 //! ```text
-//! A, B, … ── collect(news) ──▶ C            the first of a few members, the same for all, that answers
+//! A, B, … ── collect(news) ──▶ C            the first of a few members, the same for all, that takes it
 //!                              C ──▶ all    at once if it has been quiet, and otherwise with what else has come
 //! A ──▶ all                                 if nobody takes its news, or A does not see it return
 //! ```
@@ -28,7 +28,7 @@ const MIN_MEMBERS: usize = 32;
 /// How many members are asked in turn. If two thirds are cut off, all of these are in one case of 130.
 const MAX_COLLECTORS: u64 = 12;
 
-/// The most pieces that a node holds of its own, and that a collector takes in a flurry's longest pause.
+/// The most pieces that a node holds of its own, and that a collector gathers in a flurry's longest pause.
 const MAX_PIECES: usize = 2 * MAX_ROSTER;
 
 /// Times in quarters of the interval of news: the longest pause between two rumors of accusations, and after what time a flurry is over and
@@ -51,7 +51,7 @@ pub struct Collecting {
     /// The last rumor of this collector, and the pieces of its flurry.
     last: (Duration, Vec<Update<Nid>>),
     flurry: u32,
-    /// Since when the collector counts what it takes, and the count.
+    /// Since when the collector counts what it gathers, and the count.
     taken: (Duration, usize),
 }
 
@@ -128,7 +128,8 @@ impl Collecting {
         self.entrusted.iter().any(|(piece, _)| news.contains(piece))
     }
 
-    /// Takes the news of a member as its collector. Returns false if there is no room, or it is not such news.
+    /// Takes the news of a member as its collector. Returns false if there is no room, or it is not such news. What others have said takes no
+    /// room: when a partition heals, many report the same.
     pub fn gather(&mut self, now: Duration, news: Vec<Entry>) -> bool {
         if now >= self.taken.0 + self.step * LONGEST_PAUSE {
             self.taken = (now, 0);
@@ -138,7 +139,6 @@ impl Collecting {
         {
             return false;
         }
-        self.taken.1 += news.len();
         if now >= self.last.0 + self.step * QUIET {
             (self.flurry, self.last.1) = (0, Vec::new());
         }
@@ -150,6 +150,7 @@ impl Collecting {
                 let due = (self.last.0 + self.step * steps).max(now + self.step / 5);
                 self.due = Some(self.due.map_or(due, |other| other.min(due)));
                 self.gathered.push(piece);
+                self.taken.1 += 1;
             }
         }
         true

@@ -7,7 +7,7 @@
 //! recovery   until each living node lists exactly the living nodes, and has all rumors
 //! ```
 //!
-//! The start is an incident itself, and skips the first two steps.
+//! The start is an incident itself, and skips the first two steps. A cluster that is [formed](Drill::formed) only rests in the first.
 
 use std::{
     cell::{Cell, RefCell},
@@ -68,6 +68,8 @@ pub struct Drill {
     pub latency: Latency,
     /// The seed of all random numbers.
     pub seed: u64,
+    /// Whether the nodes begin knowing each other. This saves the time of their start. They have no seeds then, and fewer links.
+    pub formed: bool,
 }
 
 /// The result of a drill. All times are virtual.
@@ -115,7 +117,7 @@ pub struct Views {
 impl Drill {
     /// A drill with latencies of 1 to 5 ms, and the seed 1.
     pub fn new(incident: Incident, nodes: usize) -> Drill {
-        Drill { incident, nodes, latency: Latency::Uniform(1, 5), seed: 1 }
+        Drill { incident, nodes, latency: Latency::Uniform(1, 5), seed: 1, formed: false }
     }
 
     /// Runs once, on this thread.
@@ -139,9 +141,13 @@ impl Drill {
         if self.nodes < 4 {
             return Err(SimulationError::Argument(format!("an incident needs at least 4 nodes, not {}", self.nodes)));
         }
+        if self.formed && self.incident == Incident::Start {
+            return Err(SimulationError::Argument("a cluster that has formed has no start to measure".to_owned()));
+        }
         let mut settings = Settings::default();
         settings.membership.events = EVENTS;
         let simulation = Simulation::realistic(self.seed).nodes(self.nodes).latency(self.latency);
+        let simulation = if self.formed { simulation.seeds([]).acquainted() } else { simulation };
         let simulation = Simulation { is_early: true, ..simulation.settings(settings).without_scripts() };
         simulation.run(async |net| {
             let ticking = async {

@@ -181,8 +181,9 @@ impl Net {
         let (told, shown) = (server.clone(), clock.clone());
         environment.on_stop = Box::new(move || told.told_to_stop.notify_one());
         environment.time_of_day = Some(Arc::new(move || shown.microseconds()));
-        // nodes with seeds have no set in common, and sharing would copy theirs at each change
-        environment.sharing = (self.0.seeded == 0).then(|| self.0.sharing.clone());
+        // these nodes soon have no set in common, and sharing would copy theirs at each change
+        let differ = self.0.seeded > 0 || self.0.network.conditions.get().is_realistic;
+        environment.sharing = (!differ).then(|| self.0.sharing.clone());
         environment.members = self.0.members.clone();
         environment.durable = found.map(|found| found.durable);
         let node = node::start(environment);

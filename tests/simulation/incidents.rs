@@ -9,9 +9,13 @@ use chinwag_simulation::{
 
 use crate::{seeds::until_together, support::form::sized};
 
-/// Runs a drill, and checks what holds in each.
 fn recovery(incident: Incident, nodes: usize, seconds: f64) -> Recovery {
-    let mut recovery = Drill::new(incident, nodes).run().unwrap();
+    checked(&Drill::new(incident, nodes), seconds)
+}
+
+/// Runs a drill, and checks what holds in each.
+fn checked(drill: &Drill, seconds: f64) -> Recovery {
+    let (incident, mut recovery) = (drill.incident, drill.run().unwrap());
     recovery.curve.clear();
     assert!(recovery.seconds.is_some_and(|took| took <= seconds), "{incident}: {recovery:?}");
     assert_eq!((recovery.false_removals, recovery.incomplete_rumors), (0, 0), "{incident}: {recovery:?}");
@@ -55,6 +59,17 @@ fn a_node_that_loses_most_messages_has_no_other_removed() {
 fn a_restart_does_not_slow_the_median_rumor() {
     let Recovery { rumor_ms, rumor_at_rest_ms, .. } = recovery(Incident::Churn, sized(8, 18), 10.0);
     assert!(rumor_ms.unwrap() <= 2.0 * rumor_at_rest_ms.unwrap(), "{rumor_ms:?}, {rumor_at_rest_ms:?}");
+}
+
+#[test]
+fn a_cluster_that_begins_formed_recovers_and_has_no_start() {
+    let mut drill = Drill::new(Incident::Start, 6);
+    drill.formed = true;
+    assert!(drill.run().is_err());
+    for incident in [Incident::Half, Incident::Partition, Incident::Churn] {
+        drill.incident = incident;
+        checked(&drill, 20.0);
+    }
 }
 
 #[test]

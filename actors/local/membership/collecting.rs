@@ -60,7 +60,7 @@ impl Membership {
     }
 }
 
-/// Asks one collector after the other, each when the last one is late. Returns the first that answers, if it takes the news.
+/// Asks one collector after the other, each when the last one is late or full. Returns the first that takes the news.
 async fn find_taker(
     state: &NodeState,
     shared: &SharedMembership,
@@ -72,17 +72,20 @@ async fn find_taker(
     let mut asked = FuturesUnordered::new();
     for Member { nid, node } in collectors.into_iter().take_while(|_| shared.borrow().collecting.awaits(news)) {
         if nid == state.nid {
-            return shared.borrow_mut().collecting.gather(state.now(), news.to_vec()).then_some(nid);
+            if shared.borrow_mut().collecting.gather(state.now(), news.to_vec()) {
+                return Some(nid);
+            }
+            continue;
         }
         let patience = state.paths.patience(Some(nid));
         let late = state.clock.after(patience.hedge() + state.opening_time(nid));
         asked.push(state.call(&node, call.clone(), patience.timeout()).map(move |reply| (nid, reply)));
         while let Ok(Some((nid, reply))) = timeout_at(late, asked.next()).await {
-            match reply {
-                Ok(answer) => return (answer.into_value() == Value::from(true)).then_some(nid),
+            match reply.map(|answer| answer.into_value() == Value::from(true)) {
+                Ok(true) => return Some(nid),
                 // an earlier release lacks the method
                 Err(why) if why.is_answer() => return None,
-                Err(_) => {}
+                Ok(false) | Err(_) => {}
             }
         }
     }

@@ -53,9 +53,17 @@ fn a_node_spreads_its_news_itself_unless_it_sees_it_return() {
 #[test]
 fn a_collector_takes_a_bounded_flood_and_no_newcomers() {
     let mut collector = Collecting::new(INTERVAL);
-    let taken = (1..).take_while(|_| collector.gather(ms(1), vec![news(1, Claim::Dead); 128])).count();
-    assert_eq!((taken * 128, collector.take(ms(20), false).len()), (MAX_PIECES, 1));
+    let verdicts = |page: u16| (1..=128).map(|port| news(128 * page + port, Claim::Dead)).collect();
+    let taken = (0..).take_while(|page| collector.gather(ms(1), verdicts(*page))).count();
+    assert_eq!((taken * 128, collector.take(ms(20), false).len()), (MAX_PIECES, MAX_PIECES));
     let mut newcomer = news(2, Claim::Alive);
     newcomer.update.incarnation.turn = 0;
     assert!(!collector.gather(ms(1_000), vec![newcomer]) && collector.gather(ms(1_000), vec![news(2, Claim::Alive)]));
+}
+
+#[test]
+fn the_same_news_of_many_members_does_not_fill_a_collector() {
+    let mut collector = Collecting::new(INTERVAL);
+    assert!((0..2 * MAX_PIECES).all(|_| collector.gather(ms(1), vec![news(1, Claim::Alive)])));
+    assert_eq!(collector.take(ms(20), false), [news(1, Claim::Alive)]);
 }
