@@ -404,6 +404,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Notes that nothing listens at the address of a peer, so that it is not asked again for what it has offered.
+    #[doc(hidden)]
+    pub fn forget_offerer(&mut self, peer: P) {
+        self.traffic.iter_mut().for_each(|traffic| traffic.wants.forget_offerer(peer));
+    }
+
     pub(super) fn failed(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: Sent<P>) {
         match sent.what {
             _ if sent.is_watched() => {

@@ -171,6 +171,14 @@ impl<P: Copy + Ord> Wants<P> {
         }
     }
 
+    /// Asks a peer no more. The rumors that only it has offered are left to later offers and comparisons.
+    pub(super) fn forget_offerer(&mut self, peer: P) {
+        self.wanted.retain(|_, want| {
+            want.offerers.retain(|offerer| *offerer != peer);
+            !want.offerers.is_empty()
+        });
+    }
+
     /// Forgets a rumor that arrived.
     pub(super) fn arrived(&mut self, id: &Id<P>) -> Expected {
         let expected = |want: Box<Want<P>>| Expected { pull: want.pull, compared: want.compared, arcs: want.arcs };
@@ -186,6 +194,17 @@ impl<P: Copy + Ord> Wants<P> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_peer_that_has_ended_is_not_asked_again() {
+        let (mut wants, [lost, held]) =
+            (Wants::default(), [1, 2].map(|sequence| Id::Numbered { origin: 1, incarnation: 1, sequence }));
+        [(&lost, 1), (&held, 1), (&held, 2)].into_iter().for_each(|(id, from)| wants.note(id, from, false, 100));
+        let (_, asked) = wants.next(1, 64).unwrap();
+        wants.forget_offerer(1);
+        asked.iter().for_each(|id| wants.unanswered(id, 1, 1, Unanswered::Failed));
+        assert_eq!((wants.next(2, 64), wants.len()), (Some((2, vec![held])), 1));
+    }
 
     #[test]
     fn pulls_shrink_after_a_full_answer_and_grow_again() {

@@ -336,6 +336,10 @@ impl GroupGossip {
         self.with_machine(entry, state, |machine, context| machine.receipt(context, token, out));
     }
 
+    pub(super) fn forget_offerer(&mut self, peer: Nid) {
+        self.machine.forget_offerer(peer);
+    }
+
     pub(super) fn note_age(&mut self, now: Duration, id: &RumorId, age: Duration) {
         self.machine.note_age(now, id, age);
     }

@@ -211,6 +211,9 @@ impl Gossip {
             if outcome == Outcome::Unsupported && !matches!(method, Method::Recv | Method::Enter) {
                 group.note_reference_node(to, &entry.members);
             }
+            if outcome == Outcome::Refused {
+                group.forget_offerer(to);
+            }
             let awaits_receipt = group.awaits_receipt(token);
             let answer = match reply {
                 Ok(answer) if awaits_receipt && answer.is_receipt() => {

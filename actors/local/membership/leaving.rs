@@ -19,6 +19,7 @@ use tokio::time::timeout_at;
 use super::{
     actor::{FAREWELL, Membership},
     state::MembershipState,
+    wire,
 };
 use crate::wiring::state::NodeState;
 
@@ -69,6 +70,16 @@ impl Membership {
         }
         self.finish(&mut membership, context);
         Ok(())
+    }
+
+    /// Gives this node's farewell to the members that notice its end at once. If many leave together, the rumor can come later than that,
+    /// and they would suspect this node.
+    pub(super) fn tell_neighbours(&self, membership: &MembershipState, farewell: &Entry) {
+        let call = Call::new(Gid::local(), "gossip", "news", vec![wire::entries(std::slice::from_ref(farewell))]);
+        let neighbours = membership.swim.neighbours().into_iter().filter(|peer| membership.swim.spreads_news(peer));
+        for node in neighbours.filter_map(|peer| membership.address(&peer)) {
+            crate::runtime::task::spawn(self.state.call(node, call.clone(), FAREWELL).map(drop));
+        }
     }
 
     /// Sees to it that a member which stays has this node's farewell, once the first peers with these SIDs have it. If they are all

@@ -46,6 +46,9 @@ impl Membership {
     pub(super) fn queue_news(&self, membership: &mut MembershipState, update: Update<Nid>) {
         let farewell = update.claim == Claim::Left && update.peer == self.state.nid;
         let Some(news) = self.entry(membership, &update) else { return };
+        if farewell {
+            self.tell_neighbours(membership, &news);
+        }
         let entrusted = farewell.then(|| self.entrust_farewell(membership, news.clone()));
         let Some(entrust) = self.add_news(membership, news).then_some(entrusted).flatten() else { return };
         let groups = self.state.groups.borrow().names().cloned().collect::<Vec<Gid>>();
