@@ -74,7 +74,7 @@ pub(super) fn of_typed(Typed { call, message, .. }: &Typed) -> Contents {
             "feed" => {
                 let (_, _, request): (_, _, topics::Request) = envelope::open(&blob).ok()?;
                 Contents::one_way(
-                    request.messages().map(|(topic, message)| (format!("topic {topic}"), shown(message))).collect(),
+                    request.messages().map(|(topic, message)| (format!("topic {topic}"), shown(&message))).collect(),
                 )
             }
             _ => None,

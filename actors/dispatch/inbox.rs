@@ -16,33 +16,28 @@
 //! method comes, the rumors that have waited for it go first. The time for an actor that is gone counts from the arrival of a message or
 //! from the actor's end, whichever is later, so all messages of a line wait at the same time.
 
+mod handing;
+
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, VecDeque, btree_map},
-    future::poll_fn,
     ops::Range,
     pin::{Pin, pin},
     rc::{Rc, Weak},
     sync::Arc,
-    task::{Context, Poll, Waker},
     time::Duration,
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, Client, ErrorKind, Performed, Reply},
+    call::{Call, CallError, Client, ErrorKind, Reply},
     identity::Gid,
     link::posts::{Causes, Letter},
     release_if_empty,
-    value::{Text, Value, memory_bytes},
+    value::{Text, memory_bytes},
 };
-use futures_util::{
-    StreamExt as _,
-    future::{OptionFuture, join_all, pending, select},
-    stream::FuturesUnordered,
-};
+use futures_util::future::{OptionFuture, join_all, select};
 use tokio::{
     sync::{Mutex, futures::Notified, oneshot},
-    task::yield_now,
     time::{Instant, timeout_at},
 };
 
@@ -53,34 +48,18 @@ use super::{
 use crate::{
     cluster::providers::{is_offered, name_in},
     limits::limiter::{Permit, client_of},
-    persistence::backlog::{Receipt, Running},
-    request::{
-        Request, Source,
-        letters::{Ended, Letters, MOST_AT_ONCE, Outcomes},
-        value,
-    },
-    runtime::task::{let_woken_tasks_run, spawn},
+    persistence::backlog::Receipt,
+    runtime::task::spawn,
     settings::defaults::TASK_BYTES,
     telemetry::{
-        meters::Meter,
         metrics::WaitingLine,
         reports::{MessageKind, is_missing},
     },
-    wiring::{doors::Ingress as _, tags::check_tags},
+    wiring::tags::check_tags,
 };
 
 /// How long a message waits for a service or method that the node does not have. A guess: enough for a program to load its data.
 const METHOD_WAIT: Duration = Duration::from_secs(30);
-
-/// How long a message is tried again while its service is full. An offered actor that runs never is.
-const RETRY_TIME: Duration = Duration::from_secs(60);
-
-/// The pause before a message is tried again.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
-
-/// How long actors may work on messages before the thread looks at its sockets and timers. A guess. The number of letters that an actor
-/// gets at once doubles from one while they take less than this together, and shrinks to what fits otherwise.
-const QUICK: Duration = Duration::from_millis(1);
 
 /// How many rumors of a line are stored as seen together at first, and again after a batch that took longer than [`BRISK`]. A crash loses those
 /// that have not run. The number is multiplied by four after any other batch. Both are guesses.
@@ -232,29 +211,6 @@ impl Queued {
         if let Some(outcome) = self.outcome.take() {
             outcome(reply);
         }
-    }
-}
-
-/// Messages that have gone into the pipeline together.
-struct Started {
-    message: Rc<Accepted>,
-    began: Instant,
-    outcomes: Outcomes,
-    /// Set if the inbox counts them.
-    meter: Option<Rc<Meter>>,
-    /// One for each that has not ended, on a node with a folder for its state.
-    running: Vec<Running>,
-}
-
-impl Started {
-    /// Returns those that have ended since the last call, and whether that is all.
-    fn poll(&mut self, task: &mut Context<'_>) -> (Ended, bool) {
-        let mut ended = Ended::default();
-        let is_over = (self.outcomes.poll)(task, &mut ended).is_ready();
-        if let Some(meter) = &self.meter {
-            meter.count_many(ended.succeeded + ended.others.len(), self.began.elapsed(), ended.others.len());
-        }
-        (ended, is_over)
     }
 }
 
@@ -517,192 +473,6 @@ impl Inbox {
             self.end(message, alike.len(), Some((first, why)));
             first = alike.end;
         }
-    }
-
-    /// Puts the messages into the pipeline, and leaves those that take a while to a task.
-    async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, at_once: &mut usize, absence: &Absence) {
-        let (message, mut later) = (queued.message.clone(), None::<FuturesUnordered<_>>);
-        let (mut alike, mut last) = (queued.first()..queued.first(), value(Value::Null));
-        let mut may_cross = queued.receipt.is_none();
-        while alike.start < message.count() {
-            if alike.is_empty() {
-                alike = message.alike(alike.start);
-            }
-            let (first, mut count, mut running) = (alike.start, alike.len().min(*at_once), Vec::new());
-            if let Some(receipt) = queued.receipt.clone() {
-                // the service has room again when earlier messages end
-                let ending = async {
-                    while OptionFuture::from(later.as_mut().map(FuturesUnordered::next)).await.flatten().is_some() {}
-                    pending().await
-                };
-                match select(pin!(receipt.begin(count)), pin!(ending)).await.factor_first().0 {
-                    Ok(begun) => (count, running) = (begun.len(), begun),
-                    Err(why) => {
-                        self.fail_from(&message, first, &why);
-                        queued.tell(Err(why));
-                        break;
-                    }
-                }
-            }
-            let mut worked = self.handing_over.lock().await;
-            let mut started =
-                Started { running, ..self.start(&message, first..first + count, may_cross.then(|| alike.clone())) };
-            let_woken_tasks_run().await;
-            let took = started.began.elapsed();
-            let fitting = count * QUICK.as_micros() as usize / (took.as_micros() as usize).max(1);
-            *at_once = fitting.clamp(1, MOST_AT_ONCE.min(2 * *at_once));
-            *worked += took;
-            if *worked >= QUICK {
-                *worked = Duration::ZERO;
-                yield_now().await;
-            }
-            drop(worked);
-            if message.letters.is_some() {
-                let (Call { gid, service, .. }, method) = (&message.call, message.method(first));
-                let reports = &self.pipeline.caller.doors().reports;
-                reports.ran_without_pause(&format_args!("{gid}.{service}.{method}"), took);
-            }
-            alike.start += count;
-            if let Some(crossing) = started.outcomes.crossing.take() {
-                alike.start = crossing.await;
-                may_cross = alike.is_empty();
-            }
-            if started.meter.is_some() {
-                (first..alike.start).for_each(|_| self.pipeline.state.meters.count_served());
-            }
-            let (ended, is_over) = started.poll(&mut Context::from_waker(Waker::noop()));
-            let mut note_taken = |is_taken: bool| {
-                if is_taken && queued.outcome.is_some() && message.letters.is_some() && message.rumor_of.is_some() {
-                    queued.tell(value(Value::Null));
-                }
-            };
-            note_taken(ended.succeeded > 0 || !is_over);
-            // one after the other, which keeps the order of those that were refused
-            for concluding in self.conclude(&mut started, ended, absence) {
-                last = Box::pin(concluding).await;
-                note_taken(last.as_ref().err().is_none_or(|why| why.performed() != Performed::No));
-            }
-            if !is_over {
-                later.get_or_insert_default().push(self.clone().await_rest(started, absence.clone()));
-            }
-        }
-        let later = later.filter(|later| !later.is_empty());
-        if later.is_none() {
-            // the permits are free when the sender goes on
-            queued.release();
-        }
-        if later.is_none() || message.letters.is_some() {
-            queued.tell(last);
-        }
-        if let Some(mut later) = later {
-            spawn(async move {
-                let mut last = value(Value::Null);
-                while let Some(reply) = later.next().await {
-                    last = reply;
-                }
-                queued.release();
-                queued.tell(last);
-            });
-        }
-    }
-
-    /// Ends the messages that have succeeded. Returns a future for each other one, which tries it again if that may help, and ends it.
-    fn conclude(
-        self: &Rc<Inbox>,
-        started: &mut Started,
-        Ended { succeeded, others }: Ended,
-        absence: &Absence,
-    ) -> Vec<impl Future<Output = Reply> + use<>> {
-        if succeeded > 0 {
-            absence.set(None);
-            self.end(&started.message, succeeded, None);
-            started.running.truncate(started.running.len().saturating_sub(succeeded));
-        }
-        let conclude = |(index, reply)| {
-            let (inbox, message, absence) = (self.clone(), started.message.clone(), absence.clone());
-            let (began, running) = (started.began, started.running.pop());
-            async move {
-                let reply = inbox.retry((&message, index), (began, reply), &absence).await;
-                inbox.end(&message, 1, reply.as_ref().err().map(|why| (index, why)));
-                drop(running);
-                reply
-            }
-        };
-        others.into_iter().map(conclude).collect()
-    }
-
-    /// Waits for the messages that take a while, and returns the last reply.
-    async fn await_rest(self: Rc<Inbox>, mut started: Started, absence: Absence) -> Reply {
-        let (mut concluding, mut last) = (FuturesUnordered::new(), value(Value::Null));
-        let poll = |task: &mut Context<'_>| {
-            let (ended, is_over) = started.poll(task);
-            concluding.extend(self.conclude(&mut started, ended, &absence));
-            while let Poll::Ready(Some(reply)) = concluding.poll_next_unpin(task) {
-                last = reply;
-            }
-            if is_over && concluding.is_empty() { Poll::Ready(()) } else { Poll::Pending }
-        };
-        poll_fn(poll).await;
-        last
-    }
-
-    /// Puts a call into the pipeline, or the letters with these indices, which have one method.
-    fn start(&self, message: &Rc<Accepted>, indices: Range<usize>, crossing: Option<Range<usize>>) -> Started {
-        let (mut call, clock, began) = (self.names_of(message), self.pipeline.state.clock, Instant::now());
-        call.method = message.method(indices.start).clone();
-        (call.arguments, call.context) = (message.call.arguments.clone(), message.call.context.clone());
-        let (outcomes, meter) = match &message.letters {
-            Some(all) => {
-                let letters = Letters { call: &call, all, indices, crossing, causes: &message.causes, clock };
-                self.pipeline.run_letters(letters, message.may_ship_code)
-            }
-            None => {
-                let response = self.pipeline.clone().run(Source::Inbox, Request::one_way(call, clock));
-                (Outcomes::of(&message.call, vec![(0, response)]), None)
-            }
-        };
-        Started { message: message.clone(), began, outcomes, meter, running: Vec::new() }
-    }
-
-    /// Tries a message again for as long as its service is full, or the program may replace its actor. It was `tried` at that time.
-    async fn retry(
-        &self,
-        (message, index): (&Rc<Accepted>, usize),
-        (tried, mut reply): (Instant, Reply),
-        absence: &Absence,
-    ) -> Reply {
-        let (clock, began) = (self.pipeline.state.clock, Instant::now());
-        // it was refused together with an earlier message, which has waited for the actor meanwhile
-        let mut is_outdated = clock.since(tried) >= RETRY_PAUSE;
-        loop {
-            let may_pass = match &reply {
-                Err(why) if why.is_refused_as(&ErrorKind::Busy) => clock.since(began) < RETRY_TIME,
-                Err(why) if is_missing(why) && !self.has_ended() && self.is_gone(message) => {
-                    let since = absence.get().unwrap_or_else(Instant::now);
-                    absence.set(Some(since));
-                    clock.since(since.max(message.arrived)) < METHOD_WAIT
-                }
-                Err(why) => is_outdated && is_missing(why) && !self.has_ended(),
-                Ok(_) => {
-                    absence.set(None);
-                    false
-                }
-            };
-            let (true, Err(why)) = (may_pass, &reply) else { break };
-            if absence.get().is_some() && message.rumor_of.is_some() && !message.is_set_aside.get() {
-                self.set_aside(self.messages_of(&message.line()));
-            }
-            debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
-            is_outdated = false;
-            clock.sleep(RETRY_PAUSE).await;
-            let mut started = self.start(message, index..index + 1, None);
-            let ended = |task: &mut Context<'_>| match started.poll(task) {
-                (mut ended, true) => Poll::Ready(ended.others.pop()),
-                _ => Poll::Pending,
-            };
-            reply = poll_fn(ended).await.map_or_else(|| value(Value::Null), |(_, reply)| reply);
-        }
-        reply
     }
 
     /// Whether the service of a message has been withdrawn, or its actor has stopped.

@@ -302,8 +302,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     fn begin(&self, message: M, packed: impl FnOnce(&Packed)) -> Result<Begun<M>, CallError> {
         let caller = self.caller()?;
         let Some(local) = self.local(caller) else {
-            return self
-                .begin_packed(self.to.write(&message).map(|bytes| bytes::Bytes::from(bytes).into()).inspect(packed)?);
+            return self.begin_packed(self.to.write(&message).map(Packed::from_vec).inspect(packed)?);
         };
         if local.offered.is_withdrawn() {
             return self.anew().begin(message, packed);

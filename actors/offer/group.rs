@@ -351,7 +351,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     }
 
     fn letter_of(&self, message: Vec<u8>) -> Letter {
-        Letter { method: self.0.method.clone(), message: bytes::Bytes::from(message).into() }
+        Letter { method: self.0.method.clone(), message: Packed::from_vec(message) }
     }
 
     /// Returns the options of a bundle, which say what tags a member must have.

@@ -75,7 +75,11 @@ impl<M: Machine> NameInGroup<M> {
     }
 
     pub(super) fn pack<T: Serialize>(&self, value: &T) -> Result<Packed, CallError> {
-        Packed::new(value).map_err(|why| CallError::new(ErrorKind::BadArgument, format!("a value for {self}: {why}")))
+        self.bytes_of(value).map(Packed::from_vec)
+    }
+
+    pub(super) fn bytes_of<T: Serialize>(&self, value: &T) -> Result<Vec<u8>, CallError> {
+        Packed::write(value).map_err(|why| CallError::new(ErrorKind::BadArgument, format!("a value for {self}: {why}")))
     }
 
     pub(super) fn read<T: DeserializeOwned>(&self, value: &Packed) -> Result<T, CallError> {

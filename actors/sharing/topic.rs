@@ -7,7 +7,6 @@ use actix::{Message, Recipient};
 use chinwag_protocol::call::ErrorKind;
 use chinwag_protocol::{
     call::CallError,
-    packed::Packed,
     topics::{Topics, WhenSlow},
     value::Text,
 };
@@ -104,8 +103,8 @@ impl<M: Serialize> Topic<M> {
     /// # Errors
     /// [`ErrorKind::BadArgument`] if the name of the topic or the message is too long, or the message has no form on the wire.
     pub fn prepare(&self, message: &M) -> Result<Publication, CallError> {
-        let message = self.0.pack(message)?;
-        Topics::check_message(&self.0.name, &message)?;
+        let message = self.0.bytes_of(message)?;
+        Topics::check_lengths(&self.0.name, &message)?;
         Ok(Publication { place: self.0.clone(), message })
     }
 }
@@ -115,7 +114,7 @@ impl<M: Serialize> Topic<M> {
 #[derive(Debug)]
 pub struct Publication {
     place: Arc<NameInGroup<Topics>>,
-    message: Packed,
+    message: Vec<u8>,
 }
 
 impl Publication {
@@ -126,7 +125,7 @@ impl Publication {
 
     /// Returns the size of the serialized message.
     pub fn bytes(&self) -> usize {
-        self.message.bytes().len()
+        self.message.len()
     }
 
     /// Does what [`Topic::publish`] does.
@@ -139,7 +138,7 @@ impl Publication {
         consume_budget().await;
         let hub = place.joined_hub().await?;
         let latest = place.caller.time_to_answer().map_or(Duration::MAX, |left| hub.now() + left / 2);
-        let is_first = hub.until(|topics, now| topics.publish_by(now, &place.name, &message, latest)).await?;
+        let is_first = hub.until(|topics, now| topics.publish_checked(now, &place.name, &message, latest)).await?;
         hub.work.notify_one();
         if is_first {
             hub.until(|topics, now| Ok(topics.has_introduced(now, &place.name).then_some(()))).await?;

@@ -25,6 +25,7 @@ use chinwag_protocol::{
         Lane,
         posts::{Letter, LetterRun, MOST_BYTES, MOST_LETTERS},
     },
+    packed::Packed,
     value::{Text, Value},
     window::SendWindow,
 };
@@ -148,7 +149,7 @@ pub(crate) struct Draft<'a> {
 
 impl Draft<'_> {
     pub(crate) fn into_parts(self) -> (Letter, CallContext, Option<Value>) {
-        let letter = Letter { method: self.method.clone(), message: bytes::Bytes::from(self.message).into() };
+        let letter = Letter { method: self.method.clone(), message: Packed::from_vec(self.message) };
         (letter, self.context, self.options)
     }
 }

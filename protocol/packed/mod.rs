@@ -68,7 +68,7 @@ impl Packed {
     /// # Errors
     /// As [`Value::from_serialize`].
     pub fn new<T: Serialize + ?Sized>(message: &T) -> Result<Packed, ConversionError> {
-        Packed::write(message).map(|bytes| Packed(bytes.into()))
+        Packed::write(message).map(Packed::from_vec)
     }
 
     /// Does the same for a caller that may only copy the bytes, which saves an allocation.
@@ -78,6 +78,12 @@ impl Packed {
     #[doc(hidden)]
     pub fn write<T: Serialize + ?Sized>(message: &T) -> Result<Vec<u8>, ConversionError> {
         write::after(&[], message)
+    }
+
+    /// Takes what [`write`](Packed::write) has returned.
+    #[doc(hidden)]
+    pub fn from_vec(bytes: Vec<u8>) -> Packed {
+        Packed(bytes.into())
     }
 
     /// Returns the bytes.
@@ -161,7 +167,7 @@ impl Packed {
             return Ok(Packed::NOTHING);
         }
         let head = if is_result::<R>() { &[] } else { OK };
-        write::after(head, result).map(|bytes| Packed(bytes.into())).map_err(|why| CallError::from(why).of_handler())
+        write::after(head, result).map(Packed::from_vec).map_err(|why| CallError::from(why).of_handler())
     }
 
     /// Returns the error that an actor has returned, if any, for a message whose result nobody reads.

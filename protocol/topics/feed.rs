@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     directory::{Directory, Key},
-    wire::{Batch, Item},
+    wire::{Batch, ITEM_BYTES, Item, Run},
 };
 use crate::{
     packed::Packed,
@@ -120,7 +120,7 @@ impl Feed {
     /// Returns the topics on which the member has yet to take messages or gaps.
     pub(super) fn topics(&self) -> BTreeSet<&Text> {
         let topics = self.unanswered_items().chain(&self.queue).filter_map(|item| match item {
-            Item::Message(topic, _) | Item::Gap(topic, _) => Some(topic),
+            Item::Messages(topic, _) | Item::Gap(topic, _) => Some(topic),
             _ => None,
         });
         topics.chain(self.lost.keys()).collect()
@@ -166,9 +166,18 @@ impl Feed {
         self.filled.is_some_and(|since| now >= since + THIN)
     }
 
-    /// Queues a message that is published now.
-    pub(super) fn publish(&mut self, now: Duration, topic: &Text, message: &Packed) {
-        self.push(Item::Message(topic.clone(), message.clone()));
+    /// Queues a message that is published now. `shared` returns the copy of it that all feeds have in common.
+    pub(super) fn publish(&mut self, now: Duration, topic: &Text, message: &[u8], shared: impl FnOnce() -> Packed) {
+        if self.bytes >= MAX_QUEUED {
+            self.lose(topic.clone(), Some(1));
+        } else if let Some(Item::Messages(last, run)) = self.queue.back_mut()
+            && last == topic
+            && run.append(message)
+        {
+            self.bytes += ITEM_BYTES + topic.len() + message.len();
+        } else {
+            self.enqueue(Item::Messages(topic.clone(), Run::of(shared())));
+        }
         if self.bytes >= MAX_QUEUED {
             self.filled.get_or_insert(now);
         }
@@ -177,7 +186,6 @@ impl Feed {
     /// Queues an item. A message or a gap for which there is no room is counted, and becomes a gap once the member answers.
     pub(super) fn push(&mut self, item: Item) {
         match item {
-            Item::Message(topic, _) if self.bytes >= MAX_QUEUED => self.lose(topic, Some(1)),
             Item::Gap(topic, missed) if self.bytes >= MAX_QUEUED => self.lose(topic, missed),
             item => self.enqueue(item),
         }
@@ -226,7 +234,7 @@ impl Feed {
         let items = unanswered.flat_map(|(batch, _)| Arc::unwrap_or_clone(batch.items)).map(|item| (item, None));
         for (item, count) in items.chain(std::mem::take(&mut self.queue).into_iter().map(|item| (item, Some(1)))) {
             match item {
-                Item::Message(topic, _) => self.lose(topic, count),
+                Item::Messages(topic, run) => self.lose(topic, count.map(|_| run.count as u64)),
                 Item::Gap(topic, missed) => self.lose(topic, missed.filter(|_| count.is_some())),
                 _ => {}
             }

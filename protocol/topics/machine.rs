@@ -3,10 +3,12 @@
 mod receiving;
 
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -440,6 +442,9 @@ impl Topics {
     /// Returns whether this node has the statements of every member that answers.
     pub fn knows_members(&mut self, now: Duration) -> bool {
         self.activate(now);
+        if self.unknown.is_empty() {
+            return true;
+        }
         let peer = |member: &Nid| self.peers.get(member);
         let is_recent = |peer: &Peer| peer.unknown_since.is_some_and(|since| now.saturating_sub(since) < PATIENCE);
         self.unknown.retain(|member| peer(member).is_some_and(is_recent));
@@ -467,6 +472,18 @@ impl Topics {
         latest: Duration,
     ) -> Result<Option<bool>, CallError> {
         Topics::check_message(name, message)?;
+        self.publish_checked(now, name, message.bytes(), latest)
+    }
+
+    /// Does the same for the bytes of a message whose [lengths](Topics::check_lengths) are right.
+    #[doc(hidden)]
+    pub fn publish_checked(
+        &mut self,
+        now: Duration,
+        name: &Text,
+        message: &[u8],
+        latest: Duration,
+    ) -> Result<Option<bool>, CallError> {
         if self.is_ending {
             return Err(CallError::stopping("the node is stopping, and publishes nothing any more"));
         }
@@ -481,8 +498,11 @@ impl Topics {
             if now < latest && (topic.audience.iter().any(holds_up) || self.queues.hold_up(now, &topic.subscribers)) {
                 return Ok(None);
             }
+            let shared = LazyCell::new(|| Packed::from(Bytes::copy_from_slice(message)));
             for (member, introduction) in &mut topic.audience {
-                self.peers.get_mut(member).into_iter().for_each(|peer| peer.feed.publish(now, name, message));
+                if let Some(peer) = self.peers.get_mut(member) {
+                    peer.feed.publish(now, name, message, || shared.clone());
+                }
                 self.busy.0.insert(*member);
                 if *introduction != Introduction::Taken {
                     (*introduction, is_first) = (Introduction::Sent, true);
@@ -490,7 +510,7 @@ impl Topics {
             }
             self.figures.sent += topic.audience.len() as u64;
             if !topic.subscribers.is_empty() {
-                self.queues.push(now, &topic.subscribers, self.me, message.clone());
+                self.queues.push(now, &topic.subscribers, self.me, shared.clone());
             }
         }
         self.published.resize(PUBLISHED_BITS / 64, 0);
@@ -505,8 +525,14 @@ impl Topics {
     /// # Errors
     /// `BadArgument` if one of them is too long.
     pub fn check_message(name: &str, message: &Packed) -> Result<(), CallError> {
+        Topics::check_lengths(name, message.bytes())
+    }
+
+    /// Does the same for the bytes of a message.
+    #[doc(hidden)]
+    pub fn check_lengths(name: &str, message: &[u8]) -> Result<(), CallError> {
         check_length("the name of a topic", name.len(), MOST_NAME_BYTES)?;
-        check_length("the message", message.bytes().len(), MOST_MESSAGE_BYTES)
+        check_length("the message", message.len(), MOST_MESSAGE_BYTES)
     }
 
     /// Returns whether every member that answers, and that a message on the topic was sent to, has had one. It reports a gap from then on
@@ -640,8 +666,8 @@ impl Topics {
                 let (batches, mut last) = (feed.taken(now, token, full, update), None);
                 for item in batches.iter().flat_map(|batch| batch.items.iter()) {
                     match item {
-                        Item::Message(name, _) | Item::Gap(name, _) if last.replace(name) != Some(name) => {
-                            if matches!(item, Item::Message(..)) {
+                        Item::Messages(name, _) | Item::Gap(name, _) if last.replace(name) != Some(name) => {
+                            if matches!(item, Item::Messages(..)) {
                                 feed.taking_gaps.remove(name);
                             }
                             if let Some(topic) = self.directory.topics.get_mut(name)

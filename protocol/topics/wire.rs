@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use bytes::Bytes;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::SerializeSeq as _};
 
 use crate::{envelope::bytes_of, packed::Packed, value::Text, window::WindowUpdate};
 
@@ -37,9 +38,13 @@ impl Request {
 
     /// Iterates over the messages that the request carries, each with its topic.
     #[doc(hidden)]
-    pub fn messages(&self) -> impl Iterator<Item = (&Text, &Packed)> {
+    pub fn messages(&self) -> impl Iterator<Item = (&Text, Packed)> {
+        self.runs().flat_map(|(topic, run)| run.clone().into_messages().map(move |message| (topic, message)))
+    }
+
+    pub(super) fn runs(&self) -> impl Iterator<Item = (&Text, &Run)> {
         self.batch.iter().flat_map(|batch| batch.items.iter()).filter_map(|item| match item {
-            Item::Message(topic, message) => Some((topic, message)),
+            Item::Messages(topic, run) => Some((topic, run)),
             _ => None,
         })
     }
@@ -54,17 +59,91 @@ pub(super) struct Batch {
     pub items: Arc<Vec<Item>>,
 }
 
+/// Writes each message as an item of its own.
 fn write_items<S: Serializer>(items: &[Item], serializer: S) -> Result<S::Ok, S::Error> {
-    items.serialize(serializer)
+    /// The first variant of [`Item`].
+    #[derive(Serialize)]
+    enum Single<'a> {
+        Messages(&'a str, #[serde(serialize_with = "write_bytes")] &'a [u8]),
+    }
+    let count = |item: &Item| if let Item::Messages(_, run) = item { run.count } else { 1 };
+    let mut written = serializer.serialize_seq(Some(items.iter().map(count).sum()))?;
+    for item in items {
+        match item {
+            Item::Messages(topic, run) => std::iter::once(run.first.bytes())
+                .chain(further(&run.further))
+                .try_for_each(|message| written.serialize_element(&Single::Messages(topic, message)))?,
+            item => written.serialize_element(item)?,
+        }
+    }
+    written.end()
+}
+
+fn write_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
 }
 
 fn read_items<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<Vec<Item>>, D::Error> {
     Vec::deserialize(deserializer).map(Arc::new)
 }
 
+/// Messages of one topic that follow each other. Small ones share a buffer, so that none has memory of its own while it waits.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Run {
+    #[serde(with = "bytes_of")]
+    first: Packed,
+    /// Each has its length in two bytes before it.
+    #[serde(skip)]
+    further: Vec<u8>,
+    #[serde(skip, default = "one")]
+    pub count: usize,
+}
+
+const fn one() -> usize {
+    1
+}
+
+/// Iterates over the messages in the buffer of a [`Run`].
+fn further(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (length, after) = rest.split_first_chunk()?;
+        let message;
+        (message, rest) = after.split_at_checked(u16::from_le_bytes(*length).into())?;
+        Some(message)
+    })
+}
+
+impl Run {
+    /// The longest message that is appended, and the most bytes of those. Guesses: a longer one costs more to copy for each member than to
+    /// share, and a batch has many runs.
+    const MAX_APPENDED: u16 = 1 << 10;
+    const MAX_BYTES: usize = 8 << 10;
+
+    pub(super) const fn of(first: Packed) -> Run {
+        Run { first, further: Vec::new(), count: 1 }
+    }
+
+    /// Adds a message, unless it or the run is too long. Returns whether it has.
+    pub(super) fn append(&mut self, message: &[u8]) -> bool {
+        let fits =
+            |length: &u16| *length <= Run::MAX_APPENDED && self.further.len() + 2 + message.len() <= Run::MAX_BYTES;
+        let Some(length) = u16::try_from(message.len()).ok().filter(fits) else { return false };
+        self.further.extend_from_slice(&length.to_le_bytes());
+        self.further.extend_from_slice(message);
+        self.count += 1;
+        true
+    }
+
+    pub(super) fn into_messages(self) -> impl Iterator<Item = Packed> {
+        let further = Vec::from_iter(further(&self.further).map(|message| Bytes::copy_from_slice(message).into()));
+        std::iter::once(self.first).chain(further)
+    }
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Item {
-    Message(Text, #[serde(with = "bytes_of")] Packed),
+    /// On the wire, this has one message.
+    Messages(Text, Run),
     /// The receiver has missed so many messages of the sender, or an unknown number.
     Gap(Text, Option<u64>),
     /// The sender subscribes to the topic. The flag says that `subscribe` has not waited for the receiver.
@@ -85,7 +164,9 @@ impl Item {
     pub(super) fn bytes(&self) -> usize {
         ITEM_BYTES
             + match self {
-                Item::Message(topic, message) => topic.len() + message.bytes().len(),
+                Item::Messages(topic, Run { first, further, count }) => {
+                    topic.len() + first.bytes().len() + further.len() + (count - 1) * (ITEM_BYTES + topic.len() - 2)
+                }
                 Item::Present(topic, _, key, state) => topic.len() + key.len() + state.bytes().len(),
                 Item::Gap(topic, _) | Item::Interest(topic, _) | Item::Late(topic) | Item::Withdrawn(topic, _) => {
                     topic.len()
@@ -120,4 +201,24 @@ pub(super) enum Outcome {
     Unknown,
     /// The receiver does not count the sender as a member, has no room for its statements, or lacks an earlier batch.
     Refused,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_has_the_bytes_and_the_charge_of_its_single_messages() {
+        let messages = ["", "b", &"c".repeat(300)].map(|text| Packed::new(text).unwrap());
+        let mut run = Run::of(messages[0].clone());
+        assert!(messages[1..].iter().all(|message| run.append(message.bytes())) && !run.append(&[0; 2_000]));
+        let sent = Batch { feed: 1, number: 2, items: Arc::new(vec![Item::Messages("t".into(), run), Item::End]) };
+        let written = postcard::to_allocvec(&sent).unwrap();
+
+        let singles = messages.each_ref().map(|message| (0_u8, "t", message.bytes()));
+        assert_eq!(written, postcard::to_allocvec(&(1_u8, 2_u8, 4_u8, singles, 7_u8)).unwrap());
+        let read: Batch = postcard::from_bytes(&written).unwrap();
+        let [charged, credited] = [&sent, &read].map(|batch| batch.items.iter().map(Item::bytes).sum::<usize>());
+        assert_eq!((read.items.len(), charged), (4, credited));
+    }
 }

@@ -5,12 +5,11 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use super::{MOST_NAMED, Topics};
 use crate::{
     identity::Nid,
-    packed::Packed,
     routing::mix,
     topics::{
         directory::{Introduction, Presence},
         queue::Gap,
-        wire::{Answer, Batch, ITEM_BYTES, Item, Outcome, Request, Sender},
+        wire::{Answer, Batch, ITEM_BYTES, Item, Outcome, Request, Run, Sender},
     },
     value::Text,
     window::ReceiveWindow,
@@ -21,7 +20,7 @@ impl Topics {
     pub fn receive(&mut self, now: Duration, from: Nid, request: Request) -> Answer {
         self.meet(now, from, request.sender, true);
         let mut last = None;
-        let topics = request.messages().map(|(name, _)| name).filter(|name| last.replace(*name) != Some(name));
+        let topics = request.runs().map(|(name, _)| name).filter(|name| last.replace(*name) != Some(name));
         let takes_gaps = |name: &&Text| {
             self.directory.topics.get(*name).is_some_and(|topic| self.queues.take_gaps(&topic.subscribers))
         };
@@ -64,8 +63,8 @@ impl Topics {
             }
             window.take(number + 1);
             window.pass(now, number + 1, items.iter().map(Item::bytes).sum());
-            for mut item in Arc::unwrap_or_clone(items) {
-                self.take_item(now, from, &mut item);
+            for item in Arc::unwrap_or_clone(items) {
+                self.take_item(now, from, item);
             }
         }
         let (full, topics) = (&mut self.peers.get_mut(&from)?.full, &self.directory.topics);
@@ -73,31 +72,14 @@ impl Topics {
         Some(Outcome::Taken(full.iter().take(MOST_NAMED).cloned().collect()))
     }
 
-    fn take_item(&mut self, now: Duration, from: Nid, item: &mut Item) -> Option<()> {
-        let message = match item {
-            Item::Message(_, message) => Some(std::mem::replace(message, Packed::NOTHING)),
-            _ => None,
-        };
-        match &*item {
-            Item::Message(name, _) | Item::Gap(name, _) => {
-                self.figures.received += u64::from(matches!(item, Item::Message(..)));
-                let topic = self.directory.topics.get_mut(name).filter(|topic| !topic.subscribers.is_empty())?;
-                if let Err(place) = topic.publishers.binary_search(&from) {
-                    topic.publishers.insert(place, from);
-                    self.peers.get_mut(&from)?.has_traces = true;
-                }
-                if topic.doubted.extract_if(.., |member| *member == from).count() > 0
-                    && matches!(item, Item::Message(..))
-                {
-                    // the member's own report can come after this message
-                    self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed: None });
-                }
-                if let Item::Gap(_, missed) = *item {
-                    self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed });
-                } else if self.queues.push(now, &topic.subscribers, from, message?) {
-                    self.peers.get_mut(&from)?.full.insert(name.clone());
-                }
-            }
+    fn take_item(&mut self, now: Duration, from: Nid, item: Item) -> Option<()> {
+        if let Item::Messages(name, run) = item {
+            self.figures.received += run.count as u64;
+            return self.deliver(now, from, &name, Ok(run));
+        }
+        match &item {
+            Item::Messages(..) => {}
+            Item::Gap(name, missed) => self.deliver(now, from, name, Err(*missed))?,
             Item::Interest(name, is_late) => {
                 let is_new = self.directory.change(name, |topic| {
                     let place = topic.place_of(&from);
@@ -130,6 +112,30 @@ impl Topics {
                 self.forget(now, from, false);
                 let peer = self.peers.get_mut(&from)?;
                 (peer.incoming, peer.unknown_since) = (incoming, None);
+            }
+        }
+        Some(())
+    }
+
+    /// Gives the subscribers of a topic the messages of a member, or says how many they have missed.
+    fn deliver(&mut self, now: Duration, from: Nid, name: &Text, messages: Result<Run, Option<u64>>) -> Option<()> {
+        let topic = self.directory.topics.get_mut(name).filter(|topic| !topic.subscribers.is_empty())?;
+        if let Err(place) = topic.publishers.binary_search(&from) {
+            topic.publishers.insert(place, from);
+            self.peers.get_mut(&from)?.has_traces = true;
+        }
+        if topic.doubted.extract_if(.., |member| *member == from).count() > 0 && messages.is_ok() {
+            // the member's own report can come after this message
+            self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed: None });
+        }
+        match messages {
+            Err(missed) => self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed }),
+            Ok(run) => {
+                for message in run.into_messages() {
+                    if self.queues.push(now, &topic.subscribers, from, message) {
+                        self.peers.get_mut(&from)?.full.insert(name.clone());
+                    }
+                }
             }
         }
         Some(())
