@@ -12,7 +12,7 @@ use std::{
     ops::Range,
     panic::{AssertUnwindSafe, catch_unwind},
     pin::{Pin, pin},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, Weak},
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -24,6 +24,7 @@ use tokio::{sync::oneshot, task::unconstrained, time::timeout};
 
 use super::receiver::{Name, Receiver, RemoteMessage, Sent, has_stopped};
 use crate::{
+    cluster::calls::locked,
     request::letters::{Ended, Letters, MOST_AT_ONCE, Outcomes},
     runtime::{errors::crashed, supervise::not_running, task::let_woken_tasks_run},
     wiring::{caller::Caller, doors::Doors, reading::reading_as},
@@ -90,14 +91,11 @@ impl<M: RemoteMessage> Delivering<M> {
 
     /// Lets the actor's thread send the letters, for as long as it keeps up.
     fn cross(self, home: &ArbiterHandle) -> Outcomes {
-        fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-            shared.lock().unwrap_or_else(PoisonError::into_inner)
-        }
         let shared = Arc::new(Mutex::new((self, true)));
         let (there, (crossed, crossing)) = (Arc::downgrade(&shared), oneshot::channel::<()>());
         let step = move || {
             let Some(shared) = there.upgrade() else { return false };
-            let (delivering, is_crossing) = &mut *lock(&shared);
+            let (delivering, is_crossing) = &mut *locked(&shared);
             if !*is_crossing {
                 return false;
             }
@@ -115,13 +113,13 @@ impl<M: RemoteMessage> Delivering<M> {
         });
         let here = shared.clone();
         let crossing = timeout(CROSSING_TIME, crossing).map(move |_| {
-            let (delivering, is_crossing) = &mut *lock(&here);
+            let (delivering, is_crossing) = &mut *locked(&here);
             *is_crossing = false;
             delivering.unsent.start
         });
         Outcomes {
             crossing: Some(crossing.boxed_local()),
-            poll: Box::new(move |task, ended| lock(&shared).0.poll(task, ended)),
+            poll: Box::new(move |task, ended| locked(&shared).0.poll(task, ended)),
         }
     }
 

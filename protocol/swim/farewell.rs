@@ -79,17 +79,19 @@ impl<P: PeerId> Swim<P> {
         true
     }
 
-    /// Asks members whose farewells are in doubt, or believes the farewells if enough others have just been confirmed.
+    /// Asks members whose farewells are in doubt, or believes the farewells if enough others have just been confirmed. No more are asked
+    /// than it takes to complete the sample, unless they are late.
     pub(super) fn check_farewells(&mut self, now: Duration) {
         let mut farewells = std::mem::take(&mut self.leaving.farewells);
         farewells.retain(|peer, _| self.status(peer).is_some_and(can_answer));
         self.leaving.farewells = farewells;
         let doubted: Vec<P> = self.leaving.farewells.keys().copied().collect();
-        let is_burst = self.confirmed_farewells(now) >= SAMPLE;
+        let lacking = SAMPLE.saturating_sub(self.confirmed_farewells(now));
         for peer in doubted {
-            if is_burst {
+            let checks = || self.flights.values().filter(|flight| flight.farewell.is_some());
+            if lacking == 0 {
                 self.accept_farewell(now, &peer);
-            } else if self.flights.values().filter(|flight| flight.farewell.is_some()).count() < SAMPLE {
+            } else if checks().count() < SAMPLE && checks().filter(|check| !check.asked).count() < lacking {
                 self.probe(now, peer, false);
             }
         }

@@ -110,7 +110,10 @@ impl<P: PeerId> Swim<P> {
             Input::Remove(peer) => self.expel(now, peer),
             Input::Timer(timer) if self.running => match timer {
                 Timer::Period { number } => self.begin_period(now, number, chance),
-                Timer::Relays { token } => self.ask_relays(now, token, chance),
+                Timer::Relays { token } => {
+                    self.ask_relays(now, token, chance);
+                    self.check_farewells(now);
+                }
                 Timer::Retry { peer } => self.retry(now, peer),
                 Timer::Verdict { peer } => self.verdict_due(now, peer),
                 Timer::Reconnect => self.reconnect(now, chance),

@@ -153,7 +153,7 @@ async fn messages_and_rumors_take_few_system_calls_and_allocations() {
     actor.offered().await.unwrap();
     let _subscription = nodes[1].group("all").topic::<Note>("notes").subscribe(here.recipient()).await.unwrap();
     let address = actor.on(nodes[1].addr());
-    for (what, most) in [("tell", 9.0), ("spread", 9.5), ("publish", 9.5)] {
+    for (what, most) in [("tell", 9.0), ("spread", 9.5), ("publish", 8.5)] {
         let stream = async |count| {
             let heard = HEARD.load(Relaxed) + count;
             for _ in 0..count {

@@ -14,8 +14,12 @@ fn sizes() -> [usize; 2] {
 
 /// Nodes that detect failures and know nobody.
 fn strangers(nodes: usize) -> Simulation {
+    strangers_of_seed(nodes, 1)
+}
+
+fn strangers_of_seed(nodes: usize, seed: u64) -> Simulation {
     let settings = Settings::from(membership::Settings::default());
-    Simulation::new(1).nodes(1).beside(vec![1; nodes - 1]).settings(settings).latency(Latency::Uniform(1, 5))
+    Simulation::new(seed).nodes(1).beside(vec![1; nodes - 1]).settings(settings).latency(Latency::Uniform(1, 5))
 }
 
 /// Gives each node a tag and an offer as it starts.
@@ -151,24 +155,34 @@ fn the_cost_of_a_new_tag_on_every_member_grows_with_the_logarithm() {
     });
 }
 
+/// Stops all members within a second, so that the last ones hear the farewells of the first. Returns the requests of each, and those of them
+/// that ask for a probe of another member.
+fn cost_of_stopping(nodes: usize, seed: u64) -> (f64, f64) {
+    let cost = strangers_of_seed(nodes, seed).traced().run(|net| async move {
+        put_on_all(&net).await;
+        cost_until_rest(&net, 0, 0).await;
+        let relays = || net.trace().matches("gossip.relay arrived").count();
+        let (before, relays_before, began) = (net.counts().requests, relays(), net.now());
+        for node in 0..net.len() {
+            net.advance((began + Duration::from_secs(1) * node as u32 / nodes as u32).saturating_sub(net.now())).await;
+            net.stop(node);
+        }
+        assert!(net.until(Duration::from_secs(10), |net| (0..nodes).all(|node| !net.lives(node))).await);
+        let cost = (net.counts().requests - before) as f64 / nodes as f64;
+        println!("{nodes} nodes stop with {cost:.1} requests each");
+        (cost, (relays() - relays_before) as f64 / nodes as f64)
+    });
+    cost.unwrap()
+}
+
 #[test]
 fn the_cost_of_stopping_all_members_grows_with_the_logarithm() {
-    assert_logarithmic(|nodes| {
-        let cost = strangers(nodes).run(|net| async move {
-            put_on_all(&net).await;
-            cost_until_rest(&net, 0, 0).await;
-            let (before, began) = (net.counts().requests, net.now());
-            // within a second, so that the last ones hear the farewells of the first
-            for node in 0..net.len() {
-                net.advance((began + Duration::from_secs(1) * node as u32 / nodes as u32).saturating_sub(net.now()))
-                    .await;
-                net.stop(node);
-            }
-            assert!(net.until(Duration::from_secs(10), |net| (0..nodes).all(|node| !net.lives(node))).await);
-            let cost = (net.counts().requests - before) as f64 / nodes as f64;
-            println!("{nodes} nodes stop with {cost:.1} requests each");
-            cost
-        });
-        cost.unwrap()
-    });
+    // seeds differ by up to three requests
+    assert_logarithmic(|nodes| (1..=4).map(|seed| cost_of_stopping(nodes, seed).0).sum::<f64>() / 4.0);
+}
+
+#[test]
+fn members_that_stop_together_seldom_take_each_other_for_failed() {
+    let (_, relays) = cost_of_stopping(20, 1);
+    assert!(relays <= 1.0, "each member has asked for {relays:.1} probes");
 }
