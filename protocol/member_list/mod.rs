@@ -516,7 +516,8 @@ impl MemberList {
                 Removal::Left { life } => (false, Some(life)),
             };
             // when many fail together, a search for each would take quadratic time
-            if self.removed.len() < SLACK || self.removed.len().is_multiple_of(SLACK) {
+            let count = self.removed.len();
+            if count < SLACK || count.is_multiple_of(SLACK.max(count.next_power_of_two() / 4)) {
                 self.prune(swim);
             }
             // If an operator had put the peer again and it did not answer, it still belongs where it was before.

@@ -114,10 +114,10 @@ fn further(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 impl Run {
-    /// The longest message that is appended, and the most bytes of those. Guesses: a longer one costs more to copy for each member than to
-    /// share, and a batch has many runs.
+    /// The longest message that is appended, and the most messages. Guesses: a longer one costs more to copy for each member than to share,
+    /// and a batch has several runs.
     const MAX_APPENDED: u16 = 1 << 10;
-    const MAX_BYTES: usize = 8 << 10;
+    const MAX_COUNT: usize = 64;
 
     pub(super) const fn of(first: Packed) -> Run {
         Run { first, further: Vec::new(), count: 1 }
@@ -125,8 +125,7 @@ impl Run {
 
     /// Adds a message, unless it or the run is too long. Returns whether it has.
     pub(super) fn append(&mut self, message: &[u8]) -> bool {
-        let fits =
-            |length: &u16| *length <= Run::MAX_APPENDED && self.further.len() + 2 + message.len() <= Run::MAX_BYTES;
+        let fits = |length: &u16| *length <= Run::MAX_APPENDED && self.count < Run::MAX_COUNT;
         let Some(length) = u16::try_from(message.len()).ok().filter(fits) else { return false };
         self.further.extend_from_slice(&length.to_le_bytes());
         self.further.extend_from_slice(message);

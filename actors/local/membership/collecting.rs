@@ -60,7 +60,7 @@ impl Membership {
     }
 }
 
-/// Asks one collector after the other, each when the last one is late or full. Returns the first that takes the news.
+/// Asks one collector after the other, each when the earlier ones are late or have refused. Returns the first that takes the news.
 async fn find_taker(
     state: &NodeState,
     shared: &SharedMembership,
