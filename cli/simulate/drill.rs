@@ -75,6 +75,10 @@ fn table(report: &Report<'_>) -> String {
     let recovery = report.recovery;
     let since = if recovery.began_seconds > 0.0 { "its end" } else { "the incident" };
     let time = |time: Option<f64>| time.map_or_else(|| "-".to_owned(), |time| format!("{time:.0}"));
+    let removals = match recovery.missed_events {
+        0 => recovery.false_removals.to_string(),
+        missed => format!("{}, and {missed} events came too fast to be checked", recovery.false_removals),
+    };
     let mut rows = vec![
         (
             "incident, nodes affected".to_owned(),
@@ -85,7 +89,7 @@ fn table(report: &Report<'_>) -> String {
             format!("seconds from {since} until all views are right"),
             recovery.seconds.map_or_else(|| "more than 60".to_owned(), |seconds| format!("{seconds:.1}")),
         ),
-        ("false removals, each as one node sees it".to_owned(), recovery.false_removals.to_string()),
+        ("false removals, each as one node sees it".to_owned(), removals),
         (
             "rumors that reached all who stayed".to_owned(),
             format!("{} of {}", recovery.rumors - recovery.incomplete_rumors, recovery.rumors),

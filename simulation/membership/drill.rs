@@ -42,7 +42,8 @@ const RUMOR_PAUSE: Duration = Duration::from_secs(4);
 /// How long a node is down that restarts: long enough to be removed.
 const DOWN: Duration = Duration::from_secs(3);
 
-/// The length of a subscriber's queue: the events of a full message of verdicts. Every node reserves this memory.
+/// The least length of a subscriber's queue: the events of a full message of verdicts. A collector's can be about every node.
+/// Each node reserves this memory.
 const EVENTS: usize = 4 * chinwag_protocol::swim::MOST_NEWS;
 
 /// The purpose of the random generator that draws the victims.
@@ -145,7 +146,7 @@ impl Drill {
             return Err(SimulationError::Argument("a cluster that has formed has no start to measure".to_owned()));
         }
         let mut settings = Settings::default();
-        settings.membership.events = EVENTS;
+        settings.membership.events = if self.incident == Incident::Start { EVENTS } else { EVENTS.max(self.nodes) };
         let simulation = Simulation::realistic(self.seed).nodes(self.nodes).latency(self.latency);
         let simulation = if self.formed { simulation.seeds([]).acquainted() } else { simulation };
         let simulation = Simulation { is_early: true, ..simulation.settings(settings).without_scripts() };
