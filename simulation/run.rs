@@ -327,12 +327,23 @@ impl Scenario {
     }
 
     /// The time for which rumors may wait for one that was lost with its origin. On an overlay, most nodes lack the address of the origin.
-    /// They cannot tell that it has ended, and wait for as long as rumors are retained.
+    /// They cannot tell that it has ended, and wait for as long as rumors are retained. So do all nodes for a member that is gone, and
+    /// may hold the rumor.
     fn waiting_time(&self, net: &Net, history: &History) -> Duration {
         let is_held =
             |told: &Told, node| net.lives(node) && net.heard(node).iter().any(|heard| *heard.message == *told.message);
         let is_lost = |told: &Told| !net.lives(told.node) && !(0..net.len()).any(|node| is_held(told, node));
-        let waits = self.overlay != Overlay::Clique && history.told.iter().any(is_lost);
+        let holds = |told: &Told, node| {
+            net.lives(node)
+                && net.heard(node).iter().any(|heard| heard.life == net.life(node) && *heard.message == *told.message)
+        };
+        let is_with_the_gone = |told: &Told| {
+            (0..net.len()).any(|node| node != told.node && !net.lives(node))
+                && !(0..net.len()).any(|node| holds(told, node))
+        };
+        let has_ended = |told: &&Told| !net.lives(told.node) || net.life(told.node) != told.life;
+        let waits = self.overlay != Overlay::Clique && history.told.iter().any(is_lost)
+            || history.told.iter().filter(has_ended).any(is_with_the_gone);
         if waits { GossipConfig::default().retained_age } else { Duration::ZERO }
     }
 

@@ -172,6 +172,8 @@ pub struct MemberList {
     /// The numbers of the removals that this node has seen, and the last number.
     removals: BTreeMap<Nid, u64>,
     last_removal: u64,
+    /// The lives in which peers have left, as the member says that this node has joined through.
+    left_in: BTreeMap<Nid, u64>,
     /// The peers that were away when an operator ended their membership of a group. They may still think that they are in it.
     excluded: BTreeSet<(Nid, Gid)>,
 }
@@ -327,7 +329,10 @@ impl MemberList {
         let is_whole = members.len() <= Differences::MAX_WHOLE;
         let listed = members.iter().filter(|(_, member)| is_whole || !is_implied(member));
         let [gone, left] = self.removed_from(gid, &entry.config);
+        let life_that_left =
+            |nid: Nid| Some((nid, self.removed.get(&nid)?.groups.iter().find(|of| of.gid == *gid)?.left?));
         Differences {
+            left_in: left.iter().filter_map(|(_, member)| life_that_left(member.nid)).collect(),
             part: Part {
                 config: GroupConfig::clone(&entry.config),
                 members: listed.map(|(_, member)| member.node.clone()).collect(),
@@ -340,7 +345,12 @@ impl MemberList {
 
     /// Returns the group that such a description stands for, and the members that an operator has removed from it.
     #[doc(hidden)]
-    pub fn complete(&self, Differences { mut part, without }: Differences, swim: &Swim<Nid>) -> (Part, Vec<Nid>) {
+    pub fn complete(
+        &mut self,
+        Differences { mut part, without, left_in }: Differences,
+        swim: &Swim<Nid>,
+    ) -> (Part, Vec<Nid>) {
+        self.left_in.extend(left_in.into_iter().take(MAX_REMOVED.saturating_sub(self.left_in.len())));
         let (gid, mut removed) = (part.config.gid.clone(), Vec::new());
         for (nid, life) in self.started_in(&gid, swim) {
             match self.address(&nid) {
@@ -605,17 +615,17 @@ impl MemberList {
         let Some(members) = entry.map(|entry| entry.members.clone()) else { return false };
         let mut changed = false;
         let gone = gone.iter().map(|(sid, member)| (sid, member, None));
-        let life_that_left = |nid: &Nid| swim.incarnation_of(nid).filter(|_| swim.status(nid) == Some(Status::Left));
-        let left = left
-            .iter()
-            .map(|(sid, member)| (sid, member, Some(life_that_left(&member.nid).map_or(0, |left| left.life))));
+        let farewell = |nid: &Nid| swim.incarnation_of(nid).filter(|_| swim.status(nid) == Some(Status::Left));
+        let life_that_left = |nid: &Nid| farewell(nid).map(|left| left.life).or(self.left_in.get(nid).copied());
+        let left =
+            Vec::from_iter(left.iter().map(|(sid, member)| (sid, member, life_that_left(&member.nid).or(Some(0)))));
         let missing = gone.chain(left);
         for (sid, member, left) in missing.filter(|(_, member, _)| member.nid != *me && !members.contains(&member.nid))
         {
             let of = Belonging { gid: gid.clone(), sid: sid.clone(), config: config.clone(), left };
             let life = swim.incarnation_of(&member.nid).map_or(0, |incarnation| incarnation.life);
             let is_back = swim.status(&member.nid).is_some_and(Status::is_known);
-            if is_back && (left.is_none() || self.continues(&member.nid, life)) {
+            if is_back && (left.is_none_or(|left| left == life && life > 0) || self.continues(&member.nid, life)) {
                 changed |= self.change(groups, |groups| groups.restore(gid, sid, &member.node));
             } else if self.removed.contains_key(&member.nid) || self.removed.len() < MAX_REMOVED {
                 let fresh = || Removed { node: member.node.clone(), groups: Vec::new(), told: false, heard: true };

@@ -241,6 +241,14 @@ impl<P: PeerId> Swim<P> {
         self.find(peer).is_some_and(|member| member.status().is_present() && member.incarnation.is_passive())
     }
 
+    /// Makes the requests to a peer ask for a merge, until both state the same id.
+    #[doc(hidden)]
+    pub fn ask_to_merge(&mut self, peer: &P) {
+        if let Ok(at) = self.position(peer) {
+            self.members[at].errands.merge = true;
+        }
+    }
+
     /// Returns whether a request to a peer should ask for a merge, because an operator put the peer here and it has not
     /// answered since. The result is the known life of the peer, or 0, so that another process at its address does not
     /// merge.

@@ -87,6 +87,8 @@ pub(crate) struct AddNewcomer {
     pub incarnation: Incarnation,
     /// What it has stated in that answer.
     pub answered: Statement,
+    /// Whether it has asked for a merge.
+    pub merges: bool,
 }
 
 impl Handler<AddNewcomer> for Membership {
@@ -94,7 +96,7 @@ impl Handler<AddNewcomer> for Membership {
 
     fn handle(
         &mut self,
-        AddNewcomer { newcomer, incarnation, answered }: AddNewcomer,
+        AddNewcomer { newcomer, incarnation, answered, merges }: AddNewcomer,
         context: &mut Context<Membership>,
     ) -> Done {
         let Known { nid: peer, node, groups, remembered, .. } = newcomer.clone();
@@ -109,7 +111,12 @@ impl Handler<AddNewcomer> for Membership {
         if is_fresh {
             self.tell_groups(&mut membership, peer, incarnation.life);
         }
+        // Two nodes that join through each other at once have each drawn an id. The merge is asked for until they state the same.
+        let differs = merges && answered.cluster.is_some_and(|theirs| Some(theirs) != membership.swim.cluster());
         self.apply_inputs(&mut membership, [Input::Met(peer, incarnation)]);
+        if differs {
+            membership.swim.ask_to_merge(&peer);
+        }
         let groups = Vec::from_iter(groups.into_iter().flatten().filter(|gid| !gid.is_local() && !gid.is_all()));
         // a group that is created here lets the next newcomer find this one
         let started_in =

@@ -16,7 +16,9 @@ use chinwag_protocol::{
 use super::{
     actor::{ActorHandle, Announce, Membership},
     comparing::{EndSync, MergeMode, SyncRequest, TakePage, compared},
-    facts, wire,
+    facts,
+    state::MembershipState,
+    wire,
 };
 use crate::wiring::{
     messages::{Enter, Merge},
@@ -345,7 +347,8 @@ impl Handler<Complete> for Membership {
 
     fn handle(&mut self, Complete(differences): Complete, _: &mut Context<Membership>) -> Self::Result {
         let mut membership = self.membership.borrow_mut();
-        let (part, removed) = membership.list.complete(differences, &membership.swim);
+        let MembershipState { list, swim, .. } = &mut *membership;
+        let (part, removed) = list.complete(differences, swim);
         let gid = &part.config.gid;
         let is_stored =
             self.state.returning.iter().flat_map(|returning| &returning.groups).any(|config| config.gid == *gid);
