@@ -87,8 +87,6 @@ pub(crate) struct AddNewcomer {
     pub incarnation: Incarnation,
     /// What it has stated in that answer.
     pub answered: Statement,
-    /// Whether it has asked for a merge.
-    pub merges: bool,
 }
 
 impl Handler<AddNewcomer> for Membership {
@@ -96,7 +94,7 @@ impl Handler<AddNewcomer> for Membership {
 
     fn handle(
         &mut self,
-        AddNewcomer { newcomer, incarnation, answered, merges }: AddNewcomer,
+        AddNewcomer { newcomer, incarnation, answered }: AddNewcomer,
         context: &mut Context<Membership>,
     ) -> Done {
         let Known { nid: peer, node, groups, remembered, .. } = newcomer.clone();
@@ -111,8 +109,8 @@ impl Handler<AddNewcomer> for Membership {
         if is_fresh {
             self.tell_groups(&mut membership, peer, incarnation.life);
         }
-        // Two nodes that join through each other at once have each drawn an id. The merge is asked for until they state the same.
-        let differs = merges && answered.cluster.is_some_and(|theirs| Some(theirs) != membership.swim.cluster());
+        // it may have drawn an id since it asked, for example because this node joins through it at the same time
+        let differs = answered.cluster.is_some_and(|theirs| Some(theirs) != membership.swim.cluster());
         self.apply_inputs(&mut membership, [Input::Met(peer, incarnation)]);
         if differs {
             membership.swim.ask_to_merge(&peer);

@@ -152,7 +152,7 @@ impl Membership {
                     let answered = check_dial_back(&newcomer, incarnation.life, &back.await)?;
                     let newcomer =
                         Known { life: incarnation.life, groups: Some(groups), remembered, ..Known::at(newcomer) };
-                    handle.ask(AddNewcomer { newcomer, incarnation, answered, merges }).await??;
+                    handle.ask(AddNewcomer { newcomer, incarnation, answered }).await??;
                     Ok(Answer::Compared(handle.ask(AnswerSync { from, stated, sync }).await??))
                 })))
             }
