@@ -330,20 +330,21 @@ impl Scenario {
     /// They cannot tell that it has ended, and wait for as long as rumors are retained. So do all nodes for a member that is gone, and
     /// may hold the rumor.
     fn waiting_time(&self, net: &Net, history: &History) -> Duration {
-        let is_held =
-            |told: &Told, node| net.lives(node) && net.heard(node).iter().any(|heard| *heard.message == *told.message);
-        let is_lost = |told: &Told| !net.lives(told.node) && !(0..net.len()).any(|node| is_held(told, node));
-        let holds = |told: &Told, node| {
-            net.lives(node)
-                && net.heard(node).iter().any(|heard| heard.life == net.life(node) && *heard.message == *told.message)
+        let living = || (0..net.len()).filter(|node| net.lives(*node));
+        // whether a living node has performed it, in a life that counts
+        let is_held = |told: &Told, counts: &dyn Fn(usize, u32) -> bool| {
+            living().any(|node| {
+                net.heard(node).iter().any(|heard| counts(node, heard.life) && *heard.message == *told.message)
+            })
         };
-        let is_with_the_gone = |told: &Told| {
-            (0..net.len()).any(|node| node != told.node && !net.lives(node))
-                && !(0..net.len()).any(|node| holds(told, node))
+        let is_lost = |told: &Told| !net.lives(told.node) && !is_held(told, &|_, _| true);
+        let may_be_with_a_dead_member = |told: &Told| {
+            let has_ended = !net.lives(told.node) || net.life(told.node) != told.life;
+            let another_is_dead = (0..net.len()).any(|node| node != told.node && !net.lives(node));
+            has_ended && another_is_dead && !is_held(told, &|node, life| life == net.life(node))
         };
-        let has_ended = |told: &&Told| !net.lives(told.node) || net.life(told.node) != told.life;
         let waits = self.overlay != Overlay::Clique && history.told.iter().any(is_lost)
-            || history.told.iter().filter(has_ended).any(is_with_the_gone);
+            || history.told.iter().any(may_be_with_a_dead_member);
         if waits { GossipConfig::default().retained_age } else { Duration::ZERO }
     }
 

@@ -181,7 +181,7 @@ impl Net {
         let (told, shown) = (server.clone(), clock.clone());
         environment.on_stop = Box::new(move || told.told_to_stop.notify_one());
         environment.time_of_day = Some(Arc::new(move || shown.microseconds()));
-        // these nodes soon have no set in common, and sharing would copy theirs at each change
+        // The groups of seeded and realistic nodes soon differ. Sharing would then copy a group at each change.
         let differ = self.0.seeded > 0 || self.0.network.conditions.get().is_realistic;
         environment.sharing = (!differ).then(|| self.0.sharing.clone());
         environment.members = self.0.members.clone();
