@@ -6,7 +6,7 @@ use std::{
     collections::BTreeMap,
     pin::pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, Waker},
@@ -22,6 +22,7 @@ use chinwag_protocol::{
 };
 use tokio::{sync::Notify, time::Instant};
 
+use super::calls::locked;
 use crate::{
     limits::load::Fill,
     runtime::{clock::Clock, errors::stopping, watch},
@@ -106,7 +107,7 @@ impl<M: Machine> Hub<M> {
     }
 
     fn locked<T>(&self, work: impl FnOnce(&mut HubState<M>) -> T) -> T {
-        let mut shared = lock(&self.shared);
+        let mut shared = locked(&self.shared);
         let result = work(&mut shared);
         let HubState { machine, readers, .. } = &mut *shared;
         let has_progress = machine.woken().contains(&0);
@@ -202,32 +203,28 @@ impl<M: Machine> Hub<M> {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The hubs of one kind, by group.
 pub(crate) struct ByGroup<M>(Mutex<BTreeMap<Gid, Arc<Hub<M>>>>);
 
 impl<M> ByGroup<M> {
     /// Returns the hub of a group, and whether it was made now.
     pub(crate) fn find_or(&self, gid: &Gid, make: impl FnOnce() -> Hub<M>) -> (Arc<Hub<M>>, bool) {
-        let mut hubs = lock(&self.0);
+        let mut hubs = locked(&self.0);
         let is_new = !hubs.contains_key(gid);
         (hubs.entry(gid.clone()).or_insert_with(|| Arc::new(make())).clone(), is_new)
     }
 
     pub(crate) fn find(&self, gid: &Gid) -> Option<Arc<Hub<M>>> {
-        lock(&self.0).get(gid).cloned()
+        locked(&self.0).get(gid).cloned()
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Hub<M>>> {
-        lock(&self.0).values().cloned().collect()
+        locked(&self.0).values().cloned().collect()
     }
 
     /// Removes a hub if only its task holds it. Returns whether it has.
     pub(crate) fn remove_unused(&self, hub: &Arc<Hub<M>>) -> bool {
-        let mut hubs = lock(&self.0);
+        let mut hubs = locked(&self.0);
         Arc::strong_count(hub) == 2 && hubs.remove(&hub.gid).is_some()
     }
 }
@@ -277,20 +274,20 @@ impl Hubs {
 
     /// Returns `None` unless the node has had the values of a group in full, and else whether it has been a member ever since.
     pub(crate) fn was_whole(&self, gid: &Gid) -> Option<bool> {
-        lock(&self.whole).get(gid).copied()
+        locked(&self.whole).get(gid).copied()
     }
 
     /// Sets what [`was_whole`](Hubs::was_whole) returns.
     pub(crate) fn note_whole(&self, gid: &Gid, whole: Option<bool>) {
         match whole {
-            Some(whole) => lock(&self.whole).insert(gid.clone(), whole),
-            None => lock(&self.whole).remove(gid),
+            Some(whole) => locked(&self.whole).insert(gid.clone(), whole),
+            None => locked(&self.whole).remove(gid),
         };
     }
 
     /// Notes that the node misses writes from now on, because it leaves its groups.
     pub(crate) fn note_absence(&self) {
-        lock(&self.whole).values_mut().for_each(|whole| *whole = false);
+        locked(&self.whole).values_mut().for_each(|whole| *whole = false);
     }
 
     /// Notes that values may have changed.

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use super::{MOST_NAMED, Topics};
+use super::{MOST_NAMED, Peer, Topics};
 use crate::{
     identity::Nid,
     routing::mix,
     topics::{
-        directory::{Introduction, Presence},
+        directory::{Introduction, Presence, Topic},
         queue::Gap,
-        wire::{Answer, Batch, ITEM_BYTES, Item, Outcome, Request, Run, Sender},
+        wire::{Answer, Batch, Item, Outcome, Request, Run, Sender},
     },
     value::Text,
     window::ReceiveWindow,
@@ -73,15 +73,16 @@ impl Topics {
     }
 
     fn take_item(&mut self, now: Duration, from: Nid, item: Item) -> Option<()> {
-        if let Item::Messages(name, run) = item {
-            self.figures.received += run.count as u64;
-            return self.deliver(now, from, &name, Ok(run));
-        }
-        match &item {
-            Item::Messages(..) => {}
-            Item::Gap(name, missed) => self.deliver(now, from, name, Err(*missed))?,
+        let bytes = item.bytes();
+        match item {
+            Item::Messages(name, run) => self.deliver(now, from, &name, run)?,
+            Item::Gap(name, missed) => {
+                let topic = self.directory.topics.get_mut(&name)?;
+                note_publisher(topic, from, self.peers.get_mut(&from)?)?;
+                self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed });
+            }
             Item::Interest(name, is_late) => {
-                let is_new = self.directory.change(name, |topic| {
+                let is_new = self.directory.change(&name, |topic| {
                     let place = topic.place_of(&from);
                     match place {
                         // its subscribers may be others by now, which have had no message
@@ -90,21 +91,21 @@ impl Topics {
                     }
                     place.is_err()
                 });
-                self.account(from, if is_new { item.bytes() } else { 0 }, 0)?;
-                if is_new && *is_late {
-                    self.report_late(from, name)?;
+                self.account(from, if is_new { bytes } else { 0 }, 0)?;
+                if is_new && is_late {
+                    self.report_late(from, &name)?;
                 }
             }
-            Item::Late(name) => self.report_late(from, name)?,
+            Item::Late(name) => self.report_late(from, &name)?,
             Item::Withdrawn(name, 0) => {
                 self.directory
-                    .change(name, |topic| topic.place_of(&from).map(|place| topic.audience.remove(place)))
+                    .change(&name, |topic| topic.place_of(&from).map(|place| topic.audience.remove(place)))
                     .ok()?;
-                self.account(from, 0, ITEM_BYTES + name.len())?;
+                self.account(from, 0, bytes)?;
             }
-            Item::Withdrawn(name, id) => self.set_present(from, name, *id, None)?,
+            Item::Withdrawn(name, id) => self.set_present(from, &name, id, None)?,
             Item::Present(name, id, key, state) => {
-                self.set_present(from, name, *id, Some(Presence { key: key.clone(), state: state.clone() }))?;
+                self.set_present(from, &name, id, Some(Presence { key, state }))?;
             }
             Item::Complete => self.peers.get_mut(&from)?.unknown_since = None,
             Item::End => {
@@ -117,25 +118,17 @@ impl Topics {
         Some(())
     }
 
-    /// Gives the subscribers of a topic the messages of a member, or says how many they have missed.
-    fn deliver(&mut self, now: Duration, from: Nid, name: &Text, messages: Result<Run, Option<u64>>) -> Option<()> {
-        let topic = self.directory.topics.get_mut(name).filter(|topic| !topic.subscribers.is_empty())?;
-        if let Err(place) = topic.publishers.binary_search(&from) {
-            topic.publishers.insert(place, from);
-            self.peers.get_mut(&from)?.has_traces = true;
-        }
-        if topic.doubted.extract_if(.., |member| *member == from).count() > 0 && messages.is_ok() {
-            // the member's own report can come after this message
+    /// Gives the subscribers of a topic the messages of a member.
+    fn deliver(&mut self, now: Duration, from: Nid, name: &Text, run: Run) -> Option<()> {
+        self.figures.received += run.count as u64;
+        let (topic, peer) = (self.directory.topics.get_mut(name)?, self.peers.get_mut(&from)?);
+        if note_publisher(topic, from, peer)? {
+            // the member's own report can come after these messages
             self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed: None });
         }
-        match messages {
-            Err(missed) => self.queues.push_gap(&topic.subscribers, Gap { publisher: Some(from), missed }),
-            Ok(run) => {
-                for message in run.into_messages() {
-                    if self.queues.push(now, &topic.subscribers, from, message) {
-                        self.peers.get_mut(&from)?.full.insert(name.clone());
-                    }
-                }
+        for message in run.into_messages() {
+            if self.queues.push(now, &topic.subscribers, from, message) {
+                peer.full.insert(name.clone());
             }
         }
         Some(())
@@ -164,4 +157,14 @@ impl Topics {
         }
         Some(())
     }
+}
+
+/// Notes that a member publishes on a topic. Returns whether the subscribers may have missed its messages, or `None` if there are none.
+fn note_publisher(topic: &mut Topic, member: Nid, peer: &mut Peer) -> Option<bool> {
+    topic.subscribers.first()?;
+    if let Err(place) = topic.publishers.binary_search(&member) {
+        topic.publishers.insert(place, member);
+        peer.has_traces = true;
+    }
+    Some(topic.doubted.extract_if(.., |doubted| *doubted == member).count() > 0)
 }

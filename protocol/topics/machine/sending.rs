@@ -1,0 +1,123 @@
+//! Makes the requests of this node's feeds, and takes their answers.
+
+use std::time::Duration;
+
+use super::{MOST_NAMED, Peer, Sending, Topics};
+use crate::{
+    identity::Nid,
+    topics::{
+        directory::{Introduction, MOST_STATED_BYTES},
+        feed::Failure,
+        wire::{Answer, ITEM_BYTES, Item, Outcome, Request, Sender},
+    },
+};
+
+/// The most changes that are kept for a feed. One that is further behind begins again. This is twice the most statements.
+const MOST_CHANGES: u64 = 2 * (MOST_STATED_BYTES / ITEM_BYTES) as u64;
+
+/// How often a node with statements contacts the next member, in case that was restarted unnoticed or cannot reach this node. A guess.
+const ROUND: Duration = Duration::from_secs(5);
+
+impl Topics {
+    /// Returns the requests to make now, and when to call this again at the latest.
+    pub fn requests(&mut self, now: Duration) -> (Vec<Sending>, Option<Duration>) {
+        let (version, has_statements) = (self.directory.version, self.directory.has_statements());
+        let round = ROUND.min(self.config.stall_time / 2).max(ROUND / 10);
+        if has_statements && now >= self.round.1 + round {
+            let next = self.peers.keys().find(|peer| Some(**peer) > self.round.0).or(self.peers.keys().next()).copied();
+            next.iter().for_each(|member| self.contact(member));
+            self.round = (next, now);
+        }
+        let (mut requests, mut wake, mut oldest) =
+            (Vec::new(), has_statements.then_some(self.round.1 + round), version);
+        let stated = self.is_active.then_some(version);
+        if std::mem::replace(&mut self.busy.1, stated) != stated {
+            self.busy.0.extend(self.peers.keys());
+        }
+        // the rest is for the subscribers of this node
+        let may_widen = self.sent_of_node.held() < self.sent_of_node.most() / 4;
+        let mut on_credit = 0;
+        self.busy.0.retain(|member| {
+            let Some(peer) = self.peers.get_mut(member) else { return false };
+            if peer.feed.sent().is_some_and(|sent| version - sent > MOST_CHANGES) {
+                peer.feed.reopen();
+            }
+            let mut due = peer.feed.due(now, stated, may_widen);
+            while due.is_some_and(|due| due <= now) {
+                self.last_id += 1;
+                let follows = peer.feed.has_requests();
+                let batch = peer.feed.ask(now, self.last_id, &self.directory);
+                let sender =
+                    Sender { process: self.process, holds: peer.incoming.map(|(feed, _)| feed), has_statements };
+                requests.push(Sending {
+                    to: *member,
+                    token: self.last_id,
+                    request: Request { sender, batch, follows },
+                });
+                due = peer.feed.due(now, stated, may_widen);
+            }
+            wake = wake.into_iter().chain(due).min();
+            on_credit += peer.feed.bytes_on_credit();
+            let sent = peer.feed.sent().unwrap_or(version);
+            oldest = oldest.min(sent);
+            due.is_some() || peer.feed.has_requests() || sent < version
+        });
+        self.sent_of_node.set(on_credit);
+        self.directory.forget_changes_before(oldest);
+        (requests, wake)
+    }
+
+    /// Notes that a slow link still carries the request to a member, which therefore is not silent.
+    pub fn moves(&mut self, now: Duration, member: &Nid) {
+        self.peers.get_mut(member).into_iter().for_each(|peer| peer.feed.moves(now));
+    }
+
+    /// Takes the outcome of a request.
+    pub fn answered(&mut self, now: Duration, member: Nid, token: u64, mut answer: Result<Answer, Failure>) {
+        let is_current = |topics: &Topics| topics.peers.get(&member).is_some_and(|peer| peer.feed.awaits(token));
+        match answer.as_ref().ok().filter(|_| is_current(self)) {
+            // a member that has restarted with another view may refuse this node permanently
+            Some(Answer { sender, outcome: Outcome::Refused, .. }) => self.note_process(now, member, sender.process),
+            Some(answer) => self.meet(now, member, answer.sender, false),
+            None => {}
+        }
+        let Some(Peer { feed, .. }) = self.peers.get_mut(&member).filter(|peer| peer.feed.awaits(token)) else {
+            return;
+        };
+        let update = answer.as_ref().ok().and_then(|answer| answer.update);
+        let taking_gaps = answer.as_mut().map(|answer| std::mem::take(&mut answer.taking_gaps)).unwrap_or_default();
+        match answer.map(|answer| answer.outcome) {
+            Ok(Outcome::Opened(id)) => feed.opened(id, self.directory.version),
+            Ok(Outcome::Unknown) => feed.reopen(),
+            Ok(Outcome::Refused) => feed.failed(now, token, Failure::Silent),
+            Err(failure) => feed.failed(now, token, failure),
+            Ok(Outcome::Taken(full)) => {
+                let (batches, mut last) = (feed.taken(now, token, full, update), None);
+                for item in batches.iter().flat_map(|batch| batch.items.iter()) {
+                    match item {
+                        Item::Messages(name, _) | Item::Gap(name, _) if last.replace(name) != Some(name) => {
+                            if matches!(item, Item::Messages(..)) {
+                                feed.taking_gaps.remove(name);
+                            }
+                            if let Some(topic) = self.directory.topics.get_mut(name)
+                                && let Ok(place) = topic.place_of(&member)
+                            {
+                                topic.audience[place].1 = Introduction::Taken;
+                            }
+                        }
+                        Item::Interest(name, false)
+                            if self.directory.topics.get(name).is_some_and(|topic| topic.is_established) =>
+                        {
+                            feed.push(Item::Late(name.clone()));
+                        }
+                        _ => {}
+                    }
+                }
+                if feed.taking_gaps.len() >= MOST_NAMED {
+                    feed.taking_gaps.clear();
+                }
+                feed.taking_gaps.extend(taking_gaps.into_iter().take(MOST_NAMED));
+            }
+        }
+    }
+}
