@@ -47,11 +47,9 @@ pub(crate) async fn reload(
     loop {
         hangups.next().await;
         tell_manager(Standing::Reloading);
-        match read() {
-            Ok(now) => {
-                change(node, log, &before, &now).await;
-                before = now;
-            }
+        let settings = read();
+        match &settings {
+            Ok(now) => change(node, log, &before, now).await,
             Err(why) => log::error!(target: "chinwag::node", cause:% = why; "the settings stay as they are: {why}"),
         }
         match node.read_secrets() {
@@ -62,7 +60,10 @@ pub(crate) async fn reload(
         }
         // a node without membership has no seeds
         let _ = node.call(Gid::local(), "membership", "look", ()).await;
-        log::info!(target: "chinwag::node", "the settings were read again");
+        if let Ok(now) = settings {
+            before = now;
+            log::info!(target: "chinwag::node", "the settings were read again");
+        }
         tell_manager(Standing::Ready(&format!("{} listens on {}", node.sid(), node.addr())));
     }
 }
