@@ -58,17 +58,21 @@ fn rows_with(part: &str) -> Vec<Row> {
     work::ROWS.into_iter().filter(|row| row.to_string().contains(part)).collect()
 }
 
+/// Measures each row without protection, and gives the figures with it as multiples of that one.
 async fn protected(report: &mut Report, measured: &[Row], quick: bool) {
     let mut rows = Vec::new();
     for &row in measured {
-        let mut cells = vec![words(row.to_string())];
-        for protection in [Protection::Secret, Protection::Tls] {
+        let measure = async |protection| {
             eprintln!("{protection:?}: {row}");
-            cells.push(figure(chinwag::measure(row, protection, quick).await.0, row.decimals()));
+            chinwag::measure(row, protection, quick).await.0
+        };
+        let (plain, mut cells) = (measure(Protection::None).await, vec![words(row.to_string())]);
+        for protection in [Protection::Secret, Protection::Tls] {
+            cells.push(figure(measure(protection).await / plain, 2));
         }
         rows.push(cells);
     }
-    report.table("protected", &["work", "with a secret", "with TLS"], &rows);
+    report.table("protected", &["work, by the figure without protection", "with a secret", "with TLS"], &rows);
 }
 
 /// Gossips to 20 processes at the highest rate.
