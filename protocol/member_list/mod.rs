@@ -277,6 +277,8 @@ impl MemberList {
                 }
                 _ => continue,
             };
+            // that an earlier life has left the group no longer counts
+            self.removed.get_mut(&nid).into_iter().for_each(|removed| removed.groups.retain(|of| of.gid != gid));
             self.expect(&config, &removed, me, groups, swim);
         }
         changed

@@ -1,6 +1,6 @@
 use super::*;
 use crate::Chance;
-use crate::swim::{Incarnation, SwimConfig};
+use crate::swim::{Claim, Incarnation, SwimConfig, Update};
 
 /// A node with the members of its group `x` in `all`, too, and a machine that has heard from them.
 struct Town {
@@ -94,6 +94,21 @@ fn a_peer_that_left_does_not_return_to_its_groups() {
     assert!(arrival.returned.is_none());
     assert_eq!(arrival.changed, [Gid::all()]);
     assert!(town.has("all", 2) && !town.has("x", 2));
+}
+
+#[test]
+fn a_peer_that_left_returns_to_a_group_that_its_next_life_names_while_it_is_thought_dead() {
+    let (mut town, me, peer) = (Town::of(&[1, 2, 3]), node(1).key(), node(2).key());
+    town.remove(2, Removal::Left { life: 1 });
+    town.admit_in(2, 2);
+    let death = Update { peer, incarnation: Incarnation::of_life(2), claim: Claim::Dead, by: node(3).key() };
+    town.feed(vec![Input::Met(peer, death.incarnation), Input::Update(death)]);
+    assert_eq!(town.swim.status(&peer), Some(Status::Failed));
+    town.remove(2, verdict());
+    let fresh = town.note(Known { life: 2, groups: Some(vec![gid("x")]), ..Known::at(node(2)) });
+    town.list.enroll(fresh, &me, &mut town.groups, &town.swim);
+    town.admit_in(2, 2);
+    assert!(town.has("all", 2) && town.has("x", 2));
 }
 
 #[test]
