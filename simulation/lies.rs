@@ -2,7 +2,7 @@
 //!
 //! Its own node works as it should, so that everything that holds without the lies must hold in spite of them.
 
-use std::time::Duration;
+use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
 use chinwag_protocol::{
     call::Remote,
@@ -39,6 +39,16 @@ const HOUR: u64 = 3_600_000;
 
 /// How long the liar waits for an answer.
 const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The nodes that were said to have left while they were down, each with the life that could not deny it.
+#[derive(Default)]
+struct FalseFarewells(RefCell<BTreeSet<(usize, u32)>>);
+
+/// Returns whether a node was said to have left while it was down, and has started again without its state. To those who heard that, it
+/// is a node that has left and starts anew, which comes into no group that it does not name.
+pub(super) fn has_left_by_a_lie(net: &Net, node: usize) -> bool {
+    net.state::<FalseFarewells>().0.borrow().range((node, 0)..(node, net.remembers(node))).next().is_some()
+}
 
 /// Makes a member lie for a while. The same seed tells the same lies.
 pub(super) fn lie(net: &Net, liar: usize, seed: u64) {
@@ -109,6 +119,9 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
             let claims = [Claim::Alive, Claim::Suspect, Claim::Dead, Claim::Left];
             let claim = claims.get(rng.random_range(0..claims.len())).copied().unwrap_or(Claim::Dead);
             let by = net.addr(if rng.random() { liar } else { about });
+            if claim == Claim::Left && !net.lives(about) {
+                net.state::<FalseFarewells>().0.borrow_mut().insert((about, net.life(about)));
+            }
             Body::Ping(Ping { about: Some(Box::new(entry(victim, &by, incarnation, claim))), ..Ping::default() })
         }
         2 => {

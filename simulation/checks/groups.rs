@@ -8,6 +8,7 @@ use super::future::CheckFuture;
 use crate::{
     Net,
     history::{History, Put},
+    lies::has_left_by_a_lie,
     scenario::Demand,
 };
 
@@ -107,7 +108,7 @@ pub(super) fn views<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                 for (other, nid) in &everyone {
                     let (held, up) = (view.contains(nid), net.is_up(*other));
                     let missed = up && !held && (known.contains(other) || *other == node);
-                    if missed {
+                    if missed && (gid == "all" || *other == node || !has_left_by_a_lie(net, *other)) {
                         return Some(format!("in {gid}, node {node} misses node {other}, which is alive"));
                     }
                     if held
@@ -134,7 +135,8 @@ pub(super) fn puts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
             };
             for (other, nid) in &everyone {
                 let (held, named) = (view.contains(nid), put.members.contains(other));
-                let stays = net.is_up(*other) && history.same_cluster(net, *other, on);
+                let stays =
+                    net.is_up(*other) && history.same_cluster(net, *other, on) && !has_left_by_a_lie(net, *other);
                 if held && !named {
                     return Some(format!("in {gid}, node {on} has node {other}, which was not put there"));
                 }
