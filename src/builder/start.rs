@@ -8,6 +8,7 @@ use chinwag_protocol::{
     auth::{KeyRole, Keyring},
     identity::NodeAddr,
 };
+use futures_util::future::BoxFuture;
 
 use super::{Builder, OnStart};
 use crate::{
@@ -39,7 +40,12 @@ impl Builder {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn start(self) -> Result<Node, StartError> {
-        self.start_with(Report::new(NodeHandle::connection_closed)).await
+        self.start_boxed().await
+    }
+
+    /// Each program compiles the `async fn`s that it awaits, and all that these await. Behind a box, the start is compiled once, here.
+    fn start_boxed(self) -> BoxFuture<'static, Result<Node, StartError>> {
+        Box::pin(self.start_with(Report::new(NodeHandle::connection_closed)))
     }
 
     /// Prepares a node that an application serves, whose actors run on the first worker that serves it. With one worker, a call
