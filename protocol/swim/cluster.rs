@@ -17,8 +17,9 @@
 //!
 //! A merge spreads by itself: a node that receives a statement with its own id among the former ids takes over the new
 //! id. A node that an operator put is a request for a merge until both sides state the same id, however long they
-//! cannot reach each other. Only one node draws an id, because many nodes that are put everywhere at once would
-//! otherwise draw many. Passive nodes state nothing and are never strangers.
+//! cannot reach each other. So is the life of a member that a restarted node remembers, because that request may have been open. Only one
+//! node draws an id, because many nodes that are put everywhere at once would otherwise draw many. Passive nodes state nothing and are
+//! never strangers.
 
 use std::time::Duration;
 
@@ -315,6 +316,17 @@ mod tests {
         // from then on, news names members of this cluster alone
         let _ = one.handle(Duration::ZERO, claim(3), &mut chance);
         assert_eq!(one.asks_to_merge(&3), None);
+    }
+
+    #[test]
+    fn a_restarted_node_asks_the_lives_that_it_remembers_to_merge_until_they_state_its_id() {
+        let (mut returning, mut chance) = (node(3), Chance::new(1));
+        let _ = returning.handle(Duration::ZERO, Input::Know(8, Incarnation::of_life(1)), &mut chance);
+        assert_eq!(returning.asks_to_merge(&8), Some(1));
+        let mut other = node(8);
+        assert_eq!(relate(&mut other, &returning, true), Relation::Member);
+        let _ = returning.handle(Duration::ZERO, Input::Heard { peer: 8, stated: other.statement() }, &mut chance);
+        assert_eq!(returning.asks_to_merge(&8), None);
     }
 
     #[test]

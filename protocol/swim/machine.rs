@@ -105,7 +105,7 @@ impl<P: PeerId> Swim<P> {
         match input {
             Input::Start => self.start(now, chance),
             Input::Leave => self.leave(),
-            Input::Know(peer, incarnation) => self.know(peer, incarnation, self.may_draw_another_id(incarnation)),
+            Input::Know(peer, incarnation) => self.know(peer, incarnation, !incarnation.is_passive()),
             Input::Add(peer) => self.add(now, peer),
             Input::Remove(peer) => self.expel(now, peer),
             Input::Timer(timer) if self.running => match timer {
