@@ -1,7 +1,7 @@
 //! What a typed message and a rumor cost between real nodes, in system calls and allocations.
 //!
 //! This program counts its own allocations, and puts counting functions in the place of three of the C library. The nodes are in this process,
-//! so a count covers both ends. It is the difference between a long run and a short one, which leaves out what happens once.
+//! so a count covers both ends. Each limit holds for a short run and for a long one.
 #![allow(unsafe_code, reason = "an allocator and functions of the C library")]
 
 use std::{
@@ -82,26 +82,21 @@ impl Handler<Note> for Sink {
     }
 }
 
-/// Checks the allocations, writes, reads and connections for each of the operations that `run` makes. Probes and comparisons go on meanwhile,
-/// and only add to a count, so the least of a few attempts is taken.
+/// Checks the allocations, writes, reads and connections for each of the operations that `run` makes. What happens once, probes, and
+/// batches that a busy machine cuts short only add to a count, so a count that is too high is taken again.
 async fn check(what: &str, operations: u64, most: [f64; 4], run: impl AsyncFn(u64)) {
-    let counted = async |operations| {
-        let counts = || [&ALLOCATIONS, &WRITES, &READS, &CONNECTS].map(|count| count.load(Relaxed) as f64);
-        let mut least = [f64::MAX; 4];
-        for _ in 0..3 {
+    let counts = || [&ALLOCATIONS, &WRITES, &READS, &CONNECTS].map(|count| count.load(Relaxed) as f64);
+    let is_within = |each: [f64; 4]| each.iter().zip(most).all(|(each, most)| *each <= most);
+    for operations in [operations, 3 * operations] {
+        let (mut each, mut attempts) = ([f64::MAX; 4], 0..50);
+        while !is_within(each) && attempts.next().is_some() {
             let before = counts();
             run(operations).await;
-            least = std::array::from_fn(|kind| least[kind].min(counts()[kind] - before[kind]));
+            each = std::array::from_fn(|kind| each[kind].min((counts()[kind] - before[kind]) / operations as f64));
         }
-        least
-    };
-    let (few, many) = (counted(operations).await, counted(3 * operations).await);
-    let each: [f64; 4] = std::array::from_fn(|kind| (many[kind] - few[kind]) / (2 * operations) as f64);
-    println!("{what}: {each:.2?} allocations, writes, reads and connections");
-    assert!(
-        each[1] > 0.0 && each.iter().zip(most).all(|(each, most)| *each <= most),
-        "{what}: {each:.2?}, and at most {most:?}"
-    );
+        println!("{what}, {operations} times: {each:.2?} allocations, writes, reads and connections");
+        assert!(each[1] > 0.0 && is_within(each), "{what}, {operations} times: {each:.2?}, and at most {most:?}");
+    }
 }
 
 async fn until(mut holds: impl AsyncFnMut() -> bool) {
@@ -177,6 +172,6 @@ async fn messages_and_rumors_take_few_system_calls_and_allocations() {
             }
         };
         gossip(20).await;
-        check(&format!("a rumor to {size}"), 9, [160.0, 4.5, 4.5, 0.1].map(|most| most * size as f64), gossip).await;
+        check(&format!("a rumor to {size}"), 9, [85.0, 2.5, 2.5, 0.1].map(|most| most * size as f64), gossip).await;
     }
 }
