@@ -88,5 +88,6 @@ pub enum Job {
     /// Source text at top level. The answer is its value, formatted as at a prompt.
     Source(Script),
     /// The texts of functions, which are compiled and not run. The answer has the syntax error of each, or null.
+    #[doc(hidden)]
     Check(Vec<String>),
 }
