@@ -1,6 +1,6 @@
 //! [`Protocol`], and what runs one: one agenda of messages and rounds, in virtual time.
 
-use std::{cell::OnceCell, cmp::Reverse, collections::BinaryHeap, time::Duration};
+use std::{cmp::Reverse, collections::BinaryHeap, sync::OnceLock, time::Duration};
 
 use chinwag_protocol::overlay::Neighbours;
 use rand::{RngExt as _, rngs::ChaCha8Rng, seq::index};
@@ -70,7 +70,7 @@ struct World {
     agenda: BinaryHeap<Reverse<(u64, Event, u32)>>,
     /// How the rumor came to each node that has it.
     arrivals: Vec<Option<Arrival>>,
-    tree: OnceCell<Tree>,
+    tree: OnceLock<Tree>,
     origin: u32,
     seed: u64,
     /// When each node may have its next round.
@@ -226,7 +226,7 @@ impl Spread {
             now: 0,
             agenda: [Reverse((0, Event::Rumor { from: origin, hops: 0 }, origin))].into(),
             arrivals: vec![None; nodes],
-            tree: OnceCell::new(),
+            tree: OnceLock::new(),
             origin,
             seed,
             next_round: vec![0; nodes],
