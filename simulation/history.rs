@@ -47,6 +47,8 @@ pub(super) struct History {
     ended_at_once: BTreeSet<usize>,
     /// The demands of the scenario.
     pub demands: BTreeSet<Demand>,
+    /// The groups that the scenario edits or declares. The chronicle has their history.
+    pub edited: BTreeSet<String>,
     /// The groups that operators put, by group and node. The latest put replaces earlier ones.
     puts: BTreeMap<(String, usize), Put>,
     /// The puts that later ones have replaced. A node that was killed before its disk had the later one remembers such a put.
@@ -179,17 +181,9 @@ impl History {
         self.replaced.extend(self.puts.insert((group.to_owned(), on), put));
     }
 
-    /// Records that all members of a group are to list a node, or not. What a removed node lists itself is open.
-    pub(super) fn edit(&mut self, net: &Net, group: &str, member: usize, is_listed: bool) {
-        self.puts.retain(|(name, on), _| name != group || is_listed || *on != member);
-        for put in self.puts.values_mut().filter(|put| put.group == group) {
-            if let Some(place) = put.members.iter().position(|other| *other == member) {
-                put.members.remove(place);
-                put.lives.remove(place);
-            }
-            put.members.extend(is_listed.then_some(member));
-            put.lives.extend(is_listed.then(|| net.life(member)));
-        }
+    /// Returns the number of nodes that begin in the first cluster.
+    pub(super) fn founders(&self) -> usize {
+        self.clusters.iter().filter(|cluster| **cluster == 0).count()
     }
 
     pub(super) fn join(&mut self, net: &Net, node: usize, through: &[usize], ungrouped: bool) {
@@ -347,9 +341,9 @@ impl History {
         }
     }
 
-    /// The latest put of each group on each node.
+    /// The latest put of each group on each node, unless the group is edited.
     pub(super) fn puts(&self) -> impl Iterator<Item = &Put> {
-        self.puts.values()
+        self.puts.values().filter(|put| !self.edited.contains(&put.group))
     }
 
     /// How a node joined, if its present life was started to join others.

@@ -2,7 +2,7 @@
 //!
 //! Each kind has a random generator of its own, so that adding or removing one kind changes nothing else in the
 //! scenario of a seed. The exception are the episodes of an operator's day, which take the place of all other kinds in half of the seeds.
-//! The kind whose scenarios take minutes is drawn only on request.
+//! Edits do so in an eighth. The kind whose scenarios take minutes is drawn only on request.
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
@@ -18,7 +18,7 @@ use super::{
     clients::Operation,
     day::{Day, Episode, MEGABIT},
     handlers::{Handler, Sending},
-    scenario::{Action, Demand, Edit, Link, SETTLED, Scenario, ScenarioEvent},
+    scenario::{Action, Demand, Link, SETTLED, Scenario, ScenarioEvent},
     seeds::{SCENARIO, generator},
     sharing::Share,
 };
@@ -114,7 +114,7 @@ pub enum Kind {
     Streams,
     /// A stream at the end of a day that meets an actor which stops, a drain beside a slow member, or a cut between zones.
     Backlogs,
-    /// Members of a group that add, remove and spawn nodes at the same time, while some may be paused or cut off.
+    /// A scenario of its own, in which a group is put, changed and deleted among joins, spawns, cuts and restarts.
     Edits,
 }
 
@@ -303,8 +303,7 @@ impl Kind {
                 scenario.absent_seeds = rng.random_range(20..=60)
             }
             Kind::Limits => limits(scenario, &mut rng),
-            Kind::Edits => edits(scenario, &mut rng),
-            // a day is a scenario of its own
+            // a day is a scenario of its own, and so are edits
             _ => {}
         }
         scenario.events.sort_by_key(|event| event.at);
@@ -579,46 +578,6 @@ fn limits(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
         let stop = ScenarioEvent { at: at + WITHIN / 2, what: Action::Stop { node } };
         scenario.events.extend((node + 1 < first + count).then_some(stop));
     }
-}
-
-/// After all else has happened, nodes that nothing has ended get a group, and change it.
-fn edits(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
-    let ends = |what: &Action| !matches!(what, Action::Tell { .. } | Action::Partition { .. } | Action::Slow { .. });
-    let is_whole =
-        |node: &usize| !scenario.events.iter().any(|event| ends(&event.what) && event.what.nodes() == [*node]);
-    let mut nodes = Vec::from_iter((0..scenario.nodes).filter(is_whole));
-    let is_plain = scenario.overlay == Overlay::Clique && !scenario.has_lies() && !scenario.has_joins();
-    let Some(period) = scenario.watch.filter(|_| is_plain && scenario.beside.is_empty() && nodes.len() >= 6) else {
-        return;
-    };
-    nodes.shuffle(rng);
-    let (added, members) = nodes.split_at(2);
-    let (removed, staying) = members.split_at(2);
-    let (group, members) = ("crew".to_owned(), members.to_vec());
-    let mut events =
-        vec![(0, Action::Check {}), (0, Action::Put { group: group.clone(), on: members.clone(), members })];
-    let is_faulty = rng.random_ratio(2, 3);
-    let has_spawns: bool = rng.random();
-    // a member that is away for one of them may miss that a spawned node and a changed member concern each other
-    let has_changes = !has_spawns || !is_faulty;
-    let start = 2 * period + if is_faulty { rng.random_range(0..10 * period) } else { 0 };
-    let spawned = Vec::from_iter((scenario.nodes..).take(if has_spawns { rng.random_range(1..=3) } else { 0 }));
-    scenario.beside.extend(spawned.iter().map(|_| 1));
-    let changed = [(Edit::Add, added), (Edit::Rem, removed)].into_iter().filter(|_| has_changes);
-    for (how, members) in changed.chain([(Edit::Spawn, &spawned[..])]) {
-        for &member in members {
-            let at = start + rng.random_range(0..=(4.0 * scenario.latency.mean()) as u64);
-            events.push((at, Action::Edit { group: group.clone(), node: any(staying, rng), how, member }));
-        }
-    }
-    if is_faulty {
-        let away = some(&staying[1..], rng);
-        let fault =
-            if rng.random() { Action::Pause { node: away[0] } } else { Action::Partition { sides: vec![away] } };
-        events.extend([(period, fault), (start + rng.random_range(1..10 * period), Action::Check {})]);
-    }
-    let last = scenario.events.iter().map(|event| event.at).max().unwrap_or(0).max(WITHIN);
-    scenario.events.extend(events.into_iter().map(|(at, what)| ScenarioEvent { at: last + at, what }));
 }
 
 /// The cluster exceeds the limits of a node: 256 addresses beyond twice the known members, 128 news items in a message,

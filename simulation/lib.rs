@@ -54,6 +54,7 @@ mod connections;
 mod contents;
 mod day;
 pub mod disk;
+mod edits;
 mod encoding;
 mod error;
 #[cfg(test)]
@@ -197,7 +198,7 @@ pub struct Simulation {
     /// Whether the nodes have the handlers that a swarm draws.
     has_handlers: bool,
     /// Whether nodes can spawn the nodes that run alone.
-    has_spawns: bool,
+    has_edits: bool,
     tracing: Tracing,
 }
 
@@ -236,7 +237,7 @@ impl Simulation {
             absent_seeds: 0,
             is_early: false,
             has_handlers: false,
-            has_spawns: false,
+            has_edits: false,
             tracing: Tracing::Off,
         }
     }
@@ -669,7 +670,7 @@ impl Simulation {
                 views,
                 acquainted: self.acquainted,
                 has_handlers: self.has_handlers,
-                has_spawns: self.has_spawns,
+                has_edits: self.has_edits,
                 sharing: Sharing::default(),
                 members: Default::default(),
                 settings,

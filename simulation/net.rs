@@ -40,6 +40,7 @@ use super::{
     activities::Activities,
     address::address,
     disk::Contents,
+    edits::chronicle::{Chronicle, Occurrence},
     network::{Network, NodeTransport, Watched},
     recorder::{Counts, Delivery, Reach, Recorder},
     recording::Recording,
@@ -145,7 +146,7 @@ pub(super) struct Inner {
     /// Whether nodes that know each other have heard from each other at the start.
     pub acquainted: bool,
     pub has_handlers: bool,
-    pub has_spawns: bool,
+    pub has_edits: bool,
     /// What the views share after they change.
     pub sharing: Sharing,
     /// The records of members, to which all nodes point.
@@ -205,7 +206,12 @@ impl Net {
     fn end(&self, index: usize, state: NodeState) {
         let (life, has_stopped) = self.slot(index, |slot| (slot.life, slot.has_stopped));
         self.0.timeline.borrow_mut().end(self.now(), (index, life), !has_stopped);
+        self.chronicle(Occurrence::End { node: index, is_clean: has_stopped });
         self.0.network.end(index, state);
+    }
+
+    pub(crate) fn chronicle(&self, occurrence: Occurrence) {
+        self.state::<Chronicle>().add(self.now(), occurrence);
     }
 
     /// Runs a task that pauses and ends with a node.
@@ -223,6 +229,7 @@ impl Net {
 
     /// Notes whether a fault lasts from now on.
     fn note(&self, fault: Fault, lasts: bool) {
+        self.chronicle(Occurrence::Fault { fault, lasts });
         self.0.timeline.borrow_mut().set(self.now(), fault, lasts);
     }
 

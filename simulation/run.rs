@@ -17,16 +17,17 @@ use super::{
     activities::Activity,
     application::Application,
     checks::{
-        ACCEPTED, CHECKS, CLIENTS, CheckResults, ORDER_CHECKS, PADDING, Property, READY, SEEDED, SEEDED_WITHIN, SHARED,
-        TRUE_GAPS, Violation,
+        ACCEPTED, CHECKS, CLIENTS, CheckResults, EDITED, ORDER_CHECKS, PADDING, Property, READY, SEEDED, SEEDED_WITHIN,
+        SHARED, TRUE_GAPS, Violation,
     },
     clients::{Client, Operation},
+    edits::{calls, chronicle::Occurrence},
     gid,
     handlers::{self, BURST, Handler, Sending, Work},
     history::{History, Sent, Told},
     lies::lie,
     runtime,
-    scenario::{Action, Edit, Link, SETTLED, Scenario, TICK},
+    scenario::{Action, Audience, Edit, GroupChange, Link, SETTLED, Scenario, TICK},
     sharing,
     streams::{self, Streams},
     timeline::Fault,
@@ -184,6 +185,7 @@ impl Scenario {
 
     fn history(&self) -> History {
         let mut history = History::new(self.nodes, &self.beside, self.watch.is_some(), self.demands.clone());
+        history.edited = self.edited();
         history.settled = Duration::from_millis(SETTLED * self.watch.unwrap_or_default());
         history.latency = Duration::from_secs_f64(self.slowest() / 1_000.0);
         let later = self
@@ -196,7 +198,13 @@ impl Scenario {
 
     /// Returns the built-in checks that apply. The test of an application keeps only those that say when the cluster has recovered.
     fn checks(&self, application: &Application) -> Vec<&'static dyn Property> {
-        let all = CHECKS.iter().chain(&ORDER_CHECKS).chain([&ACCEPTED, &SEEDED]).chain(&SHARED).chain(&CLIENTS);
+        let all = CHECKS
+            .iter()
+            .chain(&ORDER_CHECKS)
+            .chain([&ACCEPTED, &SEEDED])
+            .chain(&SHARED)
+            .chain(&CLIENTS)
+            .chain([&EDITED]);
         all.filter(|check| (check.applies)(self))
             .filter(|check| {
                 !(check.is_final && application.is_tested || check.name == TRUE_GAPS && application.has_code())
@@ -359,7 +367,7 @@ impl Scenario {
     }
 }
 
-/// Does what the operator of a cluster with seeds does in the end: all clocks are right, and all nodes run and take part.
+/// Does what the operator of a cluster with seeds does in the end: all clocks are right, and the first nodes run and take part.
 async fn restore(net: &Net) {
     for node in (0..net.len()).filter(|node| net.skew(*node).offset != 0) {
         // 0 is a valid offset
@@ -368,7 +376,7 @@ async fn restore(net: &Net) {
     for node in 0..net.len() {
         let is_ending =
             net.timeline().lives.get(&(node, net.life(node))).is_some_and(|life| life.stopping <= net.now());
-        if is_ending || !net.lives(node) {
+        if node < net.0.seeded && (is_ending || !net.lives(node)) {
             net.until_ended(node, REJOINING).await;
             net.restart(node);
         }
@@ -385,6 +393,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         |history: &History, node| net.is_up(node) && history.joined(net, node).is_none() && net.timeline().serves(node);
     if let Action::Vanish { node }
     | Action::Join { node, .. }
+    | Action::Start { node, .. }
     | Action::Crash { node }
     | Action::Stop { node }
     | Action::Drain { node }
@@ -414,7 +423,16 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             history.join(net, *node, through, *ungrouped);
         }
         Action::Put { group, on, members } => put(net, history, group, on, members),
-        Action::Edit { group, node, how, member } => edit(net, history, (group, *node), *how, *member),
+        Action::Edit { group, .. } if !history.edited.contains(group) => {}
+        &Action::Edit { ref group, node, how, member } => match how {
+            Edit::Spawn => calls::spawn(net, node, group, member),
+            Edit::Add => calls::edit(net, node, Audience::Group, group, GroupChange::Add { member }),
+            Edit::Rem => calls::edit(net, node, Audience::Group, group, GroupChange::Rem { member, by_key: false }),
+        },
+        Action::Groups { node, on, group, change } => calls::edit(net, *node, *on, group, change.clone()),
+        Action::Start { node, through, groups, blank } => {
+            net.start_with(*node, through, &Vec::from_iter(groups.iter().map(|group| gid(group))), *blank)
+        }
         Action::Crash { node } => net.crash(*node),
         Action::Stop { node } => net.stop(*node),
         Action::Restart { node } => net.restart(*node),
@@ -511,7 +529,9 @@ fn work(net: &Net, history: &mut History, node: usize, how: Sending, handler: Ha
 /// Puts a group of those members that have a process, on those nodes that are up.
 fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[usize]) {
     let members: Vec<usize> = members.iter().copied().filter(|member| net.lives(*member)).collect();
-    for on in on.iter().copied().filter(|on| net.is_up(*on)) {
+    let on = on.iter().copied().filter(|on| net.is_up(*on));
+    net.chronicle(Occurrence::Puts { group: group.to_owned(), on: on.clone().collect(), members: members.clone() });
+    for on in on {
         history.put(net, group, on, &members);
         let named: Vec<String> = members.iter().map(usize::to_string).collect();
         net.0.network.event(format_args!("put {group} on {on}: {}", named.join(",")));
@@ -524,29 +544,6 @@ fn put(net: &Net, history: &mut History, group: &str, on: &[usize], members: &[u
             }
         });
     }
-}
-
-/// Changes a group through a node that is up and has it.
-fn edit(net: &Net, history: &mut History, (gid, node): (&str, usize), how: Edit, member: usize) {
-    let put = history.puts().find(|put| put.group == gid && put.on == node && put.life == net.life(node));
-    let Some(mut members) = put.filter(|_| net.is_up(node) && net.lives(member)).map(|put| put.members.clone()) else {
-        return;
-    };
-    net.0.network.event(format_args!("{how:?} {member} in {gid} through {node}"));
-    history.edit(net, gid, member, how != Edit::Rem);
-    if how == Edit::Spawn {
-        members.push(member);
-        history.put(net, gid, member, &members);
-    }
-    let (group, gid, member) = (net.node(node).group(gid), gid.to_owned(), net.addr(member));
-    net.spawn_on(node, async move {
-        // the checks find what a failure has left undone
-        match how {
-            Edit::Add => drop(group.groups().add(&gid, member).await),
-            Edit::Rem => drop(group.groups().rem(&gid, member.sid().as_str()).await),
-            Edit::Spawn => drop(group.status().spawn(member).await),
-        }
-    });
 }
 
 /// Sends a message from one node to another, or to all if it is a rumor. Returns whether the node has accepted it.

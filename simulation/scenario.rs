@@ -33,6 +33,7 @@ use super::{
 
 pub use super::{
     clients::Operation,
+    edits::change::{Audience, GroupChange},
     handlers::{Handler, Sending},
     sharing::Share,
 };
@@ -398,7 +399,7 @@ pub enum Action {
         /// The node.
         node: usize,
     },
-    /// An operator changes a group on all its members, through one on which it was put.
+    /// An operator changes a group on all its members, through a node that is up and knows it.
     Edit {
         /// The group's name.
         group: String,
@@ -408,6 +409,31 @@ pub enum Action {
         how: Edit,
         /// The node that it concerns.
         member: usize,
+    },
+    /// An operator calls the service `groups` through a node that is up. It needs seeds.
+    Groups {
+        /// The node, which need not be a member.
+        node: usize,
+        /// Whose service is called.
+        on: Audience,
+        /// The group that is edited. `all` takes only additions and removals, on `all`.
+        group: String,
+        /// The method and its arguments.
+        change: GroupChange,
+    },
+    /// A node restarts with other arguments, whether or not it was up. It needs seeds.
+    Start {
+        /// The node.
+        node: usize,
+        /// The nodes that it lists before the seeds of the scenario.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        through: Vec<usize>,
+        /// The groups that it declares, as with `--group`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        groups: Vec<String>,
+        /// Whether it has no disk from now on.
+        #[serde(default, skip_serializing_if = "is_false")]
+        blank: bool,
     },
 }
 
@@ -422,6 +448,14 @@ pub enum Edit {
     Rem,
     /// `status.spawn`, of a node that has run alone so far.
     Spawn,
+}
+
+fn check_group(name: &str) -> Result<(), SimulationError> {
+    let gid = Gid::new(name).map_err(|why| SimulationError::Argument(why.to_string()))?;
+    if gid.is_all() || gid.is_local() {
+        return Err(SimulationError::Argument(format!("the group {name:?} cannot be declared, or edited in this way")));
+    }
+    Ok(())
 }
 
 fn is_false(value: &bool) -> bool {
@@ -457,7 +491,10 @@ impl Action {
             | Action::Quit { node }
             | Action::Client { node, .. } => vec![*node],
             Action::Roll { nodes, .. } | Action::Slow { nodes, .. } => nodes.clone(),
-            Action::Join { node, through, .. } => [&[*node], &through[..]].concat(),
+            Action::Groups { node, change, .. } => [&[*node], change.named()].concat(),
+            Action::Join { node, through, .. } | Action::Start { node, through, .. } => {
+                [&[*node], &through[..]].concat()
+            }
             Action::Put { on, members, .. } => [&on[..], &members[..]].concat(),
             Action::Partition { sides } => sides.concat(),
             Action::Sever { sides } => sides.concat(),
@@ -503,6 +540,9 @@ impl Action {
             Action::Cut { from, to } | Action::Break { from, to } if from == to => {
                 impossible(format!("node {from} has no link to itself"))
             }
+            Action::Groups { group, on: Audience::All, change, .. } if group == "all" && !change.is_whole() => Ok(()),
+            Action::Groups { group, .. } => check_group(group),
+            Action::Start { groups, .. } => groups.iter().try_for_each(|group| check_group(group)),
             Action::Loss { share } => check_share("loss", *share),
             Action::Clock(skew) => skew.checked(nodes).map(drop),
             Action::Jump { node, offset } => Skew::none(*node).offset(*offset).checked(nodes).map(drop),
@@ -594,6 +634,32 @@ impl Scenario {
         self.events.iter().any(|event| matches!(event.what, Action::Put { .. }))
     }
 
+    /// Returns the groups that events edit or declare.
+    pub(super) fn edited(&self) -> BTreeSet<String> {
+        let groups = self.events.iter().flat_map(|event| match &event.what {
+            // without seeds, the overlay decides who is in these groups
+            Action::Edit { group, .. } if self.seeds.is_empty() && [GROUP, "all"].contains(&group.as_str()) => &[],
+            Action::Edit { group, .. } | Action::Groups { group, .. } => std::slice::from_ref(group),
+            Action::Start { groups, .. } => &groups[..],
+            _ => &[],
+        });
+        groups.cloned().collect()
+    }
+
+    /// Whether events edit a group, or change what a node declares.
+    pub(super) fn has_edits(&self) -> bool {
+        self.events
+            .iter()
+            .any(|event| matches!(event.what, Action::Edit { .. } | Action::Groups { .. } | Action::Start { .. }))
+    }
+
+    /// Whether the nodes stay in the group in which they begin, as many checks assume.
+    pub(super) fn keeps_group(&self) -> bool {
+        let leaves = |event: &ScenarioEvent| matches!(event.what, Action::Groups { .. } | Action::Start { .. });
+        self.seeds.is_empty()
+            || self.beside.is_empty() && !self.events.iter().any(leaves) && !self.edited().contains(GROUP)
+    }
+
     /// How many events send messages to the built-in handlers.
     pub(super) fn works(&self) -> u32 {
         self.events.iter().filter(|event| matches!(event.what, Action::Work { .. })).count() as u32
@@ -649,7 +715,7 @@ impl Scenario {
         let has_handlers = self.works() > 0 || self.has_client(|what| what.handler().is_some());
         Simulation {
             has_handlers,
-            has_spawns: self.events.iter().any(|event| matches!(event.what, Action::Edit { how: Edit::Spawn, .. })),
+            has_edits: self.has_edits(),
             absent_seeds: self.absent_seeds,
             is_early: self.early,
             overrides,
@@ -684,11 +750,13 @@ impl Scenario {
         }
         let needs_seeds = |what: &Action| {
             matches!(what, Action::Roll { .. } | Action::Leave { .. } | Action::Rejoin { .. } | Action::Client { .. })
+                || matches!(what, Action::Groups { .. } | Action::Start { .. })
         };
         if let Some(event) = self.events.iter().find(|event| self.seeds.is_empty() && needs_seeds(&event.what)) {
             return impossible(format!("the event at {} ms needs \"seeds\", through which the nodes join", event.at));
         }
-        if !self.seeds.is_empty() && (!self.beside.is_empty() || self.has_joins()) {
+        let are_newcomers = self.has_edits() && self.beside.iter().all(|size| *size == 1);
+        if !self.seeds.is_empty() && (!self.beside.is_empty() && !are_newcomers || self.has_joins()) {
             return impossible(
                 "with \"seeds\", all nodes join through these: there is no \"beside\" or \"join\"".to_owned(),
             );

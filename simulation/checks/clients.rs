@@ -55,7 +55,8 @@ fn trips(history: &History) -> Duration {
 
 pub(super) fn unready_nodes<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        for node in 0..net.len() {
+        // healing does not start a newcomer that has ended
+        for node in (0..net.len()).filter(|node| *node < net.0.seeded || net.lives(*node)) {
             let health = net.node(node).health().await;
             if !health.is_ready() {
                 return Some(format!(

@@ -1,6 +1,7 @@
 //! The properties that must hold after a network has healed.
 
 mod clients;
+mod edits;
 mod future;
 mod groups;
 mod load;
@@ -84,7 +85,12 @@ pub const ORDER_CHECKS: [Check; 2] = [
         is_final: true,
         find: overtaken_messages,
     },
-    Check { name: TRUE_GAPS, applies: |scenario| !scenario.has_lies(), is_final: true, find: false_gaps },
+    Check {
+        name: TRUE_GAPS,
+        applies: |scenario| !scenario.has_lies() && !scenario.has_edits(),
+        is_final: true,
+        find: false_gaps,
+    },
 ];
 
 /// The checks of the network, beside [`ORDER_CHECKS`] and that nothing panics.
@@ -98,19 +104,19 @@ pub const CHECKS: [Check; 11] = [
     Check { name: "no limit is exceeded", applies: |_| true, is_final: true, find: exceeded_limits },
     Check {
         name: "the sender of a message performs it",
-        applies: |_| true,
+        applies: Scenario::keeps_group,
         is_final: false,
         find: unperformed_own_messages,
     },
     Check {
         name: "connected nodes have heard the same messages",
-        applies: |scenario| scenario.retained.is_none(),
+        applies: |scenario| scenario.retained.is_none() && scenario.keeps_group(),
         is_final: false,
         find: missing_messages,
     },
     Check {
         name: "each view lists the known nodes without the dead",
-        applies: |scenario| scenario.watch.is_some(),
+        applies: |scenario| scenario.watch.is_some() && scenario.keeps_group(),
         is_final: false,
         find: views,
     },
@@ -128,7 +134,7 @@ pub const CHECKS: [Check; 11] = [
     },
     Check {
         name: "clusters stay separate unless they are merged",
-        applies: |scenario| !scenario.beside.is_empty(),
+        applies: |scenario| !scenario.beside.is_empty() && !scenario.has_edits(),
         is_final: false,
         find: mixed_clusters,
     },
@@ -154,6 +160,14 @@ pub(super) const ACCEPTED: Check = Check {
     applies: |scenario| scenario.works() > 0,
     is_final: false,
     find: messages::unreported_messages,
+};
+
+/// The check of scenarios with edits. It lets time pass, so it comes last.
+pub(super) const EDITED: Check = Check {
+    name: "each group is what its operator has said",
+    applies: |scenario| scenario.has_edits() && scenario.watch.is_some(),
+    is_final: false,
+    find: edits::wrong_members,
 };
 
 /// The checks of scenarios with topics and values.
@@ -248,7 +262,7 @@ pub(super) const CLIENTS: [Check; 15] = [
     },
     Check {
         name: "nodes start and drain in time",
-        applies: |scenario| !scenario.seeds.is_empty(),
+        applies: |scenario| !scenario.seeds.is_empty() && scenario.keeps_group(),
         is_final: true,
         find: clients::slow_starts_and_drains,
     },

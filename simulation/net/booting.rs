@@ -139,7 +139,9 @@ impl Net {
             entered = entered.filter(|_| found.has_entered);
         }
         let knows_group = found.as_ref().is_some_and(|found| found.knows_group);
-        let view = view.filter(|_| through.is_empty() && !knows_group);
+        // a single node beside a cluster with seeds is a newcomer, which begins without a group
+        let is_newcomer = self.0.seeded > 0 && self.0.has_edits;
+        let view = view.filter(|_| through.is_empty() && !knows_group && !is_newcomer);
         if found.as_ref().is_some_and(|found| found.is_returning) && view.is_some() {
             // The former process ended before it had saved its group. The node is started in the group again, as by its configuration.
             settings.membership.groups = vec![self.0.group.gid.clone()];
@@ -160,7 +162,7 @@ impl Net {
         environment.founding = life == 0 && !is_seeded;
         environment.clock = skew.clock();
         environment.threads = false;
-        environment.launcher = self.0.has_spawns.then(|| self.launcher());
+        environment.launcher = self.0.has_edits.then(|| self.launcher());
         environment.zones.clone_from(&self.0.zones);
         environment.settings = settings;
         environment.services = self.0.setup.services.iter().cloned().chain(services).chain([record]).collect();

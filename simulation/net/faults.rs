@@ -6,6 +6,7 @@ use chinwag_protocol::identity::Gid;
 
 use super::Net;
 use crate::{
+    edits::chronicle::Occurrence,
     error::{SimulationError, check_share},
     latency::Latency,
     network::Conditions,
@@ -55,6 +56,7 @@ impl Net {
         }
         self.0.network.event(format_args!("stop {index}"));
         self.0.timeline.borrow_mut().stop(self.now(), (index, self.life(index)), false);
+        self.chronicle(Occurrence::Stop { node: index, has_disk: self.has_disk(index) });
         self.end_when_stopped(index);
         self.slot(index, |slot| slot.server.told_to_stop.notify_one());
     }
@@ -92,12 +94,33 @@ impl Net {
         self.boot_again(index, through, groups);
     }
 
+    /// Restarts a node that declares these groups, and lists some nodes before the seeds. A blank node has no disk from then on.
+    pub(crate) fn start_with(&self, index: usize, first: &[usize], groups: &[Gid], is_blank: bool) {
+        let mut through = first.to_vec();
+        through.extend(self.timeline().seeds.iter().filter(|seed| !first.contains(seed)));
+        if is_blank {
+            return self.join(index, &through, groups);
+        }
+        if self.lives(index) {
+            self.crash(index);
+        }
+        self.0.network.event(format_args!("restart {index}"));
+        self.boot_again(index, &through, groups);
+    }
+
     fn boot_again(&self, index: usize, through: &[usize], groups: &[Gid]) {
         let (life, state) = self.slot(index, |slot| (slot.life + 1, slot.state));
         if state == NodeState::Vanished {
             // a host that is back resets the connections that it does not know
             self.0.network.break_links(index);
         }
+        let is_seeded = through.is_empty() && index < self.0.seeded;
+        self.chronicle(Occurrence::Start {
+            node: index,
+            declares: if is_seeded { vec![self.0.group.gid.clone()] } else { groups.to_vec() },
+            has_state: self.has_disk(index),
+            has_seeds: is_seeded || !through.is_empty(),
+        });
         let booted = self.boot(index, life, through, groups);
         self.slot(index, |slot| *slot = booted);
         self.0.network.mended.notify_waiters();
@@ -240,6 +263,7 @@ impl Net {
     /// Ends every partition, every cut and every lag.
     pub fn heal(&self) {
         self.0.network.event("heal");
+        self.chronicle(Occurrence::Heal);
         self.0.timeline.borrow_mut().heal(self.now());
         self.0.network.sides.borrow_mut().clear();
         self.0.network.links.borrow_mut().values_mut().for_each(|link| (link.cut, link.lag) = (false, Duration::ZERO));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::Net;
-use crate::{error::SimulationError, timeline::Fault};
+use crate::{edits::chronicle::Occurrence, error::SimulationError, timeline::Fault};
 
 /// How long an operator waits for a node to end before killing it, and for a node to be ready before going on with the next.
 const ENDING: Duration = Duration::from_secs(15);
@@ -32,6 +32,7 @@ impl Net {
         }
         self.0.network.event(format_args!("drain {index}"));
         self.0.timeline.borrow_mut().stop(self.now(), (index, self.life(index)), true);
+        self.chronicle(Occurrence::Stop { node: index, has_disk: self.has_disk(index) });
         self.end_when_stopped(index);
         let node = self.node(index);
         // an error means that the node has ended

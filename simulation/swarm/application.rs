@@ -301,9 +301,14 @@ impl Swarm {
     /// The scenario of a seed.
     pub fn scenario(&self, seed: u64) -> Scenario {
         let (application, sizes) = (&self.application, self.min_nodes..=self.nodes.max(self.min_nodes));
+        let mut kinds = self.kinds.clone();
+        if application.has_code() {
+            // an application relies on its group, which edits would take away
+            kinds.remove(&Kind::Edits);
+        }
         let mut scenario = match application.is_tested {
             true => Scenario::day(seed, &self.kinds, sizes.clone(), generator(seed, SCENARIO, 3)),
-            false => Scenario::drawn_among(seed, &self.kinds, sizes.clone()),
+            false => Scenario::drawn_among(seed, &kinds, sizes.clone()),
         };
         scenario.limit_nodes(*sizes.end());
         scenario.watch.get_or_insert(PERIOD);

@@ -18,7 +18,7 @@ pub use self::{application::Swarm, shrink::shrink};
 use super::{
     Latency, SimulationError, Skew, Tracing,
     checks::Violation,
-    day,
+    day, edits,
     kinds::{Kind, WITHIN, usual},
     run::Outcome,
     scenario::{Action, Link, Scenario, ScenarioEvent},
@@ -61,6 +61,9 @@ impl Scenario {
         let is_day = rng.random::<bool>() || kinds.iter().all(|kind| kind.fits_day());
         if is_day && kinds.iter().any(|kind| kind.episode().is_some()) {
             return Scenario::day(seed, kinds, sizes, rng);
+        }
+        if kinds.contains(&Kind::Edits) && (rng.random_ratio(1, 4) || kinds.len() == 1) {
+            return edits::draw::draw(seed, rng);
         }
         Scenario::plain(seed).with_kinds(kinds.iter().copied())
     }

@@ -6,7 +6,7 @@ use chinwag_protocol::overlay::Overlay;
 
 use crate::{
     Latency, SimulationError,
-    scenario::{Action, Scenario},
+    scenario::{Action, GroupChange, Scenario},
 };
 
 /// The largest number of runs to shrink one failure.
@@ -100,11 +100,14 @@ impl<F: Fn(&Scenario) -> Result<bool, SimulationError>> Shrinking<F> {
 type Change = Box<dyn FnOnce(&mut Scenario)>;
 
 /// Whether the events have what the checks assume. Otherwise, a smaller scenario can fail for a reason of its own: a node that leaves
-/// without a disk does not return to its groups, and only membership contradicts lies.
+/// without a disk does not return to its groups, a seed has to stay in `all`, and only membership contradicts lies.
 fn is_fair(scenario: &Scenario) -> bool {
     scenario.events.iter().all(|event| match event.what {
         Action::Stop { node } | Action::Drain { node } if scenario.seeds.is_empty() => {
             scenario.disks.iter().any(|disk| disk.node == node)
+        }
+        Action::Groups { ref group, ref change, .. } if group == "all" => {
+            !change.named().iter().any(|node| scenario.seeds.contains(node))
         }
         Action::Lie { .. } => scenario.watch.is_some(),
         _ => true,
@@ -173,10 +176,15 @@ fn simpler(scenario: &Scenario) -> Vec<Change> {
     changes
 }
 
-/// Makes a client or a roll end earlier, or a message short.
+/// Makes a client or a roll end earlier, a message short, or a put or a start plain.
 fn shorten(action: &mut Action) {
     match action {
         Action::Tell { bytes, .. } => *bytes = 0,
+        Action::Start { through, .. } => through.clear(),
+        Action::Groups { change: GroupChange::Put { array, subset, .. }, .. } => {
+            *array = false;
+            *subset = None;
+        }
         Action::Client { every, lasts, .. } => *lasts = if *lasts > *every { *lasts / 2 } else { 0 },
         Action::Roll { nodes, .. } => nodes.truncate((nodes.len() - 1).max(1)),
         _ => {}
@@ -238,6 +246,15 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             Action::Lag { from: one, to: other, .. } | Action::Sever { sides: [one, other] } => {
                 return keeps_some(one) && keeps_some(other);
             }
+            Action::Start { node, through, .. } if kept.contains(node) => {
+                number(node);
+                keeps_some(through);
+            }
+            Action::Start { .. } => return false,
+            Action::Groups { node, change: GroupChange::Put { members, .. }, .. } if kept.contains(node) => {
+                number(node);
+                keeps_some(members);
+            }
             what if !all_kept(&what.nodes()) => return false,
             Action::Tell { node, .. }
             | Action::Act { node, .. }
@@ -266,6 +283,12 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             Action::Cut { from, to } | Action::Break { from, to } | Action::Edit { node: from, member: to, .. } => {
                 number(from);
                 number(to);
+            }
+            Action::Groups { node, change, .. } => {
+                number(node);
+                if let GroupChange::Add { member } | GroupChange::Rem { member, .. } = change {
+                    number(member);
+                }
             }
             Action::Clock(skew) => number(&mut skew.node),
             Action::Heal {} | Action::Check {} | Action::Loss { .. } | Action::Latency { .. } | Action::Rotate {} => {}

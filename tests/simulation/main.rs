@@ -18,6 +18,7 @@ mod deleted_groups;
 mod disks;
 mod distance;
 mod durable;
+mod edits;
 mod ended;
 mod entering;
 mod facts;

@@ -1,0 +1,36 @@
+//! The cases in which history leaves open whether a node lists a member.
+
+/// Why either outcome is right. Members without local edits must agree nevertheless.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Allowance {
+    /// Two calls, or a call and a start, overlap in time, so they have no order.
+    Overlap,
+    /// No node has confirmed the call, but one may have performed it.
+    Unanswered,
+    /// Each node that certainly had the edit has lost its state, or is down.
+    Lost,
+    /// The node ended so soon after a local edit or a declaration that its disk may lack it.
+    Unsaved,
+    /// The caller and those that answered may not have heard of the member's start, so they could not overrule it.
+    Unheard,
+    /// A node without a disk stopped near a fault or with a view of its own, so its farewell may have reached no member.
+    Farewell,
+    /// The call went through a view that may be narrowed or part of an overlay. It binds only the nodes that answered.
+    Narrowed,
+    /// The node entered a group that was put locally, and may have copied the view of any member.
+    Copied,
+    /// A put reached no certain member, so nothing may lead from the new members to the former ones.
+    Unrelated,
+    /// A removal named an index while views could differ, so the index may stand for another node or none.
+    StaleKey,
+    /// The node deleted the group locally. If it is brought in again, it may get the other members back.
+    Recreated,
+    /// A node that was removed from `all` has rejoined, or another group has named it, which not all nodes need to hear.
+    Readmitted,
+    /// The caller may have been removed from `all`, so the others need not compare with it.
+    Expelled,
+    /// The node is down, and was named while it was down or has met no running node. Nobody may be able to judge it.
+    Unjudged,
+    /// The node has no seeds, and no node with seeds is certain to know it. It is not checked at all.
+    Stray,
+}

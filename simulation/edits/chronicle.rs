@@ -1,0 +1,91 @@
+//! What an operator can know of a run: starts, ends, faults, and edits with their answers.
+
+use std::{cell::RefCell, collections::BTreeSet, time::Duration};
+
+use chinwag_protocol::identity::Gid;
+
+use super::change::{Audience, GroupChange};
+use crate::timeline::Fault;
+
+/// The occurrences of a run, in the order of their times.
+#[derive(Debug, Default)]
+pub(crate) struct Chronicle(pub RefCell<Vec<(Duration, Occurrence)>>);
+
+#[derive(Clone, Debug)]
+pub(crate) enum Occurrence {
+    /// A node starts again.
+    Start {
+        node: usize,
+        declares: Vec<Gid>,
+        has_state: bool,
+        has_seeds: bool,
+    },
+    /// A node is told to stop or to drain.
+    Stop {
+        node: usize,
+        has_disk: bool,
+    },
+    End {
+        node: usize,
+        is_clean: bool,
+    },
+    Fault {
+        fault: Fault,
+        lasts: bool,
+    },
+    Heal,
+    Edit(EditCall),
+    /// The same set is put locally on several nodes at once.
+    Puts {
+        group: String,
+        on: BTreeSet<usize>,
+        members: Vec<usize>,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct EditCall {
+    pub group: String,
+    pub node: usize,
+    pub on: Audience,
+    pub change: GroupChange,
+    /// When the call returned or its node ended. It is `None` while the call is under way.
+    pub ended: Option<Duration>,
+    pub receipt: Receipt,
+}
+
+/// What the answer to an edit shows.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Receipt {
+    /// The nodes that answered without an error.
+    pub confirmed: BTreeSet<usize>,
+    /// Whether the call certainly did nothing, as when the caller does not know the group.
+    pub is_refused: bool,
+    /// The index by which a removal named its member.
+    pub index: Option<usize>,
+}
+
+impl Chronicle {
+    /// Adds an occurrence, and returns its place.
+    pub(crate) fn add(&self, at: Duration, occurrence: Occurrence) -> usize {
+        let mut all = self.0.borrow_mut();
+        all.push((at, occurrence));
+        all.len() - 1
+    }
+
+    /// Records the end of the edit at a place.
+    pub(crate) fn finish(&self, place: usize, at: Duration, receipt: Receipt) {
+        if let Some((_, Occurrence::Edit(call))) = self.0.borrow_mut().get_mut(place) {
+            call.ended = Some(at);
+            call.receipt = receipt;
+        }
+    }
+
+    /// Returns the edits, with the times at which they began.
+    pub(crate) fn edits(&self) -> Vec<(Duration, EditCall)> {
+        let all = self.0.borrow();
+        all.iter()
+            .filter_map(|(at, what)| if let Occurrence::Edit(call) = what { Some((*at, call.clone())) } else { None })
+            .collect()
+    }
+}

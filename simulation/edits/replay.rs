@@ -1,0 +1,385 @@
+//! Reads the chronicle from its beginning, and decides which nodes each edit of one group binds.
+
+use std::{collections::BTreeSet, ops::Range, time::Duration};
+
+use super::{
+    allowance::Allowance,
+    change::{Audience, GroupChange},
+    chronicle::{EditCall, Occurrence},
+    cluster::{CALM, Cluster},
+    intent::{Binds, Declaration, Extent, Intent, Listing, Order},
+};
+use crate::{GROUP, timeline::Fault};
+
+/// The time after which a disk has what its node knows. It is a guess.
+const SAVING: Duration = Duration::from_secs(3);
+
+/// The nodes of a run at its beginning.
+pub(crate) struct Founders {
+    pub total: usize,
+    /// How many nodes, from node 0 on, are one cluster.
+    pub formed: usize,
+    pub seeds: Vec<usize>,
+}
+
+pub(crate) struct Replay<'a> {
+    group: &'a str,
+    pub intent: Intent,
+    cluster: Cluster,
+    /// The nodes that may still copy a view, and since when.
+    entering: Vec<Option<Duration>>,
+    /// The nodes that an edit of any group has named since they went down.
+    named_while_down: BTreeSet<usize>,
+}
+
+impl<'a> Replay<'a> {
+    pub(crate) fn of(group: &'a str, founders: &Founders, chronicle: &[(Duration, Occurrence)]) -> Replay<'a> {
+        let declaration = Declaration { at: Duration::ZERO, may_be_unsaved: false };
+        let declares = |node| group == "all" || group == GROUP && node < founders.formed;
+        let declarations = (0..founders.total).map(|node| declares(node).then_some(declaration)).collect();
+        let mut replay = Replay {
+            group,
+            intent: Intent { orders: Vec::new(), declarations },
+            cluster: Cluster::new(founders.total, founders.formed, founders.seeds.clone()),
+            entering: vec![None; founders.total],
+            named_while_down: BTreeSet::new(),
+        };
+        for (place, (at, occurrence)) in chronicle.iter().enumerate() {
+            if replay.cluster.is_calm(*at) {
+                replay.spread(*at);
+            }
+            replay.follow(*at, occurrence, &chronicle[place + 1..]);
+            replay.cluster.follow(*at, occurrence);
+        }
+        replay.doubt_lost(&replay.present());
+        replay
+    }
+
+    /// Returns the nodes that run, and are no [strays](Allowance::Stray).
+    pub(crate) fn present(&self) -> BTreeSet<usize> {
+        self.cluster.present()
+    }
+
+    /// Returns whether a node must list another one in the end.
+    pub(crate) fn listing(&self, viewer: usize, member: usize) -> Listing {
+        let listing = self.intent.listing(viewer, member);
+        let present = self.present();
+        let host = &self.cluster.hosts[member];
+        let is_known = present.iter().any(|node| self.cluster.hosts[*node].heard.contains(&member));
+        if listing == Listing::Out || present.contains(&member) && (host.has_seeds || self.group != "all") {
+            listing
+        } else if host.runs {
+            Listing::Open([Allowance::Stray].into())
+        } else if self.named_while_down.contains(&member) || !is_known {
+            Listing::Open([Allowance::Unjudged].into())
+        } else {
+            Listing::Out
+        }
+    }
+
+    fn nodes(&self) -> Range<usize> {
+        0..self.cluster.hosts.len()
+    }
+
+    fn members(&self) -> BTreeSet<usize> {
+        self.nodes().filter(|node| self.intent.is_member(*node)).collect()
+    }
+
+    fn follow(&mut self, at: Duration, occurrence: &Occurrence, later: &[(Duration, Occurrence)]) {
+        match occurrence {
+            Occurrence::Start { node, declares, has_state, .. } => {
+                self.restart(at, *node, *has_state);
+                if self.group == "all" || declares.iter().any(|gid| gid.as_str() == self.group) {
+                    self.intent.declarations[*node] = Some(Declaration { at, may_be_unsaved: false });
+                    for order in &mut self.intent.orders {
+                        order.removed.remove(node);
+                    }
+                }
+            }
+            Occurrence::Stop { node, has_disk: false } if self.group != "all" => self.farewell(at, *node, later),
+            Occurrence::Fault { fault: Fault::Left(node), lasts: false } => self.readmit(at..at, *node),
+            Occurrence::Edit(call) if !call.receipt.is_refused => {
+                let during = at..call.ended.unwrap_or(at);
+                self.name(during.clone(), call.change.admitted(), &call.receipt.confirmed);
+                if call.group == self.group {
+                    self.edit(during, call);
+                }
+            }
+            Occurrence::Puts { group, on, members } => {
+                self.name(at..at, members, on);
+                if group == self.group {
+                    self.put_on_each(at, on, members);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Gives the running members the orders that have had time to reach them.
+    fn spread(&mut self, now: Duration) {
+        self.cluster.acquaint();
+        let present = self.present();
+        let members = &self.members() & &present;
+        for order in self.intent.orders.iter_mut().filter(|order| order.ended + CALM <= now) {
+            let givers = match order.extent {
+                Extent::Shared => &present,
+                Extent::Uniform => &members,
+                Extent::Narrowed | Extent::Local => continue,
+            };
+            if order.holders.keys().any(|holder| givers.contains(holder)) {
+                for member in members.iter().filter(|member| order.binds[**member] == Binds::Yes) {
+                    order.holders.entry(*member).or_insert(now - SAVING);
+                }
+            }
+        }
+        for member in members {
+            if self.intent.local_puts().all(|put| put.holders.contains_key(&member)) {
+                self.entering[member].take_if(|since| *since + CALM <= now);
+            }
+        }
+    }
+
+    /// Doubts the orders that none of these nodes can pass on.
+    fn doubt_lost(&mut self, among: &BTreeSet<usize>) {
+        let members = &self.members() & among;
+        for order in &mut self.intent.orders {
+            let givers = if order.extent == Extent::Uniform { &members } else { among };
+            if !order.holders.keys().any(|holder| givers.contains(holder)) {
+                order.doubt(Allowance::Lost);
+            }
+        }
+    }
+
+    fn restart(&mut self, at: Duration, node: usize, has_state: bool) {
+        let ended = self.cluster.hosts[node].ended;
+        for order in &mut self.intent.orders {
+            if has_state && order.holders.get(&node).is_none_or(|since| *since + SAVING <= ended) {
+                continue;
+            }
+            order.holders.remove(&node);
+            match order.extent {
+                Extent::Local if !has_state => order.binds[node] = Binds::No,
+                Extent::Local => order.doubt_on(node, Allowance::Unsaved),
+                Extent::Narrowed => order.doubt_on(node, Allowance::Narrowed),
+                Extent::Uniform if has_state => order.doubt_on(node, Allowance::Unsaved),
+                Extent::Uniform | Extent::Shared => {}
+            }
+        }
+        match &mut self.intent.declarations[node] {
+            Some(declaration) if has_state => declaration.may_be_unsaved |= ended < declaration.at + SAVING,
+            declaration => *declaration = None,
+        }
+        self.named_while_down.remove(&node);
+        self.enter(at, node);
+        self.doubt_lost(&self.nodes().collect());
+    }
+
+    /// Lets a node copy the local edits of others, unless it has a local put already.
+    fn enter(&mut self, at: Duration, node: usize) {
+        if self.intent.is_member(node) && self.intent.local_puts().any(|put| put.holders.contains_key(&node)) {
+            return;
+        }
+        self.entering[node] = Some(at);
+        for order in self.intent.orders.iter_mut().filter(|order| order.binds[node] == Binds::No) {
+            order.binds[node] = Binds::Maybe(Allowance::Copied);
+        }
+    }
+
+    /// Follows what an add or a put of any group means for the cluster.
+    fn name(&mut self, during: Range<Duration>, named: &[usize], confirmed: &BTreeSet<usize>) {
+        for &node in named {
+            if !self.cluster.hosts[node].runs {
+                self.named_while_down.insert(node);
+            } else if self.cluster.is_whole() {
+                self.cluster.sponsor(node, confirmed);
+            }
+            self.readmit(during.clone(), node);
+        }
+    }
+
+    fn readmit(&mut self, during: Range<Duration>, member: usize) {
+        if self.group == "all" {
+            let mut order = self.order(during, GroupChange::Add { member }, Extent::Shared, &BTreeSet::new());
+            order.doubt(Allowance::Readmitted);
+            self.intent.orders.push(order);
+        }
+    }
+
+    /// Returns an order that these nodes have confirmed.
+    fn order(
+        &self,
+        during: Range<Duration>,
+        change: GroupChange,
+        extent: Extent,
+        confirmed: &BTreeSet<usize>,
+    ) -> Order {
+        let binds = |node| match extent {
+            _ if confirmed.contains(&node) => Binds::Yes,
+            Extent::Shared | Extent::Uniform => Binds::Yes,
+            Extent::Narrowed => Binds::Maybe(Allowance::Narrowed),
+            Extent::Local if self.entering[node].is_some() => Binds::Maybe(Allowance::Copied),
+            Extent::Local => Binds::No,
+        };
+        let is_heard = |member: &usize| {
+            let mut heard = confirmed.iter().map(|node| self.cluster.hosts[*node].heard.contains(member));
+            if extent == Extent::Shared { heard.any(|has| has) } else { heard.all(|has| has) }
+        };
+        Order {
+            change,
+            extent,
+            began: during.start,
+            ended: during.end,
+            binds: self.nodes().map(binds).collect(),
+            holders: confirmed.iter().map(|node| (*node, during.end)).collect(),
+            heard: self.nodes().filter(is_heard).collect(),
+            removed: BTreeSet::new(),
+        }
+    }
+
+    fn put_on_each(&mut self, at: Duration, on: &BTreeSet<usize>, members: &[usize]) {
+        let is_first = self.intent.orders.is_empty() && self.intent.declarations.iter().all(Option::is_none);
+        let is_uniform = is_first && members.iter().all(|member| on.contains(member));
+        let change = GroupChange::Put { members: members.to_vec(), array: false, subset: None };
+        let order = self.order(at..at, change, if is_uniform { Extent::Uniform } else { Extent::Local }, on);
+        self.intent.orders.push(order);
+    }
+
+    fn farewell(&mut self, at: Duration, node: usize, later: &[(Duration, Occurrence)]) {
+        let end =
+            later.iter().position(|(_, what)| matches!(what, Occurrence::End { node: ended, .. } if *ended == node));
+        let is_undisturbed = end == Some(0) && matches!(later[0].1, Occurrence::End { is_clean: true, .. });
+        let knows = self.intent.last(node, node).iter().all(|order| order.holders.contains_key(&node));
+        let mut told = &self.members() & &self.present();
+        let is_member =
+            told.remove(&node) && self.intent.deciding(node, node).is_some_and(|last| last.admitted().contains(&node));
+        told.retain(|other| !self.intent.has_local_edits(*other));
+        let during = at..end.map_or(at, |end| later[end].0);
+        let mut order = self.order(during, GroupChange::Rem { member: node, by_key: false }, Extent::Shared, &told);
+        if !(is_undisturbed && knows && is_member && self.cluster.is_calm(at)) || self.intent.has_local_edits(node) {
+            order.doubt(Allowance::Farewell);
+        }
+        self.intent.orders.push(order);
+    }
+
+    /// Whether a node may lack a member because of a local edit, or the group may be an overlay.
+    fn may_be_narrowed(&self, caller: usize) -> bool {
+        let sets = BTreeSet::from_iter(self.intent.local_puts().map(|put| BTreeSet::from_iter(put.change.named())));
+        let is_dropped = |member| {
+            let is_listed = self.nodes().any(|viewer| self.intent.listing(viewer, member) != Listing::Out);
+            self.intent.is_local(caller, member)
+                && self.intent.listing(caller, member) != Listing::In
+                && (is_listed
+                    || self
+                        .intent
+                        .last(caller, member)
+                        .iter()
+                        .any(|order| !order.change.is_put() || order.extent == Extent::Narrowed))
+        };
+        sets.len() > 1 || self.nodes().any(is_dropped)
+    }
+
+    /// Whether a call must not change a member, because the caller knows it to be alive and has removed it locally.
+    fn is_left_out(&self, now: Duration, call: &EditCall, member: usize) -> bool {
+        let [removal] = self.intent.last(call.node, member)[..] else { return false };
+        let is_local_removal = removal.extent == Extent::Local && matches!(removal.change, GroupChange::Rem { .. });
+        is_local_removal
+            && removal.ended < now
+            && self.intent.listing(call.node, member) == Listing::Out
+            && self.intent.last(member, member).iter().all(|order| order.holders.contains_key(&call.node))
+            && self.cluster.is_calm(now)
+            && self.present().contains(&member)
+            && self.entering[member].is_none()
+            && member != call.node
+            && !call.change.named().contains(&member)
+    }
+
+    fn edit(&mut self, during: Range<Duration>, call: &EditCall) {
+        let confirmed = &call.receipt.confirmed;
+        let extent = match call.on {
+            Audience::Local => Extent::Local,
+            Audience::Group if self.may_be_narrowed(call.node) => Extent::Narrowed,
+            Audience::Group | Audience::All => Extent::Shared,
+        };
+        let mut order = self.order(during.clone(), call.change.clone(), extent, confirmed);
+        for member in self.members().into_iter().filter(|member| !self.intent.is_local(*member, *member)) {
+            if extent == Extent::Shared && call.change.concerns(member) && !call.change.admitted().contains(&member) {
+                order.removed.insert(member);
+            }
+            if extent == Extent::Narrowed && self.is_left_out(during.start, call, member) {
+                order.binds[member] = Binds::No;
+            }
+        }
+        if confirmed.is_empty() {
+            order.binds[call.node] = Binds::Yes;
+            order.doubt(Allowance::Unanswered);
+        }
+        if self.group == "all" {
+            order.holders.retain(|holder, _| self.intent.is_member(*holder) && !call.change.concerns(*holder));
+            if !self.intent.is_member(call.node) {
+                order.doubt(Allowance::Expelled);
+            }
+        }
+        match call.change {
+            GroupChange::Put { ref members, .. } if self.members().is_disjoint(confirmed) => {
+                for node in self.nodes().filter(|node| !members.contains(node) && !confirmed.contains(node)) {
+                    if self.intent.listing(node, node) != Listing::Out {
+                        order.doubt_on(node, Allowance::Unrelated);
+                    }
+                }
+            }
+            GroupChange::Add { member } if extent != Extent::Local => self.admit(&order, member),
+            GroupChange::Rem { member, .. } => self.resolve(&mut order, call, member),
+            _ => {}
+        }
+        if extent != Extent::Shared {
+            // a node with edits of its own need not copy a view any more
+            for put in self.intent.orders.iter_mut().filter(|put| put.extent == Extent::Uniform) {
+                for node in confirmed {
+                    if !put.holders.contains_key(node) {
+                        put.doubt_on(*node, Allowance::Copied);
+                    }
+                }
+            }
+        }
+        self.intent.orders.push(order);
+    }
+
+    /// Follows how an added node gets the group. Through a narrowed view, it may get any set.
+    fn admit(&mut self, order: &Order, member: usize) {
+        self.enter(order.began, member);
+        if order.extent == Extent::Narrowed {
+            for members in [Vec::new(), self.nodes().collect()] {
+                let change = GroupChange::Put { members, array: false, subset: None };
+                let mut given = self.order(order.began..order.ended, change, Extent::Local, &BTreeSet::new());
+                given.binds[member] = Binds::Maybe(Allowance::Narrowed);
+                self.intent.orders.push(given);
+            }
+        }
+    }
+
+    /// Doubts a removal whose SID or index the called nodes may not take for the member.
+    fn resolve(&mut self, order: &mut Order, call: &EditCall, member: usize) {
+        let is_held = |node: &usize| {
+            let last = self.intent.last(*node, member);
+            !last.is_empty()
+                && last
+                    .iter()
+                    .all(|order| order.holders.contains_key(node) && order.change.admitted().contains(&member))
+        };
+        if !order.heard.contains(&member) && !is_held(&call.node) {
+            order.doubt(Allowance::Unheard);
+        }
+        let Some(index) = call.receipt.index.filter(|_| call.on != Audience::Local) else { return };
+        if is_held(&call.node)
+            && self.intent.deciding(call.node, member).is_some()
+            && self.intent.local_puts().next().is_none()
+        {
+            return;
+        }
+        order.doubt(Allowance::StaleKey);
+        let puts = self.intent.orders.iter().filter(|put| matches!(put.change, GroupChange::Put { array: true, .. }));
+        for member in BTreeSet::from_iter(puts.filter_map(|put| put.change.named().get(index).copied())) {
+            self.intent.orders.push(Order { change: GroupChange::Rem { member, by_key: true }, ..order.clone() });
+        }
+    }
+}
