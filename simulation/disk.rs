@@ -15,7 +15,7 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage};
 use chinwag_protocol::{
-    durable::{Change, Entries, LeftRumor, Memory, append, create, read, read_rumors, read_values},
+    durable::{Change, Entries, LeftRumor, Memory, append, create, read, read_first_life, read_rumors, read_values},
     identity::{Gid, NodeAddr},
 };
 use futures_util::future::BoxFuture;
@@ -131,6 +131,7 @@ impl Contents {
             durable: Durable {
                 memory,
                 values: read_values(&entries).unwrap_or_default(),
+                first_life: read_first_life(&entries),
                 epoch,
                 storage: Arc::new(self.clone()),
             },

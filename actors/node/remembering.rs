@@ -42,10 +42,11 @@ pub(super) struct Restored {
 pub(super) fn restore(
     me: &NodeAddr,
     clock: Clock,
-    Durable { memory, values, epoch, storage }: Durable,
+    Durable { memory, values, first_life, epoch, storage }: Durable,
     known: &mut Groups,
 ) -> Restored {
-    let (recorder, former_lives) = (Recorder::new(&memory, epoch), memory.former_lives());
+    let recorder = Recorder::new(&memory, epoch);
+    let former_lives = first_life.unwrap_or(memory.former_life)..=memory.former_life;
     if memory.performing > 0 {
         log::warn!(
             target: "chinwag::data",

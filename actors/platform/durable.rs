@@ -34,6 +34,8 @@ pub struct Durable {
     pub memory: Memory,
     /// The shared values that it has left, by group.
     pub values: BTreeMap<Gid, Saved>,
+    /// The life in which the storage began.
+    pub first_life: Option<u64>,
     /// When the node starts, in microseconds since 1970.
     pub epoch: i64,
     /// Stores the changes from now on.

@@ -221,7 +221,7 @@ impl NodeState {
 
 /// What a restarted node knew of the other members.
 pub(crate) struct Returning {
-    /// The lives of the former process, by which they may still know this node.
+    /// The lives of the former processes, by which they may still know this node.
     pub former_lives: RangeInclusive<u64>,
     /// The lives of those that somebody had heard from.
     pub lives: BTreeMap<Nid, u64>,

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `node` | the node's address |
 //! | `life` | the last life that is reserved |
+//! | `first-life` | the life in which the file began |
 //! | `cluster` | the id of the cluster, and its former ids |
 //! | `performing` | how many messages of gossip are being performed |
 //! | `member/NID` | the life of a member |

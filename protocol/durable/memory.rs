@@ -19,6 +19,14 @@ use crate::{
 /// own, which happens about once after a start whose clock was behind. A guess.
 pub const RESERVED_LIVES: u64 = 16;
 
+const FIRST_LIFE: &str = "first-life";
+
+/// Reads the life in which the data directory began. Peers may know the node in any life since.
+#[doc(hidden)]
+pub fn read_first_life(entries: &Entries) -> Option<u64> {
+    entries.get(FIRST_LIFE)?.parse().ok()
+}
+
 /// A service that was put permanently.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Service {
@@ -130,6 +138,9 @@ impl Memory {
     /// life that was used, even if the clock was set back. The changed entries have to be stored before the node states that life.
     pub fn begin(&mut self, entries: &mut Entries, me: &NodeAddr, now: u64) -> u64 {
         let life = now.max(self.life.saturating_add(1));
+        let first = if self.node.is_some() { *self.former_lives().start() } else { life };
+        let first = read_first_life(entries).map_or(first, |stored| stored.min(first));
+        entries.insert(FIRST_LIFE.to_owned(), first.to_string());
         self.life = life.saturating_add(RESERVED_LIVES);
         for entry in [Entry::Node(me.bare()), Entry::Life(self.life), Entry::Performing(0)] {
             if let Ok(Change::Set(key, value)) = entry.change() {

@@ -121,8 +121,6 @@ impl Recorder {
         }
         // those that were removed are members again when the next process begins, and without a life it could not judge them
         let known = swim.peers().filter(|(_, status, _)| status.is_known() || *status == Status::Failed);
-        // Without an id, the next process may draw another one than they have. It asks a member without a life to merge in any life.
-        let known = known.filter(|_| !self.cluster.is_empty());
         let lives: BTreeMap<Nid, u64> = known.map(|(nid, _, incarnation)| (nid, incarnation.life)).collect();
         let before = std::mem::take(&mut self.lives);
         for nid in before.keys().filter(|nid| !lives.contains_key(nid)) {

@@ -129,6 +129,12 @@ impl Group {
         Some([below?.member.nid, above?.member.nid])
     }
 
+    /// Returns a hash of the members, without their SIDs and their order.
+    #[doc(hidden)]
+    pub const fn digest(&self) -> u64 {
+        self.digest
+    }
+
     /// Returns the keys of the members as a ring.
     pub fn ring(&self) -> &Ring<Nid> {
         let make = || self.by_key.iter().map(|named| named.member.nid).collect();

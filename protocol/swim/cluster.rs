@@ -3,23 +3,16 @@
 //! Two clusters that were not asked to merge must stay apart, even if a node of one takes over the address of a dead
 //! member of the other. Every cluster therefore has an id, which each member states in all requests and answers:
 //!
-//! ```text
-//! a node that has met nobody       states no id, and takes the id of the first cluster it is in contact with
-//! a node that has lost its members keeps its id, because another cluster may get their addresses
-//! a node that others join through  draws an id when the first of them joins, which takes it
-//! nodes that were put together     state no id at first; once they know each other, the one with the lowest id of its own
-//!                                  draws one for all, or the next if that one does not
-//! the same id                      a member
-//! another id, merge requested      an operator put the node or it joins: the lower id wins, the other becomes a former id
-//! a former id of either side       the other side has not heard of the merge yet: a member
-//! another id otherwise             a stranger: its messages are rejected, and it is not the member whose address it has
-//! ```
+//! 1. A node has an id from the moment at which it has a peer. Until then it takes that of its seed, its parent or the sender of a put,
+//!    and once its seeds have failed, that of any node that contacts it.
+//! 2. A probe or comparison names the life in which its sender knows the receiver, or 0 if an operator has named the address and nobody
+//!    has heard from it since.
+//! 3. Two nodes are one cluster if they have an id in common, or one knows the other in this way. Both then take the lower id, and keep
+//!    the other as a former id, so that the merge spreads. Any other node is a stranger: its requests are rejected, and its life is
+//!    never recorded.
 //!
-//! A merge spreads by itself: a node that receives a statement with its own id among the former ids takes over the new
-//! id. A node that an operator put is a request for a merge until both sides state the same id, however long they
-//! cannot reach each other. So is the life of a member that a restarted node remembers, because that request may have been open. Only one
-//! node draws an id, because many nodes that are put everywhere at once would otherwise draw many. Passive nodes state nothing and are
-//! never strangers.
+//! A drawn id begins with the time, so a newcomer does not change the id of a running cluster. Passive nodes state nothing and are never
+//! strangers.
 
 use std::time::Duration;
 
@@ -27,28 +20,13 @@ use rand::RngExt;
 
 use super::interface::{MemberEvent, Output};
 use super::machine::Swim;
-use super::member::Member;
-use super::standing::Incarnation;
 use super::statement::{ClusterId, Relation, Statement};
 use crate::Chance;
 use crate::peer_id::PeerId;
 
-/// The number of periods with other members after which the first member draws an id. A guess: nodes that were put
-/// together know each other by then.
-const FIRST_TURN: u32 = 3;
-
-/// The number of periods after which the next member draws an id, if none has. A guess: an id has reached all members
-/// by then.
-const TURN: u32 = 10;
-
-/// What contact with a member changes about the cluster of this node.
-enum Change {
-    Nothing,
-    /// The id of the member is the same, or becomes a former one. So do the former ids of the member.
-    Remember(ClusterId),
-    /// This node takes over the id of the member.
-    Adopt(ClusterId),
-}
+/// For how many periods after it has got its first id a node reports no merge. Nodes that are each given their members draw an id each,
+/// and their merges are no news. A guess: they have met by then.
+const FORMING: u64 = 3;
 
 impl<P: PeerId> Swim<P> {
     /// Returns the cluster that this node states.
@@ -78,14 +56,6 @@ impl<P: PeerId> Swim<P> {
         }
     }
 
-    /// Returns whether a peer that becomes known now can end up with another id, so that the two have to merge.
-    ///
-    /// A node whose cluster has no id yet knows only nodes that operators have put together. If the network is divided then, or
-    /// this node is down, each side draws an id, and the peers through which the two met may be gone afterwards.
-    pub(super) fn may_draw_another_id(&self, peer: Incarnation) -> bool {
-        self.cluster.id.is_none() && !peer.is_passive()
-    }
-
     /// Returns the statement that this node makes in all requests.
     pub fn statement(&self) -> Statement {
         Statement {
@@ -102,93 +72,92 @@ impl<P: PeerId> Swim<P> {
         Statement { clock: Some(self.lives.own_clock(now)), ..self.statement() }
     }
 
-    /// Returns what contact with the node that made a statement changes, or `None` if it is a stranger.
-    fn change(&self, stated: &Statement, merge: bool) -> Option<Change> {
-        let Some(theirs) = stated.cluster.filter(|_| !stated.is_passive()) else {
-            return Some(Change::Nothing);
-        };
-        match self.cluster.id {
-            None if merge || !self.cluster.joins => Some(Change::Adopt(theirs)),
-            Some(mine) if mine == theirs => Some(Change::Remember(theirs)),
-            Some(_) if self.cluster.formerly.contains(&Some(theirs)) => Some(Change::Nothing),
-            Some(mine) if stated.formerly.contains(&Some(mine)) => Some(Change::Adopt(theirs)),
-            Some(mine) if merge && theirs < mine => Some(Change::Adopt(theirs)),
-            Some(_) if merge => Some(Change::Remember(theirs)),
-            _ => None,
-        }
-    }
-
     /// Returns the relation of the node that made a statement, and changes nothing. `merge` is that of [`relate`](Self::relate).
     pub fn relation(&self, stated: &Statement, merge: bool) -> Relation {
-        self.change(stated, merge).map_or(Relation::Stranger, |_| Relation::Member)
+        let is_member = match self.cluster.id {
+            _ if merge || stated.is_passive() || stated.cluster.is_none() => true,
+            None => !self.cluster.joins,
+            Some(_) => stated.ids().any(|id| self.cluster.has(id)),
+        };
+        if is_member { Relation::Member } else { Relation::Stranger }
     }
 
     /// Returns whether [`relate`](Self::relate) without a merge would change anything. It usually would not, and the caller can skip it.
     pub fn learns_cluster(&self, stated: &Statement) -> bool {
-        let is_new =
-            |id: &Option<ClusterId>| id.is_some() && *id != self.cluster.id && !self.cluster.formerly.contains(id);
-        match self.change(stated, false) {
-            None | Some(Change::Nothing) => false,
-            Some(Change::Adopt(_)) => true,
-            Some(Change::Remember(_)) => stated.formerly.iter().any(is_new),
-        }
+        !stated.is_passive()
+            && stated
+                .cluster
+                .is_some_and(|theirs| self.cluster.id.is_none_or(|mine| theirs < mine) || !self.cluster.has(theirs))
+            && self.relation(stated, false) == Relation::Member
     }
 
     /// Compares clusters with the node that made a statement, and merges with its cluster if that was requested. Call
     /// this for every request that arrives, before the rest of the request is handled, and reject the request of a
     /// stranger.
     ///
-    /// `merge` means that the other node asks for a merge: an operator there put this node in a group, or the node
-    /// joins.
+    /// `merge` means that one of the two nodes [knows the other](Self::asks_to_merge), or joins through it.
     pub fn relate(&mut self, stated: &Statement, merge: bool) -> Relation {
-        let before = self.cluster.id;
-        match self.change(stated, merge) {
-            None => return Relation::Stranger,
-            Some(Change::Nothing) => {}
-            Some(Change::Adopt(theirs)) => self.cluster.adopt(theirs, &stated.formerly),
-            Some(Change::Remember(theirs)) => {
-                for id in [Some(theirs)].into_iter().chain(stated.formerly) {
+        if self.relation(stated, merge) == Relation::Stranger {
+            return Relation::Stranger;
+        }
+        let Some(theirs) = stated.cluster.filter(|_| !stated.is_passive()) else { return Relation::Member };
+        match self.cluster.id {
+            None => {
+                self.take_cluster(theirs);
+                self.cluster.adopt(theirs, &stated.formerly);
+            }
+            Some(mine) if theirs < mine => {
+                self.cluster.adopt(theirs, &stated.formerly);
+                if self.period() >= self.cluster.formed {
+                    self.outbox.push(Output::Event(MemberEvent::Merged { from: mine, into: theirs }));
+                }
+            }
+            Some(_) => {
+                for id in stated.formerly.into_iter().chain([stated.cluster]) {
                     self.cluster.remember(id);
                 }
             }
         }
-        if let (Some(from), Some(into)) = (before, self.cluster.id)
-            && from != into
-        {
-            self.outbox.push(Output::Event(MemberEvent::Merged { from, into }));
-        }
         Relation::Member
     }
 
-    /// Draws an id for the cluster if it has none. Call this when a node joins through this one. Nodes take the id of
-    /// the node through which they join, so that those that join at the same time, and do not know each other yet, are
-    /// in one cluster. If this node is about to join, it continues to try its own seeds.
+    /// Returns the life in which this node knows a peer, or 0 if an operator has named its address and nobody has heard from it since.
+    /// Probes and comparisons carry this, so that another process at the address of a member does not merge.
+    pub fn asks_to_merge(&self, peer: &P) -> Option<u64> {
+        let member = self.find(peer).filter(|member| !member.expelled)?;
+        if member.errands.merge {
+            return Some(0);
+        }
+        (!member.incarnation.is_passive()).then_some(member.incarnation.life)
+    }
+
+    /// Returns whether this node knows the peer that made a statement in that way, so that their clusters are one.
+    pub fn merges(&self, peer: &P, stated: &Statement) -> bool {
+        self.asks_to_merge(peer).is_some_and(|life| life == 0 || life == stated.incarnation.life)
+    }
+
+    /// Draws an id for the cluster if it has none. Call this before a node that joins through this one, or was spawned by it, is
+    /// contacted. If this node is about to join, it continues to try its own seeds.
     pub fn found_cluster(&mut self, chance: &mut Chance) {
         if self.cluster.id.is_none() {
-            let joins = self.cluster.joins;
-            self.cluster.adopt(ClusterId(chance.random()), &[]);
-            self.cluster.joins = joins;
+            self.take_cluster(ClusterId::drawn(self.lives.own_clock(self.probing.period_due), chance.random()));
         }
     }
 
-    /// Draws an id for the cluster, if it has none and it is this node's turn. The member with the lowest id of its own
-    /// is first, and the others wait for it.
-    pub(super) fn draw_cluster_id(&mut self, now: Duration, chance: &mut Chance) {
-        if self.cluster.id.is_some() {
-            return;
+    /// Takes an id unless this node has one.
+    #[doc(hidden)]
+    pub fn take_cluster(&mut self, id: ClusterId) {
+        if self.cluster.id.is_none() {
+            self.cluster.id = Some(id);
+            self.cluster.formed = self.period() + FORMING;
         }
-        let takes_part = |member: &&Member<P>| member.status().is_known() && !member.incarnation.is_passive();
-        let mut company = self.members.iter().filter(takes_part).peekable();
-        // While a group forms, a node knows a few members, and many nodes are the first of those.
-        if company.peek().is_none() || self.awaits_introduction() {
-            self.cluster.since = None;
-            return;
-        }
-        let before = company.filter(|member| member.peer < self.me).count();
-        let since = *self.cluster.since.get_or_insert(now);
-        let turns = u32::try_from(before).unwrap_or(u32::MAX).saturating_mul(TURN).saturating_add(FIRST_TURN);
-        if now.saturating_sub(since) >= self.config.probe_interval.saturating_mul(turns) {
-            self.cluster.adopt(ClusterId(chance.random()), &[]);
+    }
+
+    /// Gives a node that has begun [with its members](Self::acquaint) the id that each of them computes.
+    pub(super) fn found_given_cluster(&mut self) {
+        if self.cluster.id.is_none() && self.present() > 0 {
+            let members = self.members.iter().map(|member| member.peer.bits());
+            self.take_cluster(ClusterId::of_members(members.fold(self.me.bits(), u64::wrapping_add)));
         }
     }
 }
@@ -210,32 +179,20 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_member_draws_an_id_and_the_others_take_it() {
+    fn a_node_has_an_id_with_its_first_peer_and_records_no_life_of_a_stranger() {
         let mut chance = Chance::new(1);
-        let mut nodes: Vec<Swim<u32>> = (1..=3).map(|me| Swim::new(me, 1, SwimConfig::default()).unwrap()).collect();
-        let second = Duration::from_secs(1);
-        nodes[0].draw_cluster_id(9 * second, &mut chance);
-        assert_eq!(nodes[0].cluster(), None, "it is alone");
-        for (node, me) in nodes.iter_mut().zip(1..) {
-            for other in (1..=3).filter(|other| *other != me) {
-                let _ = node.handle(second, Input::Know(other, Incarnation::of_life(1)), &mut chance);
-            }
-        }
-        for now in 10..=13 {
-            for node in &mut nodes {
-                node.draw_cluster_id(now * second, &mut chance);
-            }
-        }
-        let ids: Vec<bool> = nodes.iter().map(|node| node.cluster().is_some()).collect();
-        assert_eq!(ids, [true, false, false]);
-        let stated = nodes[0].statement();
-        assert_eq!(nodes[1].relate(&stated, false), Relation::Member);
-        assert_eq!(nodes[1].cluster(), nodes[0].cluster());
-        // If the first member does not draw an id, the next one does.
-        for now in 14..=40 {
-            nodes[2].draw_cluster_id(now * second, &mut chance);
-        }
-        assert!(nodes[2].cluster().is_some());
+        let mut young = Swim::new(1, 1, SwimConfig::default()).unwrap();
+        let _ = young.handle(Duration::ZERO, Input::Add(2), &mut chance);
+        assert_eq!(relate(&mut young, &node(8), false), Relation::Stranger);
+        assert_eq!(young.asks_to_merge(&2), Some(0));
+
+        let _ = young.handle(Duration::ZERO, Input::Heard { peer: 2, stated: node(2).statement() }, &mut chance);
+        assert_eq!(young.cluster(), ClusterId::new(2));
+        assert_eq!(young.asks_to_merge(&2), Some(1));
+
+        let stranger = Statement { incarnation: Incarnation::of_life(9), ..node(8).statement() };
+        let _ = young.handle(Duration::ZERO, Input::Heard { peer: 2, stated: stranger }, &mut chance);
+        assert_eq!(young.asks_to_merge(&2), Some(1));
     }
 
     #[test]
@@ -293,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_met_before_their_cluster_had_an_id_merge_if_each_has_drawn_one() {
+    fn nodes_that_know_each_others_lives_merge_if_each_has_drawn_an_id() {
         let mut chance = Chance::new(1);
         let claim = |peer| {
             let incarnation = Incarnation::of_life(1);
@@ -304,29 +261,22 @@ mod tests {
         // node 5 has told them of each other, and is gone
         let _ = one.handle(Duration::ZERO, claim(2), &mut chance);
         let _ = other.handle(Duration::ZERO, claim(1), &mut chance);
-        one.cluster.adopt(ClusterId(chance.random()), &[]);
-        other.cluster.adopt(ClusterId(chance.random()), &[]);
+        assert_ne!(one.cluster(), other.cluster());
         assert_eq!(one.asks_to_merge(&2), Some(1), "another process at the address of node 2 is no member");
         assert_eq!(relate(&mut other, &one, true), Relation::Member);
         let stated = other.statement();
         assert_eq!((one.merges(&2, &stated), one.relate(&stated, true)), (true, Relation::Member));
         assert_eq!(one.cluster(), other.cluster());
-        let _ = one.handle(Duration::ZERO, Input::Heard { peer: 2, stated }, &mut chance);
-        assert_eq!(one.asks_to_merge(&2), None);
-        // from then on, news names members of this cluster alone
-        let _ = one.handle(Duration::ZERO, claim(3), &mut chance);
-        assert_eq!(one.asks_to_merge(&3), None);
     }
 
     #[test]
-    fn a_restarted_node_asks_the_lives_that_it_remembers_to_merge_until_they_state_its_id() {
+    fn a_restarted_node_asks_the_lives_that_it_remembers_to_merge() {
         let (mut returning, mut chance) = (node(3), Chance::new(1));
         let _ = returning.handle(Duration::ZERO, Input::Know(8, Incarnation::of_life(1)), &mut chance);
         assert_eq!(returning.asks_to_merge(&8), Some(1));
         let mut other = node(8);
         assert_eq!(relate(&mut other, &returning, true), Relation::Member);
-        let _ = returning.handle(Duration::ZERO, Input::Heard { peer: 8, stated: other.statement() }, &mut chance);
-        assert_eq!(returning.asks_to_merge(&8), None);
+        assert_eq!(other.cluster(), returning.cluster());
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::{
     member::{Contact, Introduction, Member},
     rejoin::RETURNING,
     standing::{Claim, Incarnation, Status, Update},
-    statement::Statement,
+    statement::{Relation, Statement},
     sync::entry_hash,
 };
 use crate::{Chance, peer_id::PeerId, tree::MOST_DIRECT};
@@ -154,8 +154,7 @@ impl<P: PeerId> Swim<P> {
             }
             Err(at) => {
                 self.vouching.vouched += usize::from(self.comparing.takes_over);
-                let merge = self.may_draw_another_id(incarnation);
-                self.insert(at, Member::reported(peer, incarnation, claim, merge));
+                self.insert(at, Member::reported(peer, incarnation, claim));
                 (None, None, incarnation.life, at)
             }
         };
@@ -164,7 +163,6 @@ impl<P: PeerId> Swim<P> {
             // Another process answers there now. It knows no peers, unless it has joined by itself. Its answer to the welcome names
             // its groups, which this node may not have heard: the member through which it joined may have ended.
             member.contact = Contact::Reported;
-            member.errands.merge &= life == 0;
             member.errands.welcome = life > 0;
         }
         member.errands.inquire |=
@@ -211,7 +209,7 @@ impl<P: PeerId> Swim<P> {
         self.make_room_for(&peer);
         match self.position(&peer) {
             Err(at) if self.members.len() < self.config.members as usize => {
-                let member = Member { introduction: Introduction::Owed, ..Member::met(peer, incarnation, false) };
+                let member = Member { introduction: Introduction::Owed, ..Member::met(peer, incarnation) };
                 self.insert(at, member);
                 self.drift.changed = now;
                 self.count(None, at);
@@ -328,6 +326,9 @@ impl<P: PeerId> Swim<P> {
         let Ok(at) = self.position(&peer) else {
             return;
         };
+        if self.relate(stated, self.merges(&peer, stated)) == Relation::Stranger {
+            return;
+        }
         if answers {
             self.compare_clocks(now, &peer, stated);
         }
@@ -350,9 +351,6 @@ impl<P: PeerId> Swim<P> {
                 self.ask_itself(now, update);
             }
             return;
-        }
-        if stated.cluster.is_some() && stated.cluster == self.cluster.id {
-            self.members[at].errands.merge = false;
         }
         self.withdraw(&peer);
         if answers && incarnation.life < life && stated.view == entry_hash(&peer, incarnation) {

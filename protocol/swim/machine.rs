@@ -102,10 +102,11 @@ impl<P: PeerId> Swim<P> {
         if self.running {
             self.notice_stall(now);
         }
+        let was_alone = self.present() == 0;
         match input {
             Input::Start => self.start(now, chance),
             Input::Leave => self.leave(),
-            Input::Know(peer, incarnation) => self.know(peer, incarnation, !incarnation.is_passive()),
+            Input::Know(peer, incarnation) => self.know(peer, incarnation),
             Input::Add(peer) => self.add(now, peer),
             Input::Remove(peer) => self.expel(now, peer),
             Input::Timer(timer) if self.running => match timer {
@@ -146,6 +147,9 @@ impl<P: PeerId> Swim<P> {
                     self.broadcast(update);
                 }
             }
+        }
+        if was_alone && self.present() > 0 {
+            self.found_cluster(chance);
         }
         let held = self.introduce_due(now);
         self.arm_ask(now, held);
@@ -239,27 +243,6 @@ impl<P: PeerId> Swim<P> {
     /// has heard from it yet.
     pub fn is_passive(&self, peer: &P) -> bool {
         self.find(peer).is_some_and(|member| member.status().is_present() && member.incarnation.is_passive())
-    }
-
-    /// Makes the requests to a peer ask for a merge, until both state the same id.
-    #[doc(hidden)]
-    pub fn ask_to_merge(&mut self, peer: &P) {
-        if let Ok(at) = self.position(peer) {
-            self.members[at].errands.merge = true;
-        }
-    }
-
-    /// Returns whether a request to a peer should ask for a merge, because an operator put the peer here and it has not
-    /// answered since. The result is the known life of the peer, or 0, so that another process at its address does not
-    /// merge.
-    pub fn asks_to_merge(&self, peer: &P) -> Option<u64> {
-        self.find(peer).filter(|member| member.errands.merge).map(|member| member.incarnation.life)
-    }
-
-    /// Returns whether an operator put the peer here that made this statement in an answer, so that the clusters should
-    /// be merged.
-    pub fn merges(&self, peer: &P, stated: &Statement) -> bool {
-        self.asks_to_merge(peer).is_some_and(|life| life == 0 || life == stated.incarnation.life)
     }
 
     /// Returns whether a sign of life would change anything: [`Input::Heard`] with the incarnation that the peer
@@ -396,19 +379,18 @@ impl<P: PeerId> Swim<P> {
         self.outbox.push(Output::Broadcast(Update { peer, incarnation, claim: Claim::Left, by: peer }));
     }
 
-    /// Adds members that this node has heard from, all in the same life, like [`Input::Know`] for each, but without
-    /// asking any of them for a merge. This is fast and saves memory for many peers in order.
+    /// Adds members that this node has heard from, all in the same life, like [`Input::Know`] for each. This is fast and
+    /// saves memory for many peers in order.
     pub fn acquaint(&mut self, peers: impl ExactSizeIterator<Item = P>, incarnation: Incarnation) {
         let room = (self.config.members as usize).min(self.members.len() + peers.len());
         self.members.reserve_exact(room.saturating_sub(self.members.len()));
         for peer in peers {
-            self.know(peer, incarnation, false);
+            self.know(peer, incarnation);
         }
     }
 
-    /// Adds a peer that was a member when this node's state was created, and that this node had heard from. `merge` is
-    /// whether it is asked for a merge.
-    fn know(&mut self, peer: P, incarnation: Incarnation, merge: bool) {
+    /// Adds a peer that was a member when this node's state was created, and that this node had heard from.
+    fn know(&mut self, peer: P, incarnation: Incarnation) {
         if peer == self.me {
             return;
         }
@@ -418,7 +400,7 @@ impl<P: PeerId> Swim<P> {
         if let Err(at) = place
             && self.members.len() < self.config.members as usize
         {
-            let member = Member::met(peer, incarnation, merge);
+            let member = Member::met(peer, incarnation);
             self.insert(at, member);
             self.count(None, at);
         }
@@ -432,7 +414,10 @@ impl<P: PeerId> Swim<P> {
         }
         self.make_room_for(&peer);
         match self.position(&peer) {
-            Ok(at) if self.members[at].status().is_present() => self.members[at].errands.merge = true,
+            Ok(at) if self.members[at].status().is_present() => {
+                let member = &mut self.members[at];
+                member.errands.merge |= member.incarnation.is_passive();
+            }
             Ok(at) => {
                 let before = self.standing(at);
                 self.members[at].place_again();

@@ -37,7 +37,7 @@ pub(super) enum Introduction {
 /// What the next probe of a peer does besides. See [`Output::Probe`](super::Output::Probe).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Errands {
-    /// It asks for a merge of the clusters, because an operator has put the peer here.
+    /// It asks for a merge of the clusters, in any life of the peer: an operator has named it, and no life has been heard of since.
     pub(super) merge: bool,
     /// It tells the peer that it is a member, because it was restarted.
     pub(super) welcome: bool,
@@ -91,19 +91,13 @@ impl<P> Member<P> {
     }
 
     /// Creates the entry of a peer that is known from news.
-    pub(super) fn reported(peer: P, incarnation: Incarnation, claim: Claim, merge: bool) -> Self {
-        Self {
-            incarnation,
-            claim,
-            contact: Contact::Reported,
-            errands: Errands { merge, ..Errands::default() },
-            ..Self::placed(peer)
-        }
+    pub(super) fn reported(peer: P, incarnation: Incarnation, claim: Claim) -> Self {
+        Self { incarnation, claim, contact: Contact::Reported, errands: Errands::default(), ..Self::placed(peer) }
     }
 
     /// Creates the entry of a living peer that has answered this node.
-    pub(super) fn met(peer: P, incarnation: Incarnation, merge: bool) -> Self {
-        Self { contact: Contact::Answered, ..Self::reported(peer, incarnation, Claim::Alive, merge) }
+    pub(super) fn met(peer: P, incarnation: Incarnation) -> Self {
+        Self { contact: Contact::Answered, ..Self::reported(peer, incarnation, Claim::Alive) }
     }
 
     pub(super) const fn has_answered(&self) -> bool {
@@ -152,6 +146,7 @@ impl<P> Member<P> {
         if wins {
             (self.incarnation, self.claim) = (incarnation, claim);
         }
+        self.errands.merge &= incarnation.is_passive();
         wins || is_first
     }
 }

@@ -65,7 +65,7 @@ impl<P: PeerId> Swim<P> {
         // The transport reports on every request. A missing report has no effect.
         let tolerance = self.config.stall_tolerance;
         self.flights.retain(|_, flight| now <= flight.due + tolerance);
-        self.draw_cluster_id(now, chance);
+        self.found_given_cluster();
         self.check_farewells(now);
         if self.awaits_introduction() {
             return;

@@ -1,9 +1,9 @@
 //! [`Statement`]: what a node states of itself; and [`Cluster`], what it knows of its own cluster.
 
 use std::num::NonZeroU64;
-use std::time::Duration;
 
 use super::standing::Incarnation;
+use crate::peer_id::mix;
 
 /// The number of former ids that a node states. A guess: merges that follow each other faster than they spread are
 /// rare.
@@ -20,6 +20,18 @@ impl ClusterId {
             Some(number) => Some(Self(number)),
             None => None,
         }
+    }
+
+    /// Creates the id of a cluster that is founded at this time, in milliseconds since 1970. An older cluster has a lower one.
+    #[doc(hidden)]
+    pub fn drawn(time: u64, random: u32) -> Self {
+        Self(NonZeroU64::MIN | (time / 1_000) << 32 | u64::from(random))
+    }
+
+    /// Creates the id of nodes that all begin with the same members, from the sum of the hashes of those.
+    #[doc(hidden)]
+    pub fn of_members(digest: u64) -> Self {
+        Self::drawn(0, mix(digest) as u32)
     }
 
     /// Returns the number.
@@ -49,6 +61,11 @@ impl Statement {
         Self { incarnation, ..Self::default() }
     }
 
+    /// Iterates over the id of the cluster and its former ids.
+    pub(super) fn ids(&self) -> impl Iterator<Item = ClusterId> {
+        [self.cluster].into_iter().chain(self.formerly).flatten()
+    }
+
     /// Returns whether the node is passive: a reference node, or a node with membership switched off.
     pub const fn is_passive(&self) -> bool {
         self.incarnation.is_passive()
@@ -69,13 +86,17 @@ pub enum Relation {
 pub(super) struct Cluster {
     pub(super) id: Option<ClusterId>,
     pub(super) formerly: [Option<ClusterId>; FORMER_IDS],
-    /// The time since which this node has known other members without an id.
-    pub(super) since: Option<Duration>,
+    /// The period from which merges are reported.
+    pub(super) formed: u64,
     /// Whether this node is about to join others: see [`Swim::expect_to_join`](super::Swim::expect_to_join).
     pub(super) joins: bool,
 }
 
 impl Cluster {
+    pub(super) fn has(&self, id: ClusterId) -> bool {
+        self.id == Some(id) || self.formerly.contains(&Some(id))
+    }
+
     pub(super) fn remember(&mut self, id: Option<ClusterId>) {
         if id.is_none() || id == self.id || self.formerly.contains(&id) {
             return;

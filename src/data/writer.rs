@@ -11,7 +11,7 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage, StorageFuture};
 use chinwag_protocol::{
-    durable::{Change, LeftRumor, Memory, read_rumors, read_values},
+    durable::{Change, LeftRumor, Memory, read_first_life, read_rumors, read_values},
     identity::{Gid, NodeAddr},
     values::Saved,
 };
@@ -97,10 +97,10 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     };
     let thread = std::thread::Builder::new().name("chinwag-data".to_owned()).stack_size(STACK);
     thread.spawn(run).map_err(failed)?;
-    let (memory, values, rumors, life) =
+    let Found { memory, values, rumors, first_life, life } =
         opened.recv().map_err(|_| failed(io::Error::other("the thread that reads it has ended")))??;
     let epoch = i64::try_from(now.as_micros()).unwrap_or(i64::MAX);
-    Ok((Durable { memory, values, epoch, storage: Arc::new(Writer(send, Mutex::new(rumors))) }, life))
+    Ok((Durable { memory, values, first_life, epoch, storage: Arc::new(Writer(send, Mutex::new(rumors))) }, life))
 }
 
 /// Opens the file whose lock keeps other nodes away.
@@ -115,7 +115,13 @@ fn lock_file(folder: &Path) -> Result<RwLock<std::fs::File>, DataError> {
 }
 
 /// What the former process has left, and the life of this one.
-type Found = (Memory, BTreeMap<Gid, Saved>, Vec<LeftRumor>, u64);
+struct Found {
+    memory: Memory,
+    values: BTreeMap<Gid, Saved>,
+    rumors: Vec<LeftRumor>,
+    first_life: Option<u64>,
+    life: u64,
+}
 
 /// Reads the state, and reserves the life of the process that begins.
 fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataError> {
@@ -130,6 +136,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
     }
     let (is_new, reserved) = (memory.node.is_none(), memory.life);
     let life = memory.begin(&mut entries, me, now);
+    let first_life = read_first_life(&entries);
     if let Err(why) = folder.replace(&entries) {
         if is_new {
             return Err(DataError::Folder { folder: path.to_owned(), why });
@@ -142,7 +149,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
         // the first batch reserves the life
         memory.life = reserved;
     }
-    Ok((folder, (memory, values, rumors, life)))
+    Ok((folder, Found { memory, values, rumors, first_life, life }))
 }
 
 /// Writes until the node has ended. Returns the sender that is dropped once the folder is free.

@@ -14,7 +14,7 @@ use chinwag::{
     protocol::routing::{STEP, mix},
 };
 use chinwag_actors::durable::{Durable, Storage};
-use chinwag_protocol::durable::{Change, Entries, LeftRumor, Memory, apply, read_rumors};
+use chinwag_protocol::durable::{self, Change, Entries, LeftRumor, Memory, apply, read_rumors};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
@@ -97,10 +97,16 @@ impl Machine {
         let mut state = self.0.lock().unwrap();
         let mut memory = Memory::read(&state.entries).unwrap();
         let life = memory.begin(&mut state.entries, at, now);
+        let first_life = durable::read_first_life(&state.entries);
         let (at_a_time, is_late) = (state.at_a_time, std::mem::take(&mut state.is_late));
         drop(state);
-        let durable =
-            Durable { memory, values: Default::default(), epoch: now as i64 * 1_000, storage: Arc::new(self.clone()) };
+        let durable = Durable {
+            memory,
+            first_life,
+            values: Default::default(),
+            epoch: now as i64 * 1_000,
+            storage: Arc::new(self.clone()),
+        };
         network.start_prepared(at, life, membership, |environment| {
             environment.settings.messages_in_flight = at_a_time.unwrap_or(environment.settings.messages_in_flight);
             environment.durable = Some(durable);

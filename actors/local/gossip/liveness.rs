@@ -17,7 +17,7 @@ use chinwag_protocol::{
     life::LifeLimits,
     lifecycle::Phase,
     peer,
-    swim::{Input, Statement, Status},
+    swim::{Input, Relation, Statement, Status},
 };
 use futures_util::FutureExt as _;
 
@@ -101,10 +101,19 @@ impl LivenessObserver {
     ///
     /// # Errors
     /// The error for the sender if it belongs to another cluster.
-    pub(super) fn check_sender(&self, state: &NodeState, stated: &Statement, name: &str) -> Result<(), CallError> {
+    pub(super) fn check_sender(
+        &self,
+        state: &NodeState,
+        from: Option<Nid>,
+        stated: &Statement,
+        name: &str,
+    ) -> Result<(), CallError> {
         let Some(membership) = self.read() else { return Ok(()) };
-        membership.check_cluster(state, stated, name, false)?;
-        if membership.swim().learns_cluster(stated) {
+        let swim = membership.swim();
+        let merges =
+            swim.relation(stated, false) == Relation::Stranger && from.is_some_and(|from| swim.merges(&from, stated));
+        membership.check_cluster(state, stated, name, merges)?;
+        if merges || swim.learns_cluster(stated) {
             self.report(Observed::Cluster(*stated));
         }
         Ok(())

@@ -31,8 +31,8 @@ impl Gossip {
         let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, mut request }) = body else {
             return Err(unknown_method("gossip", method.name()));
         };
-        self.liveness.check_sender(&self.state, &statement, &name)?;
         let nid = from.as_ref().map(|from| from.nid);
+        self.liveness.check_sender(&self.state, nid, &statement, &name)?;
         if let Some(nid) = nid {
             let (clock, life) = (statement.clock.take(), statement.incarnation.life);
             // such a request may have lain in a socket during a partition, and no earlier one shows for how long

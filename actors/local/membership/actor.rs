@@ -12,7 +12,7 @@ use chinwag_protocol::{
     member_list::{Known, MemberTable},
     path,
     peer::{self, Body, Entry, Outgoing, Ping, Relay, Stated},
-    swim::{Claim, Input, Outcome, Output, Status, Swim, Update},
+    swim::{Claim, ClusterId, Input, Outcome, Output, Status, Swim, Update},
     value::Value,
 };
 use futures_util::FutureExt as _;
@@ -86,6 +86,12 @@ pub(crate) fn create_state(state: &NodeState, owned: Owned, table: MemberTable) 
         Ok(mut swim) => {
             if let Some(returning) = &state.returning {
                 swim.return_to_cluster(&returning.cluster);
+            }
+            let given = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
+            // a stand-in that only says farewell for a lost node is acquainted, founds nothing, and needs no id
+            let is_stand_in = state.acquainted.is_some() && state.founded.borrow().is_empty();
+            if given.len() > 1 && state.returning.is_none() && !is_stand_in {
+                swim.take_cluster(ClusterId::of_members(given.digest()));
             }
             Some(Rc::new(Published::owned(MembershipState::new(swim, state, owned, table))))
         }
@@ -353,6 +359,7 @@ impl Membership {
     /// Sends a ping, and reports the incarnation that the answer states.
     fn ping_with(&self, membership: &MembershipState, peer: Nid, ping: Ping, timeout: Duration) {
         let Some(to) = membership.address(&peer) else { return };
+        let ping = Ping { merge: membership.swim.asks_to_merge(&peer), ..ping };
         let reply = self.state.ask(to, self.request(membership, Body::Ping(ping)), timeout);
         self.spawn_reporting(async move {
             let peer::Answer::Pong(pong) = reply.await.ok()? else { return None };
@@ -557,7 +564,7 @@ impl Handler<Observed> for Membership {
     fn handle(&mut self, observed: Observed, context: &mut Context<Membership>) {
         match observed {
             Observed::Inputs(inputs) => self.handle(inputs, context),
-            Observed::Cluster(stated) => _ = self.membership.borrow_mut().swim.relate(&stated, false),
+            Observed::Cluster(stated) => _ = self.membership.borrow_mut().swim.relate(&stated, true),
             Observed::RoundTrip(took) => self.membership.borrow_mut().swim.note_round_trip(took),
             Observed::Event(event) => self.membership.borrow().notify(event),
         }

@@ -110,11 +110,8 @@ impl Handler<AddNewcomer> for Membership {
             self.tell_groups(&mut membership, peer, incarnation.life);
         }
         // it may have drawn an id since it asked, for example because this node joins through it at the same time
-        let differs = answered.cluster.is_some_and(|theirs| Some(theirs) != membership.swim.cluster());
+        membership.swim.relate(&answered, true);
         self.apply_inputs(&mut membership, [Input::Met(peer, incarnation)]);
-        if differs {
-            membership.swim.ask_to_merge(&peer);
-        }
         let groups = Vec::from_iter(groups.into_iter().flatten().filter(|gid| !gid.is_local() && !gid.is_all()));
         // a group that is created here lets the next newcomer find this one
         let started_in =

@@ -69,7 +69,7 @@ impl Membership {
                 return Err(wire::address_taken(why));
             }
         }
-        let merge = self.is_asked_to_merge(merge);
+        let merge = self.is_asked_to_merge(merge) || self.membership.borrow().swim.merges(&member.nid, &stated);
         // A seed dials back before it answers, so its members may contact this node before it has the answer.
         let mut membership = self.membership.borrow_mut();
         let merge = merge || membership.swim.expects_to_join() && membership.joining.has_asked(&member.nid);
@@ -82,11 +82,13 @@ impl Membership {
         Ok(Some(Sender { member, stated, facts: *facts }))
     }
 
-    /// Returns whether the `merge` of a request is meant for this node: for any life, for its present one, or for the one that it continues.
+    /// Returns whether the `merge` of a request is meant for this node: for any life, for one of this process, or for one that it continues.
     fn is_asked_to_merge(&self, merge: Option<u64>) -> bool {
         let continues =
             |life| self.state.returning.as_ref().is_some_and(|returning| returning.former_lives.contains(&life));
-        merge.is_some_and(|life| life == 0 || life == self.state.standing.life() || continues(life))
+        let present = self.state.standing.life();
+        let own = self.state.incarnation.min(present)..=present;
+        merge.is_some_and(|life| life == 0 || own.contains(&life) || continues(life))
     }
 
     /// Reports that another process states this node's address.

@@ -34,8 +34,8 @@ pub(crate) struct SyncRequest {
 pub(crate) enum MergeMode {
     /// Always, because an operator told this node to join through the peer.
     Join,
-    /// Only if an operator put the peer in a group on this node.
-    IfPut,
+    /// Only if this node knows the peer's life, or an operator has named its address.
+    IfKnown,
 }
 
 impl MergeMode {
@@ -43,7 +43,7 @@ impl MergeMode {
     pub(super) fn of(self, membership: &MembershipState, peer: &Nid) -> Option<u64> {
         match self {
             MergeMode::Join => Some(0),
-            MergeMode::IfPut => membership.swim.asks_to_merge(peer),
+            MergeMode::IfKnown => membership.swim.asks_to_merge(peer),
         }
     }
 }
@@ -58,7 +58,7 @@ impl Membership {
         timeout: Duration,
     ) {
         let Some(to) = membership.address(&peer).cloned() else { return membership.swim.end_sync(&peer) };
-        let merge = MergeMode::IfPut;
+        let merge = MergeMode::IfKnown;
         let first = self.sync_request(membership, sync, merge.of(membership, &peer), None);
         let (state, handle) = (self.state.clone(), self.handle.clone());
         crate::runtime::task::spawn(async move {
@@ -150,7 +150,7 @@ impl Handler<TakePage> for Membership {
         let mut membership = shared.borrow_mut();
         let merges = match merge {
             MergeMode::Join => true,
-            MergeMode::IfPut => membership.swim.merges(&from, &stated),
+            MergeMode::IfKnown => membership.swim.merges(&from, &stated),
         };
         membership.check_sender(&self.state, &stated, &name, merges)?;
         membership.swim.compare_clocks(self.state.now(), &from, &stated);

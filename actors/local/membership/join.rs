@@ -255,7 +255,7 @@ impl JoinDriver {
             Failure::NoMember => (log::Level::Info, "no former member answers yet; this node asks them again and again".to_owned()),
             Failure::Strangers => (
                 log::Level::Warn,
-                "the former members that answer belong to another cluster now; start this node with --join to merge with it".to_owned(),
+                "the former members that answer belong to another cluster now; the two merge only if one has a seed in the other".to_owned(),
             ),
         };
         log::log!(target: "chinwag::membership", level, "{text}");

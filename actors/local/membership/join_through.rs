@@ -52,7 +52,7 @@ impl Through {
         match self {
             Through::Seed | Through::SeedAgain => MergeMode::Join,
             // The member may have been restarted and may have joined another cluster since, which is no reason to merge.
-            Through::Member(_) | Through::Rejoin => MergeMode::IfPut,
+            Through::Member(_) | Through::Rejoin => MergeMode::IfKnown,
         }
     }
 }
