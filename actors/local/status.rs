@@ -49,7 +49,7 @@ use crate::{
     wiring::{
         caller::Caller,
         doors::Doors,
-        messages::{AddCallback, Advance, CallbackFuture, Lasting, Meet, Stop},
+        messages::{AddCallback, Advance, CallbackFuture, Greet, Lasting, Meet, Stop},
         state::NodeState,
     },
 };
@@ -150,8 +150,13 @@ impl Status {
             let late =
                 |_| CallError::new(ErrorKind::DeadlineExceeded, "the new node did not start within the deadline");
             let booted = booted.map_err(late)??;
-            let met = Meet(NodeAddr::from_value(&booted)?);
-            caller.doors().groups.deliver(met).await?;
+            let child = NodeAddr::from_value(&booted)?;
+            if let Some(membership) = &caller.doors().membership {
+                membership
+                    .deliver(Greet { child: child.clone(), timeout: request.origin().time_left() * 3 / 4 })
+                    .await?;
+            }
+            caller.doors().groups.deliver(Meet(child)).await?;
             value(booted)
         })
     }

@@ -41,10 +41,10 @@ use crate::{
         group_changes::GroupChanges,
         messages::{
             AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted,
-            DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, GroupChanged, Inputs, Install, InterruptScripts,
-            Keep, Meet, Members, Merge, NameAndChance, Observed, OwnGroups, Posted, Reconcile, RemoveGroup,
-            RemoveOffer, Save, ScriptsIdle, SendCall, SetFanout, StartService, StatedHashes, Stop, Subscribe,
-            Unreachable,
+            DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
+            InterruptScripts, Keep, Meet, Members, Merge, NameAndChance, Observed, OwnGroups, Posted, Reconcile,
+            RemoveGroup, RemoveOffer, Save, ScriptsIdle, SendCall, SetFanout, StartService, StatedHashes, Stop,
+            Subscribe, Unreachable,
         },
         outboxes::Outboxes,
         stage::Stage,
@@ -80,7 +80,7 @@ door! {
 }
 door! {
     /// The membership: which nodes are alive.
-    MembershipDoor: Request, FromPeer, Inputs, Observed, Unreachable, GroupChanged, Subscribe, Farewell
+    MembershipDoor: Request, FromPeer, Inputs, Observed, Unreachable, Greet, GroupChanged, Subscribe, Farewell
 }
 door! {
     /// The actor that starts and ends what the node runs.

@@ -300,6 +300,14 @@ pub(crate) struct GroupChanged {
     pub change: Change,
 }
 
+/// Makes this node and one that it has spawned know each other.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct Greet {
+    pub child: NodeAddr,
+    pub timeout: Duration,
+}
+
 /// How an operator has changed a group.
 #[derive(Debug)]
 pub(crate) enum Change {

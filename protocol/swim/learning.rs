@@ -273,7 +273,7 @@ impl<P: PeerId> Swim<P> {
     }
 
     /// Handles news about this node itself, and contradicts it unless it is true or old.
-    fn learn_of_self(&mut self, now: Duration, update: Update<P>) -> bool {
+    pub(super) fn learn_of_self(&mut self, now: Duration, update: Update<P>) -> bool {
         let contradicted = match update.claim {
             Claim::Alive => update.incarnation > self.incarnation,
             Claim::Suspect | Claim::Dead | Claim::Left => update.incarnation >= self.incarnation,
@@ -293,6 +293,9 @@ impl<P: PeerId> Swim<P> {
         let Some(next) = next else {
             return false;
         };
+        if self.postpones_refutation(now, update) {
+            return false;
+        }
         if claimed.life != own.life {
             self.outbox.push(Output::Event(MemberEvent::AddressTaken { incarnation: claimed }));
             self.lives.raised();
@@ -352,7 +355,10 @@ impl<P: PeerId> Swim<P> {
             }
             return;
         }
-        self.withdraw(&peer);
+        // A request does not show that its sender can be reached. One that can be refutes the accusation.
+        if answers || stated.is_passive() {
+            self.withdraw(&peer);
+        }
         if answers && incarnation.life < life && stated.view == entry_hash(&peer, incarnation) {
             // It was restarted with its clock set back, and knows nobody who could tell it.
             self.members[at].errands.welcome = true;

@@ -9,7 +9,7 @@ use super::config::{SwimConfig, SwimConfigError};
 use super::flight::Flight;
 use super::interface::{Input, Output, Timer};
 use super::member::Member;
-use super::parts::{Comparing, Introducing, Leaving, Probing, Sweeping, Turn, Vouching};
+use super::parts::{Comparing, Introducing, Leaving, Probing, Reachability, Sweeping, Turn, Vouching};
 use super::standing::{Claim, Incarnation, Status, Update, supersedes};
 use super::statement::{Cluster, Statement};
 use super::suspicion::Suspicion;
@@ -52,6 +52,7 @@ pub struct Swim<P> {
     pub(super) asking: Turn<P>,
     pub(super) introducing: Introducing<P>,
     pub(super) probing: Probing,
+    pub(super) reachability: Reachability<P>,
     pub(super) sweeping: Sweeping,
     pub(super) reconnecting: bool,
     /// The number of peers that were rejected because the view is full.
@@ -89,6 +90,7 @@ impl<P: PeerId> Swim<P> {
             asking: Turn::new(),
             introducing: Introducing::new(),
             probing: Probing::default(),
+            reachability: Reachability { reached: None, unrefuted: None },
             sweeping: Sweeping::default(),
             reconnecting: false,
             turned_away: 0,

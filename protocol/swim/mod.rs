@@ -130,6 +130,7 @@ mod machine;
 mod member;
 mod parts;
 mod probe;
+mod reachability;
 mod rejoin;
 mod seeds;
 mod standing;

@@ -150,3 +150,12 @@ impl<P> Turn<P> {
         }
     }
 }
+
+/// Whether other nodes reach this one. See `reachability.rs`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Reachability<P> {
+    /// When a probe last reached this node, or `None` if its driver does not say.
+    pub(super) reached: Option<Duration>,
+    /// The accusation that waits for the next probe, and since when one has waited.
+    pub(super) unrefuted: Option<(Duration, Update<P>)>,
+}

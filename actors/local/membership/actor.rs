@@ -84,6 +84,8 @@ pub(crate) fn create_state(state: &NodeState, owned: Owned, table: MemberTable) 
     }
     match Swim::new(state.nid, state.incarnation, settings.detection.clone()) {
         Ok(mut swim) => {
+            // nobody has accused this process yet, so there are no outputs
+            let _ = swim.note_reached(Duration::ZERO);
             if let Some(returning) = &state.returning {
                 swim.return_to_cluster(&returning.cluster);
             }
@@ -199,6 +201,15 @@ impl Membership {
         let is_full = membership.swim.turned_away() > 0 && membership.swim.is_full();
         if is_full && !std::mem::replace(&mut membership.warned_full, true) {
             log::warn!(target: "chinwag::membership", "the member list is full: this node adds no member beyond {most}");
+        }
+        let is_out_of_reach = membership.swim.is_out_of_reach(self.state.now());
+        if !std::mem::replace(&mut membership.is_out_of_reach, is_out_of_reach) && is_out_of_reach {
+            log::error!(
+                target: "chinwag::membership",
+                "this node reaches its members, but none reaches it at {}, so they remove it until one does; if the address of this \
+                 machine has changed, restart the node with the new one (--ip or --advertise), or else check the firewall",
+                self.state.me
+            );
         }
         membership.owned.standing.set_unheard(membership.swim.has_unheard());
         membership.notice_lost_seeds(&self.state);
@@ -614,11 +625,7 @@ impl Handler<GroupChanged> for Membership {
                 membership.expect(&config, &removed);
                 (Vec::new(), true)
             }
-            Change::Spawned(child) => {
-                // The children take this id, as they would from a seed, and draw none of their own.
-                self.state.chance(|chance| membership.swim.found_cluster(chance));
-                (vec![Input::Answered(child)], true)
-            }
+            Change::Spawned(child) => (vec![Input::Answered(child)], true),
         };
         // A change of `all` is found by comparison, and its event is sent then.
         if changed && !gid.is_all() {

@@ -179,12 +179,23 @@ impl Membership {
         }
     }
 
+    fn note_probed(&mut self, context: &mut Context<Membership>) {
+        let shared = self.membership.clone();
+        let mut membership = shared.borrow_mut();
+        membership.swim.note_probed(self.state.now());
+        let refutation = membership.swim.note_reached(self.state.now());
+        if !refutation.is_empty() {
+            self.carry_out_all(&mut membership, refutation);
+            self.finish(&mut membership, context);
+        }
+    }
+
     /// Answers a ping. Applies its content only if its sender is in this cluster.
     fn answer_ping(&mut self, sender: Option<Sender>, ping: Ping, context: &mut Context<Membership>) -> Pong {
         let Some(sender) = sender else {
             return Pong { stated: self.stated(&self.membership.borrow()), about: None };
         };
-        self.membership.borrow_mut().swim.note_probed(self.state.now());
+        self.note_probed(context);
         if ping.about.is_some() {
             self.take_entry(Vec::new(), ping.about, false, context);
         }

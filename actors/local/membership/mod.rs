@@ -68,6 +68,7 @@ mod collecting;
 mod comparing;
 mod facts;
 mod gossip_hashes;
+mod greeting;
 mod handoff;
 mod join;
 mod join_through;

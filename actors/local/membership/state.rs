@@ -142,6 +142,8 @@ pub(crate) struct MembershipState {
     changed_groups: Vec<Gid>,
     /// Whether a warning was logged that the member list is full.
     pub(super) warned_full: bool,
+    /// Whether the log has said that no member reaches this node.
+    pub(super) is_out_of_reach: bool,
     /// Whether gossip was told to enter `all`.
     pub(super) entered_all: bool,
     /// The hash of the view and the cluster when this node last looked whether they have to be saved.
@@ -191,6 +193,7 @@ impl MembershipState {
             declared: Vec::new(),
             changed_groups: Vec::new(),
             warned_full: false,
+            is_out_of_reach: false,
             entered_all: false,
             saved: (0, None),
             joining: Joining::new(start_of(state), remembers),

@@ -1,0 +1,48 @@
+//! Whether other nodes reach this one.
+//!
+//! A machine whose address has changed still reaches its members, and learns from their answers that they accuse it. If it contradicted
+//! them, they would list a member on which every call times out. It therefore holds its refutation back until a probe reaches it.
+//! Accusers probe and tell the accused directly, so a node that can be reached does not wait for long.
+
+use std::time::Duration;
+
+use super::interface::Output;
+use super::machine::Swim;
+use super::standing::{Claim, Update};
+use crate::peer_id::PeerId;
+
+/// For how many periods a probe shows that this node can be reached. A guess: its neighbours probe it several times in that time, and
+/// a verdict takes longer.
+const REACHED_FOR: u32 = 3;
+
+impl<P: PeerId> Swim<P> {
+    /// Notes that a probe has reached this node, and refutes the accusation that has waited for that. A machine that is never told so
+    /// holds nothing back.
+    #[doc(hidden)]
+    #[must_use = "the outputs are the protocol"]
+    pub fn note_reached(&mut self, now: Duration) -> Vec<Output<P>> {
+        self.reachability.reached = Some(now);
+        if let Some((_, accusation)) = self.reachability.unrefuted.take() {
+            self.learn_of_self(now, accusation);
+        }
+        std::mem::take(&mut self.outbox)
+    }
+
+    /// Returns whether this node has known of an accusation for some periods, and no probe has reached it since.
+    #[doc(hidden)]
+    pub fn is_out_of_reach(&self, now: Duration) -> bool {
+        self.reachability.unrefuted.is_some_and(|(since, _)| now > since + self.config.probe_interval * REACHED_FOR)
+    }
+
+    /// Keeps an accusation of this node for later if no probe has reached it lately. Returns whether it has kept it.
+    pub(super) fn postpones_refutation(&mut self, now: Duration, accusation: Update<P>) -> bool {
+        let lasts = self.config.probe_interval * REACHED_FOR;
+        let is_unreached = self.reachability.reached.is_some_and(|reached| now > reached + lasts);
+        if !is_unreached || !matches!(accusation.claim, Claim::Suspect | Claim::Dead) {
+            return false;
+        }
+        let (_, kept) = self.reachability.unrefuted.get_or_insert((now, accusation));
+        *kept = accusation.max(*kept);
+        true
+    }
+}
