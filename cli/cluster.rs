@@ -205,14 +205,21 @@ impl Outcome {
 
     /// Prints how many members have done it, as in `3 of 3 members have left`, and why the others have not.
     pub(crate) fn report(&self, what: &str, json: bool) -> Result<(), Failure> {
-        let (done, all) = (self.done.len(), self.done.len() + self.failed.len());
-        for (target, why) in &self.failed {
-            fail(&format!("{}: {}", target.sids.join(", "), named(why)));
-        }
-        match json {
-            true => print_json(&Value::Object(Object::from_iter([("done", done as f64), ("members", all as f64)])))?,
-            false => print(&format!("{done} of {all} members {what}"))?,
-        }
-        if self.failed.is_empty() { Ok(()) } else { Err(Failure::Printed) }
+        let failed = self.failed.iter().map(|(target, why)| (target.sids.join(", "), why.clone())).collect();
+        report(self.done.len() + self.failed.len(), failed, what, json)
     }
+}
+
+/// Prints how many members have done something, and the errors of the others under their SIDs.
+pub(crate) fn report(members: usize, failed: Vec<(String, CallError)>, what: &str, json: bool) -> Result<(), Failure> {
+    let done = members - failed.len();
+    for (sids, why) in &failed {
+        fail(&format!("{sids}: {}", named(why)));
+    }
+    if json {
+        print_json(&Value::Object(Object::from_iter([("done", done as f64), ("members", members as f64)])))?;
+    } else {
+        print(&format!("{done} of {members} members {what}"))?;
+    }
+    if failed.is_empty() { Ok(()) } else { Err(Failure::Printed) }
 }

@@ -130,6 +130,8 @@ pub mod pool;
 pub mod prelude;
 mod records;
 mod ring;
+#[doc(hidden)]
+pub mod roster;
 pub mod routing;
 pub mod rumor;
 pub mod shedding;

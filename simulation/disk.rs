@@ -15,7 +15,10 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage};
 use chinwag_protocol::{
-    durable::{Change, Entries, LeftRumor, Memory, append, create, read, read_first_life, read_rumors, read_values},
+    durable::{
+        Change, Entries, LeftRumor, Memory, append, create, read, read_first_life, read_rosters, read_rumors,
+        read_values,
+    },
     identity::{Gid, NodeAddr},
 };
 use futures_util::future::BoxFuture;
@@ -131,6 +134,7 @@ impl Contents {
             durable: Durable {
                 memory,
                 values: read_values(&entries).unwrap_or_default(),
+                rosters: read_rosters(&entries).unwrap_or_else(|why| panic!("{me} cannot use its rosters: {why}")),
                 first_life: read_first_life(&entries),
                 epoch,
                 storage: Arc::new(self.clone()),

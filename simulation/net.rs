@@ -29,8 +29,8 @@ use chinwag_protocol::{
     call::{CallError, GroupReply, IntoArguments, Remote},
     group::{Group, GroupConfig, Sharing},
     identity::NodeAddr,
-    member_list::MemberTable,
     overlay::Neighbours,
+    roster::MemberTable,
     wire::Limits,
 };
 use futures_util::{FutureExt as _, future::LocalBoxFuture};

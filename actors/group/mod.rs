@@ -4,6 +4,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod comm;
+mod editing;
 pub(crate) mod gossip;
 pub(crate) mod groups;
 mod held;

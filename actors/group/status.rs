@@ -6,29 +6,22 @@
 //! | `stop()` | each member's configuration; this node stops last |
 //! | `spawn(config)` | the new node's configuration, once every member has added it to the group; one that is away or silent does so later |
 
-use std::{collections::BTreeSet, sync::Arc};
-
 use chinwag_protocol::{
     call::{Call, CallError, GroupReply, Remote, Reply},
-    group::Group,
     identity::{Gid, NodeAddr},
+    roster::Edit,
     value::Value,
 };
-use futures_util::{
-    StreamExt as _,
-    future::{join_all, try_join_all},
-};
+use futures_util::future::join_all;
 
 use super::{
-    comm::{every_member, patient, sum},
-    groups::{defer, is_missed},
+    comm::{every_member, sum},
+    editing::Editing,
 };
 use crate::{
-    outbound::fan_out::call_all_members,
     request::value,
     runtime::task::outlasting,
     service::{AnyService, Scope, Service},
-    wiring::messages::Configuration,
 };
 
 /// The keys whose values are added up.
@@ -77,59 +70,16 @@ async fn spawn(scope: Scope, arguments: Vec<Value>) -> Reply {
     value(config)
 }
 
-/// Gives a new node the group, and makes it and each member list each other.
-///
-/// That includes the members that come meanwhile. Of two nodes that are spawned at once, one is therefore seen by the parent of the other.
+/// Adds a new node to the group. Only its own failure fails the spawn, because the members get the edit later.
 async fn admit(scope: Scope, born: NodeAddr) -> Result<(), CallError> {
-    let (caller, gid) = (scope.caller().on_its_own(), scope.gid());
-    let change = |method, node: Value| Call::new(Gid::local(), "groups", method, vec![gid.as_str().into(), node]);
-    // The node hears later who was started in the group, and must not add those whom an operator has removed. Without membership, or in an
-    // earlier release, these methods are missing.
-    if let Ok(lives) = caller.call_local("membership", "declared", vec![gid.as_str().into()]).await {
-        let inherit = Call::new(Gid::local(), "membership", "inherit", vec![gid.as_str().into(), lives]);
-        caller
-            .call_on(&born, inherit)
-            .await
-            .map(drop)
-            .or_else(|why| if why.is_answer() { Ok(()) } else { Err(why) })?;
+    let gid = scope.gid().clone();
+    let arguments = vec![gid.as_str().into(), born.to_value()];
+    let editing = Editing::of_operator(scope, Edit::Add(gid.clone(), born.clone()), arguments).await?;
+    let own = editing.sid_for(&born);
+    let mut errors = editing.run().await?.errors;
+    let failure = errors.remove(&own);
+    for (sid, why) in errors {
+        log::warn!(target: "chinwag::groups", sid:% = sid, cause:% = why; "{sid} did not add {born} to {gid}: {why}");
     }
-    let entry = caller.doors().groups.deliver(Configuration(gid.clone())).await??;
-    let mut given = Group::clone(&entry.members);
-    given.add_under_sid(born.clone());
-    // no member lists the node before it can take the next newcomer
-    caller
-        .call_on(&born, Call::new(Gid::local(), "groups", "put", vec![entry.config.to_value(), given.to_value()]))
-        .await?;
-    // this node may be no member itself
-    let add = change("add", born.to_value()).arguments;
-    caller.call_local("groups", "enroll", add.clone()).await?;
-    let (mut members, mut told) = (caller.members(gid).await?, BTreeSet::from([born.key()]));
-    defer(&scope, "admit", &add, None).await;
-    while members.iter().any(|(_, member)| !told.contains(&member.nid)) {
-        let others = Arc::new(members.only(|member| !told.contains(&member.nid)));
-        told.extend(others.iter().map(|(_, member)| member.nid));
-        let later = others.iter().filter(|(_, member)| !given.contains(&member.nid));
-        try_join_all(later.map(|(_, member)| caller.call_on(&born, change("enroll", member.node.to_value())))).await?;
-        let mut silent = BTreeSet::from_iter(others.iter().map(|(_, member)| member.nid));
-        if let Ok(mut replies) =
-            call_all_members(&patient(&scope), (gid, &others), &Remote::new("groups", "add"), add.clone()).await
-        {
-            while let Some((sid, reply)) = replies.next().await {
-                if let Err(why) = &reply {
-                    log::warn!(target: "chinwag::groups", sid:% = sid, cause:% = why; "{sid} did not add {born} to {gid}: {why}");
-                }
-                if let Some(member) = others.get(sid.as_str()).filter(|_| !reply.is_err_and(|why| is_missed(&why))) {
-                    silent.remove(&member.nid);
-                }
-            }
-        }
-        defer(&scope, "admit", &add, Some(silent.into_iter().collect())).await;
-        members = caller.members(gid).await?;
-    }
-    // a verdict would have taken a member out of `all`, too
-    let all = caller.members(&Gid::all()).await?;
-    let is_removed = |nid| !members.contains(nid) && all.contains(nid) && *nid != born.key();
-    let listed = given.iter().filter(|(_, member)| is_removed(&member.nid));
-    try_join_all(listed.map(|(sid, _)| caller.call_on(&born, change("rem", sid.as_str().into())))).await?;
-    Ok(())
+    failure.map_or(Ok(()), Err)
 }

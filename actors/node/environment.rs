@@ -5,7 +5,7 @@ use std::{fmt, rc::Rc, sync::Arc};
 use chinwag_protocol::{
     group::{Group, GroupConfig, Sharing},
     identity::NodeAddr,
-    member_list::MemberTable,
+    roster::MemberTable,
     value::{Object, Text},
     zone::Zones,
 };

@@ -30,6 +30,7 @@ use chinwag_protocol::{
     group::{Group, GroupConfig, Groups, Sharing},
     identity::{Gid, NodeAddr},
     lifecycle::Input,
+    roster::Rosters,
 };
 
 use crate::{
@@ -104,14 +105,15 @@ pub fn start(environment: Environment) -> NodeHandle {
     let Environment { me, seed, clock, settings, services, group_services, on_stop, on_lost, .. } = environment;
     let (mut known, founded) = known_groups(&me, environment.groups, environment.sharing, environment.founding);
     environment.members.serve(&mut known);
+    let mut rosters = Rosters::new(me.key(), settings.membership.on, &known, &environment.members);
     let Restored { saving, returning, former, epoch, tags, permanent, values } = match environment.durable {
-        Some(durable) => restore(&me, clock, durable, &mut known),
+        Some(durable) => restore(&me, clock, durable, &mut known, &mut rosters),
         None => Restored::default(),
     };
     let (own_services, permanent): (Vec<_>, Vec<_>) = permanent.into_iter().partition(|service| service.gid.is_local());
     // Each of these goes to its owner below. All others get what the owner publishes.
     let group_changes = Arc::<GroupChanges>::default();
-    let group_map = Rc::new(GroupMap::new(known, me.key(), group_changes.clone()));
+    let group_map = Rc::new(GroupMap::new(known, rosters, group_changes.clone()));
     let has_joined = !settings.membership.on || settings.membership.seeds.is_empty();
     let standing = Owner::new(Standing::new(environment.incarnation, has_joined, group_changes.clone()));
     let (facts, founded) = (Owner::new(Facts::new(&me, environment.zones)), Published::owned(founded));
@@ -132,15 +134,15 @@ pub fn start(environment: Environment) -> NodeHandle {
         standing: standing.publish(),
         saving,
         reachable: environment.reachable,
-        groups: group_map.publish(),
+        groups: group_map.publish_views(),
+        rosters: group_map.publish_rosters(),
         founded: founded.publish(),
         facts: facts.publish(),
         group_services: group_services.names,
     };
     let state = Rc::new(NodeState::new(me, settings, seed, clock, given));
     let table = Published::owned(Table::new(state.scripts.directory.clone(), (&state.settings).into()));
-    let membership_state =
-        membership::create_state(&state, Owned { standing, facts, groups: group_map.clone() }, environment.members);
+    let membership_state = membership::create_state(&state, Owned { standing, facts, groups: group_map.clone() });
     let published_membership = membership_state.as_ref().map(|membership| membership.publish());
     let gossip_state = Rc::new(GossipState::new(former, epoch, &state.settings, founded));
 
@@ -226,7 +228,9 @@ pub fn start(environment: Environment) -> NodeHandle {
         inbox: Rc::downgrade(&inbox),
     };
     let (s, c) = (state.clone(), caller.clone());
-    let start_groups = starter(&groups, move || groups::Groups::new(s.clone(), group_map.clone(), c.clone()));
+    let members_read = published_membership.clone();
+    let start_groups =
+        starter(&groups, move || groups::Groups::new(s.clone(), group_map.clone(), c.clone(), members_read.clone()));
     let (s, c) = (state.clone(), caller.clone());
     let start_status = starter(&status, move || Status::new(s.clone(), c.clone(), sources.clone()));
     let of_comm = lanes.clone();
@@ -318,10 +322,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         running.borrow_mut().close_with([close]);
     }
     lifecycle.start(make);
-    let former = state
-        .returning
-        .iter()
-        .flat_map(|returning| returning.groups.iter().map(|config| config.gid.clone()).chain([Gid::all()]));
+    let former = state.returning.iter().flat_map(|returning| returning.groups.iter().cloned().chain([Gid::all()]));
     for gid in former.chain(values.keys().cloned()) {
         caller.doors().hubs.note_whole(&gid, Some(false));
     }

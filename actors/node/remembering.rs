@@ -6,6 +6,7 @@ use chinwag_protocol::{
     durable::{self, Recorder},
     group::Groups,
     identity::{Gid, NodeAddr},
+    roster::{Rosters, StoredGroups},
     value::{Object, Value},
     values::Saved,
 };
@@ -15,6 +16,7 @@ use tokio::sync::Notify;
 use crate::{
     local::{
         gossip::{FormerGossip, GossipState},
+        groups::arguments::usable_options,
         membership::PublishedMembership,
     },
     persistence::saving::Saving,
@@ -42,8 +44,9 @@ pub(super) struct Restored {
 pub(super) fn restore(
     me: &NodeAddr,
     clock: Clock,
-    Durable { memory, values, first_life, epoch, storage }: Durable,
+    Durable { memory, values, rosters: mut stored, first_life, epoch, storage }: Durable,
     known: &mut Groups,
+    rosters: &mut Rosters,
 ) -> Restored {
     let recorder = Recorder::new(&memory, epoch);
     let former_lives = first_life.unwrap_or(memory.former_life)..=memory.former_life;
@@ -55,19 +58,18 @@ pub(super) fn restore(
             memory.performing
         );
     }
-    let own_groups: Vec<Gid> = memory.groups_of(&me.key()).cloned().collect();
-    for (config, members) in memory.groups {
-        let gid = config.gid.clone();
-        if let Err(why) = known.put(config, members) {
-            log::error!(target: "chinwag::data", cause:% = why; "{me} continues without the group {gid}: {why}");
-        }
+    let groups = memory.groups_of(&me.key()).cloned().collect();
+    for stored in stored.values_mut().filter(|stored| stored.roster.is_restricted) {
+        stored.roster.restrict(|config| usable_options(config, false));
+    }
+    let stored = StoredGroups { views: memory.groups, rosters: stored, left: &memory.left, lives: &memory.lives };
+    for (gid, why) in rosters.restore(stored, epoch.max(0).cast_unsigned(), known) {
+        log::error!(target: "chinwag::data", cause:% = why; "{me} continues without the group {gid}: {why}");
     }
     let all = known.get(&Gid::all()).unwrap_or_default();
     let members = all.iter().map(|(_, member)| member.node.clone()).filter(|node| !node.is_same_node(me)).collect();
-    let groups = own_groups.iter().filter_map(|gid| Some(known.entry(gid).ok()?.config.clone())).collect();
     let saving = Saving::new(storage, clock, recorder, memory.performing);
-    let returning =
-        Returning { former_lives, lives: memory.lives, cluster: memory.cluster, members, groups, left: memory.left };
+    let returning = Returning { former_lives, lives: memory.lives, cluster: memory.cluster, members, groups };
     Restored {
         saving: Some(Rc::new(saving)),
         // a node that starts for the first time does not join members again
@@ -99,11 +101,12 @@ pub(super) fn keep_saving(
         let Some(state) = weak.upgrade().filter(|_| !is_frozen) else { return };
         recorder.life(state.standing.life());
         let membership = membership.as_ref().map(|membership| membership.borrow());
-        for gid in recorder.groups(&state.groups.borrow(), membership.as_ref().map(|membership| membership.list())) {
+        let swim = membership.as_ref().map(|membership| membership.swim());
+        for gid in recorder.rosters(&state.rosters.borrow(), &state.groups.borrow(), swim) {
             log::error!(target: "chinwag::data", "the group {gid} is too large to be saved");
         }
-        if let Some(membership) = membership {
-            recorder.members(membership.swim());
+        if let Some(swim) = swim {
+            recorder.members(swim);
         }
         if let Some(own) = doors.facts.known().members.get(&state.nid) {
             recorder.tags(own, &state.settings.membership.tags);

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, fmt, io, pin::Pin, sync::Arc};
 use chinwag_protocol::{
     durable::{Change, LeftRumor, Memory},
     identity::Gid,
+    roster::StoredRoster,
     values::Saved,
 };
 
@@ -34,6 +35,8 @@ pub struct Durable {
     pub memory: Memory,
     /// The shared values that it has left, by group.
     pub values: BTreeMap<Gid, Saved>,
+    /// The rosters that it has left.
+    pub rosters: BTreeMap<Gid, StoredRoster>,
     /// The life in which the storage began.
     pub first_life: Option<u64>,
     /// When the node starts, in microseconds since 1970.

@@ -42,9 +42,9 @@ use crate::{
         messages::{
             AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted,
             DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
-            InterruptScripts, Keep, Meet, Members, Merge, NameAndChance, Observed, OwnGroups, Posted, Reconcile,
-            RemoveGroup, RemoveOffer, Save, ScriptsIdle, SendCall, SetFanout, StartService, StatedHashes, Stop,
-            Subscribe, Unreachable,
+            InterruptScripts, Keep, Meet, Members, NameAndChance, Observed, OwnGroups, Posted, Reconcile, RemoveGroup,
+            RemoveOffer, Save, ScriptsIdle, SendCall, SetFanout, StampAgain, StampEdit, StartService, StatedHashes,
+            Stop, Subscribe, Unreachable,
         },
         outboxes::Outboxes,
         stage::Stage,
@@ -72,7 +72,7 @@ door! {
 }
 door! {
     /// The map of groups.
-    GroupsDoor: Members, OwnGroups, Configuration, Merge, Meet
+    GroupsDoor: Members, OwnGroups, Configuration, StampEdit, StampAgain, Meet
 }
 door! {
     /// The gossip of all groups.

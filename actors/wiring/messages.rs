@@ -8,11 +8,12 @@ use std::{collections::BTreeSet, fmt, future::Future, pin::Pin, rc::Rc, sync::Ar
 use actix::Message;
 use chinwag_protocol::{
     call::{Call, CallError, Client, Reply},
-    group::{Entry, Group, GroupConfig},
+    group::{Entry, Group},
     identity::{Gid, Nid, NodeAddr},
     lifecycle,
     packed::Packed,
     peer,
+    roster::{Edit, Order},
     rumor::Urgency,
     swim::{Input, Statement},
     value::{Function, Text, Value},
@@ -187,16 +188,28 @@ pub(crate) struct OwnGroups;
 #[rtype(result = "Result<Entry, CallError>")]
 pub(crate) struct Configuration(pub Gid);
 
-/// Puts a group, together with the members that it already has here. The result is its members before and afterwards.
+/// Stamps an edit that this node is about to make on the members of a group, or on those of the put itself.
 #[derive(Debug, Message)]
-#[rtype(result = "Result<[Arc<Group>; 2], CallError>")]
-pub(crate) struct Merge {
-    pub config: GroupConfig,
-    pub members: Group,
-    /// The members that a verdict has removed from the group, and those that have left it.
-    pub removed: [Group; 2],
-    /// The member that told this node of the group: it is alive, and is in the group or at least knows it.
-    pub through: Option<NodeAddr>,
+#[rtype(result = "StampedEdit")]
+pub(crate) struct StampEdit {
+    pub edit: Edit,
+    pub among: Option<Gid>,
+}
+
+/// How an edit is made.
+#[derive(Debug)]
+pub(crate) struct StampedEdit {
+    pub order: Order,
+    /// Whether this node holds the group as its members do.
+    pub follows: bool,
+}
+
+/// Gives an order a later stamp, because a member has objected.
+#[derive(Debug, Message)]
+#[rtype(result = "Order")]
+pub(crate) struct StampAgain {
+    pub order: Order,
+    pub after: u64,
 }
 
 /// Adds a node to `all` that has called this node or answered it.
@@ -296,8 +309,8 @@ pub(crate) struct Unreachable;
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct GroupChanged {
-    pub gid: Gid,
-    pub change: Change,
+    /// The node that this one has just spawned.
+    pub spawned: Option<Nid>,
 }
 
 /// Makes this node and one that it has spawned know each other.
@@ -306,23 +319,6 @@ pub(crate) struct GroupChanged {
 pub(crate) struct Greet {
     pub child: NodeAddr,
     pub timeout: Duration,
-}
-
-/// How an operator has changed a group.
-#[derive(Debug)]
-pub(crate) enum Change {
-    /// The group was put, with these members.
-    Put(Arc<Group>),
-    /// A node was added. Holds whether the node was new in the group.
-    Added(bool),
-    /// A member has told this node of the group, which has this configuration here, and of those that were taken out of it.
-    Merged(Arc<GroupConfig>, Box<[Group; 2]>),
-    /// This node has spawned a node, which is in the group now.
-    Spawned(Nid),
-    /// The node under this key was removed. Holds whether there was one.
-    Removed(String, bool),
-    /// The group was deleted.
-    Deleted,
 }
 
 /// Calls that cross from another thread together. The result has the answers that were there at once.

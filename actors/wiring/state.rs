@@ -5,10 +5,11 @@ use std::{cell::RefCell, collections::BTreeMap, ops::RangeInclusive, rc::Rc, syn
 use chinwag_protocol::{
     Chance,
     call::{Call, CallContext},
-    group::{Group, GroupConfig, Groups, Member},
+    group::{Groups, Member},
     identity::{Gid, Nid, NodeAddr},
     path::{Paths, Patience},
     peer::{self, Outgoing},
+    roster::{Rosters, start_marker},
     swim::ClusterId,
     value::Object,
 };
@@ -76,6 +77,8 @@ pub(crate) struct NodeState {
     pub scripts: Scripts,
     /// The map of groups. `local/groups/` owns it.
     pub groups: Arc<Published<Groups>>,
+    /// The rosters from which that map is computed.
+    pub rosters: Arc<Published<Rosters>>,
     /// Whether other nodes can reach this node. `None` if they can from the start.
     reachable: Option<watch::Receiver<bool>>,
     chance: RefCell<Chance>,
@@ -99,6 +102,7 @@ impl NodeState {
             nid: me.key(),
             seeds: Seeds::new(&settings.membership.seeds, clock, me.port()),
             groups,
+            rosters: given.rosters,
             me,
             transport,
             launcher,
@@ -146,13 +150,11 @@ impl NodeState {
     pub(crate) fn started_in(&self, life: u64) -> (Vec<Gid>, Option<Vec<Gid>>) {
         let configured = &self.settings.membership.groups;
         let returning = self.returning.as_ref().map(|returning| returning.groups.as_slice());
-        let remembered = returning.or_else(|| (life > self.incarnation).then_some(&[]));
-        let remembered: Option<Vec<Gid>> = remembered.map(|groups| {
-            let groups = groups.iter().map(|config| &config.gid);
-            groups.filter(|gid| !configured.contains(gid)).cloned().collect()
-        });
-        let all = configured.iter().chain(remembered.iter().flatten()).take(chinwag_protocol::group::MAX_GROUPS);
-        (all.cloned().collect(), remembered)
+        let has_other_life = life != self.incarnation;
+        let remembered = returning.unwrap_or_default().iter().filter(|gid| !configured.contains(gid)).cloned();
+        let all = configured.iter().cloned().chain(remembered.clone()).take(chinwag_protocol::group::MAX_GROUPS);
+        let marker = has_other_life.then(|| start_marker(self.incarnation)).flatten();
+        (all.collect(), (returning.is_some() || has_other_life).then(|| marker.into_iter().chain(remembered).collect()))
     }
 
     /// Time since the node started, by its clock.
@@ -229,10 +231,8 @@ pub(crate) struct Returning {
     pub cluster: Vec<ClusterId>,
     /// The other members, through which the node joins again.
     pub members: Vec<NodeAddr>,
-    /// The groups that the node was in, as they are since it was restarted, unless an operator has put them again.
-    pub groups: Vec<Arc<GroupConfig>>,
-    /// The members that had left each group.
-    pub left: BTreeMap<Gid, Group>,
+    /// The groups that the node was in.
+    pub groups: Vec<Gid>,
 }
 
 /// The parts of a node's state other than its identity and its settings.
@@ -252,6 +252,7 @@ pub(crate) struct Given {
     pub saving: Option<Rc<Saving>>,
     pub reachable: Option<watch::Receiver<bool>>,
     pub groups: Arc<Published<Groups>>,
+    pub rosters: Arc<Published<Rosters>>,
     pub founded: Arc<Published<Vec<Gid>>>,
     pub facts: Arc<Facts>,
     pub group_services: Arc<[(String, Vec<String>)]>,

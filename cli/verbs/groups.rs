@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, convert::Infallible};
 
 use bytesize::ByteSize;
 use chinwag::{
-    Call, Gid, GroupConfig, NodeAddr, Remote, Value,
+    Answer, Call, CallError, Gid, GroupConfig, NodeAddr, Remote, Value,
     protocol::{
         Chance,
         group::Group,
@@ -203,7 +203,15 @@ async fn put(
         known.filter_map(|other| nodes.get(other as usize).cloned()).collect()
     };
     let whole = Group::from(nodes.clone()).to_value();
-    if !nodes.iter().any(|node| node.is_same_node(&client.node)) {
+    let what = format!("are the group {gid}");
+    if let Some(mut answers) = edit(&client, "put", &[config.to_value(), whole.clone()]).await? {
+        // an overlay then narrows the view of each node
+        if overlay == Overlay::Clique {
+            // the other answers are those of former members
+            answers.retain(|sid, _| whole.get(sid).is_some());
+            return report(answers, &what, json);
+        }
+    } else if !nodes.iter().any(|node| node.is_same_node(&client.node)) {
         // so that the group can be called through this node
         client.ask("groups", "put", vec![config.to_value(), whole.clone()]).await?;
     }
@@ -217,7 +225,7 @@ async fn put(
         }
     });
     let putting = stream::FuturesUnordered::from_iter(putting);
-    Outcome::of(putting).await.report(&format!("are the group {gid}"), json)
+    Outcome::of(putting).await.report(&what, json)
 }
 
 fn knows(neighbours: &Neighbours, number: u32, other: u32) -> bool {
@@ -231,6 +239,10 @@ async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure>
         true => cluster::find(&[], node)?,
         false => cluster::find(&cluster::members(&client).await?, node)?,
     };
+    let what = format!("know {} in the group {gid}", node.sid());
+    if let Some(answers) = edit(&client, "add", &[gid.as_str().into(), node.to_value()]).await? {
+        return report(answers, &what, json);
+    }
     // the connected node may be no member
     let set = client.ask("groups", "add", vec![gid.as_str().into(), node.to_value()]).await?;
     defer(&client, gid, "admit", &[gid.as_str().into(), node.to_value()]).await?;
@@ -242,7 +254,27 @@ async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure>
     let added = Outcome::of(cluster::ask_each(&client, members, &add, &[gid.as_str().into(), node.to_value()])).await;
     outcome.done.extend(added.done);
     outcome.failed.extend(added.failed);
-    outcome.report(&format!("know {} in the group {gid}", node.sid()), json)
+    outcome.report(&what, json)
+}
+
+/// Has the connected node make an edit. Returns each member's error, or null, by SID. Returns `None` if the node has no rosters, so that
+/// the command has to call each member itself.
+async fn edit(client: &Client, method: &str, arguments: &[Value]) -> Result<Option<BTreeMap<String, Value>>, Failure> {
+    let call = Call::new(Gid::all(), "groups", "change", [&[method.into()], arguments].concat());
+    match client.try_call(call, client.timeout).await.map(Answer::into_value) {
+        Ok(answers) => {
+            let answers = answers.as_object().into_iter().flat_map(Object::iter);
+            Ok(Some(answers.map(|(sid, answer)| (sid.to_owned(), answer.clone())).collect()))
+        }
+        Err(why) if why.lacks_method() => Ok(None),
+        Err(why) => Err(client.failure(&why).await),
+    }
+}
+
+fn report(answers: BTreeMap<String, Value>, what: &str, json: bool) -> Result<(), Failure> {
+    let members = answers.len();
+    let failed = answers.into_iter().filter(|(_, answer)| !answer.is_nullish());
+    cluster::report(members, failed.map(|(sid, why)| (sid, CallError::from_value(why))).collect(), what, json)
 }
 
 /// Has a change brought to the members of a group that are away, when they return.
@@ -304,6 +336,9 @@ async fn change(
         && held.iter().any(|(_, count)| *count > 0)
     {
         note(&format!("this drops {}", described(held)));
+    }
+    if let Some(answers) = edit(&client, method, &arguments).await? {
+        return report(answers, what, json);
     }
     defer(&client, gid, method, &arguments).await?;
     let targets = cluster::targets(&client, gid).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chinwag::{NodeAddr, Remote, protocol::group::Group};
+use chinwag::{Gid, NodeAddr, Remote, Value, protocol::group::Group};
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
@@ -49,6 +49,8 @@ pub(super) async fn run(args: JoinArgs) -> Result<(), Failure> {
     if cluster::members(&client).await?.iter().any(|member| member.node.is_same_node(&me) && member.status == "left") {
         client.ask("membership", "rejoin", Vec::new()).await?;
     }
+    readmit(&client, &me, &other).await;
+    readmit(&client, &other, &me).await;
     client.ask("groups", "add", vec!["all".into(), other.to_value()]).await?;
     let _shown = waiting(format!("waiting until {} and {other} know each other", client.node));
     loop {
@@ -77,4 +79,23 @@ pub(super) async fn run(args: JoinArgs) -> Result<(), Failure> {
 async fn knows(client: &Client, node: &NodeAddr, other: &NodeAddr) -> bool {
     let view = client.ask_member(node, &Remote::new("groups", "get"), vec!["all".into()]).await;
     view.and_then(|view| Group::from_peer(&view)).is_ok_and(|group| group.contains(&other.key()))
+}
+
+/// Adds a node to `all` on every member of another one's cluster, if an operator has removed it there.
+async fn readmit(client: &Client, on: &NodeAddr, node: &NodeAddr) {
+    // a reference node exits if it is asked for a service that it lacks, and does not know this key
+    if client.ask_member(on, &Remote::new("status", "get"), vec!["about".into()]).await.is_err() {
+        return;
+    }
+    let list = client.ask_member(on, &Remote::new("membership", "list"), Vec::new()).await.unwrap_or_default();
+    let is_removed = |entry: &Value| {
+        entry.get("status").and_then(Value::as_str) == Some("expelled")
+            && NodeAddr::from_value(entry).is_ok_and(|at| at.is_same_node(node))
+    };
+    if list.as_object().is_some_and(|list| list.values().any(is_removed)) {
+        let mut add = Remote::new("groups", "add");
+        add.gid = Gid::all();
+        // If this fails, the command reports that the two have not met.
+        let _ = client.ask_member(on, &add, vec!["all".into(), node.to_value()]).await;
+    }
 }

@@ -4,7 +4,7 @@
 //! | service | methods | protocol | repeatable |
 //! |---|---|---|---|
 //! | `local.gossip` | `compare`, `enter`, `offer`, `progress`, `pull`, `recv` (gossip) | yes | yes |
-//! | `local.gossip` | `changes`, `collect`, `differences`, `facts`, `listing`, `news`, `ping`, `relay`, `settled`, `sync` (membership) | yes | yes |
+//! | `local.gossip` | `changes`, `collect`, `differences`, `facts`, `listing`, `news`, `ping`, `relay`, `rosters`, `settled`, `sync` (membership) | yes | yes |
 //! | `status`, `groups`, `routes`, of the node or of a group | `get` | no | yes |
 //! | `local.membership` | `list` | no | yes |
 //! | everything else | | no | no |
@@ -21,7 +21,7 @@ pub const PROTOCOL_METHODS: [&str; 12] =
     ["changes", "compare", "enter", "facts", "listing", "news", "offer", "ping", "pull", "recv", "relay", "sync"];
 
 /// The length of [`PROTOCOL_METHODS`] is part of its public type, so methods are added here.
-const LATER_METHODS: [&str; 4] = ["collect", "differences", "progress", "settled"];
+const LATER_METHODS: [&str; 5] = ["collect", "differences", "progress", "rosters", "settled"];
 
 impl Call {
     /// Returns whether this is a call of gossip or membership. A node that is stopping still answers these calls,

@@ -9,6 +9,7 @@
 //! | `performing` | how many messages of gossip are being performed |
 //! | `member/NID` | the life of a member |
 //! | `group/GID` | `[configuration, members[, left]]`, in the wire format; members that a verdict removed and that may return are among them, and `left` said farewell |
+//! | `roster/GID` | the edits from which that view is computed, and the hash of its entry, as JSON |
 //! | `tag/NAME` | the value, in the wire format |
 //! | `service/GID/NAME` | the service, in the wire format |
 //! | `offered/NAME` | a service of the node itself that it offers, in the wire format |
@@ -75,6 +76,10 @@ pub(super) fn member_key(nid: &Nid) -> String {
 
 pub(super) fn group_key(gid: &Gid) -> String {
     format!("group/{gid}")
+}
+
+pub(super) fn roster_key(gid: &Gid) -> String {
+    format!("roster/{gid}")
 }
 
 pub(super) fn tag_key(name: &str) -> String {

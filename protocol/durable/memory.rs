@@ -10,6 +10,7 @@ use crate::{
     call::Rights,
     group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
+    roster::StoredRoster,
     rumor::{Remembered, SeenChange},
     swim::ClusterId,
     value::Value,
@@ -25,6 +26,23 @@ const FIRST_LIFE: &str = "first-life";
 #[doc(hidden)]
 pub fn read_first_life(entries: &Entries) -> Option<u64> {
     entries.get(FIRST_LIFE)?.parse().ok()
+}
+
+/// Reads the rosters among the entries of a file.
+///
+/// # Errors
+/// [`FileError::Invalid`], which names the entry.
+#[doc(hidden)]
+pub fn read_rosters(entries: &Entries) -> Result<BTreeMap<Gid, StoredRoster>, FileError> {
+    let read = |name: &str, text: &str| {
+        let gid = Gid::new(name).ok()?;
+        let roster = StoredRoster::read(text, entries.get(&entry::group_key(&gid)).map(String::as_str))?;
+        Some((gid, roster))
+    };
+    let rosters = entries.iter().filter_map(|(key, text)| Some((key, read(key.strip_prefix("roster/")?, text))));
+    rosters
+        .map(|(key, roster)| roster.ok_or_else(|| FileError::Invalid { key: key.chars().take(128).collect() }))
+        .collect()
 }
 
 /// A service that was put permanently.

@@ -41,7 +41,7 @@ pub use entry::{Change, Entries};
 #[allow(deprecated, reason = "programs still use it")]
 pub use file::MAX_FILE_BYTES;
 pub use file::{Contents, FILE_VERSION, FileError, append, apply, create, read};
-pub use memory::{Memory, RESERVED_LIVES, Service, read_first_life};
+pub use memory::{Memory, RESERVED_LIVES, Service, read_first_life, read_rosters};
 pub use recorder::Recorder;
 pub use rumors::{LeftRumor, Purpose, read_rumors};
 pub use values::read_values;

@@ -15,8 +15,8 @@ use crate::{
     call::Rights,
     facts::NodeFacts,
     group::{Group, GroupConfig, Groups},
-    identity::{Gid, Nid, NodeAddr, Sid},
-    member_list::MemberList,
+    identity::{Gid, Nid, NodeAddr},
+    roster::Rosters,
     rumor::{Content, Gossip, SeenChange},
     swim::{ClusterId, Status, Swim},
     value::Value,
@@ -30,7 +30,9 @@ struct Stored {
     config: Weak<GroupConfig>,
     members: Weak<Group>,
     /// The members that a verdict removed, and those that left.
-    expected: [Vec<(Sid, NodeAddr)>; 2],
+    expected: [Group; 2],
+    /// The hash of the entry.
+    hash: Option<Nid>,
 }
 
 /// What is stored of the gossip in a group, beside what was seen.
@@ -52,6 +54,10 @@ pub struct Recorder {
     performing: u64,
     lives: BTreeMap<Nid, u64>,
     groups: BTreeMap<Gid, Stored>,
+    /// The version of each stored roster, and the hash of the view that it was stored with.
+    rosters: BTreeMap<Gid, (Option<u64>, Option<Nid>)>,
+    /// The version of all rosters, and the number of failed peers, when they were last looked at.
+    rosters_seen: Option<(u64, usize)>,
     tags: BTreeMap<String, Value>,
     /// The keys of the permanent services.
     services: BTreeSet<String>,
@@ -83,6 +89,8 @@ impl Recorder {
             performing: 0,
             lives: memory.lives.clone(),
             groups: memory.groups.iter().map(stored).collect(),
+            rosters: BTreeMap::new(),
+            rosters_seen: None,
             tags: memory.tags.clone(),
             services: memory.services.iter().map(Service::key).collect(),
             gossip: gossip.collect(),
@@ -132,11 +140,39 @@ impl Recorder {
         self.lives = lives;
     }
 
-    /// Records the groups. Returns those that are too large to be stored.
+    /// Records the rosters and their views. Returns the groups that are too large to be stored.
+    #[doc(hidden)]
+    pub fn rosters(&mut self, rosters: &Rosters, groups: &Groups, swim: Option<&Swim<Nid>>) -> Vec<Gid> {
+        let failed = swim.into_iter().flat_map(Swim::peers).filter(|(_, status, _)| *status == Status::Failed).count();
+        let seen = (rosters.version(), failed);
+        if self.rosters_seen.replace(seen) == Some(seen) {
+            return Vec::new();
+        }
+        let mut too_large =
+            self.views(groups, |gid| swim.map(|swim| rosters.failed_and_left(gid, swim, groups)).unwrap_or_default());
+        let mut before = std::mem::take(&mut self.rosters);
+        for gid in BTreeSet::from_iter(rosters.names().chain(groups.names())) {
+            let view = self.groups.get(gid).and_then(|stored| stored.hash);
+            let state = (rosters.version_of(gid), view);
+            if before.remove(gid) != Some(state) {
+                match rosters.store(gid, view) {
+                    Ok(text) => self.take_in(Change::Set(entry::roster_key(gid), text)),
+                    Err(_) => too_large.push(gid.clone()),
+                }
+            }
+            self.rosters.insert(gid.clone(), state);
+        }
+        for gid in before.keys() {
+            self.remove(entry::roster_key(gid));
+        }
+        too_large
+    }
+
+    /// Records the views, given the failed members of each and those that left. Returns those that are too large to be stored.
     ///
     /// Members that a verdict has removed are stored as members, if they come back when they return: the next process finds out
     /// for itself whether they are there. Otherwise two sides of a partition that both restart would never find each other again.
-    pub fn groups(&mut self, groups: &Groups, list: Option<&MemberList>) -> Vec<Gid> {
+    pub(crate) fn views(&mut self, groups: &Groups, away: impl Fn(&Gid) -> [Group; 2]) -> Vec<Gid> {
         let mut too_large = Vec::new();
         let gone: Vec<Gid> = self.groups.keys().filter(|gid| groups.entry(gid).is_err()).cloned().collect();
         for gid in gone {
@@ -152,10 +188,7 @@ impl Recorder {
         }
         for gid in groups.names() {
             let Ok(entry) = groups.entry(gid) else { continue };
-            let expected = [false, true].map(|left| {
-                let expected = list.into_iter().flat_map(|list| list.expected_in(gid, &entry.config, left));
-                expected.map(|(sid, node)| (sid.clone(), node.clone())).collect::<Vec<_>>()
-            });
+            let expected = away(gid);
             let is_stored = |stored: &Stored| {
                 std::ptr::eq(stored.config.as_ptr(), Arc::as_ptr(&entry.config))
                     && std::ptr::eq(stored.members.as_ptr(), Arc::as_ptr(&entry.members))
@@ -164,15 +197,26 @@ impl Recorder {
             if self.groups.get(gid).is_some_and(is_stored) {
                 continue;
             }
-            let (mut members, mut left) = ((*entry.members).clone(), Group::default());
-            for (group, expected) in [&mut members, &mut left].into_iter().zip(&expected) {
-                expected.iter().for_each(|(sid, node)| group.restore(sid, node.clone()));
+            let [failed, left] = &expected;
+            let mut members = Group::clone(&entry.members);
+            for (sid, member) in failed.iter() {
+                members.restore(sid, member.node.clone());
             }
-            if !self.push(&Entry::Group { config: (*entry.config).clone(), members, left }) {
-                too_large.push(gid.clone());
+            let mut hash = self.groups.get(gid).and_then(|stored| stored.hash);
+            match (Entry::Group { config: (*entry.config).clone(), members, left: left.clone() }).change() {
+                Ok(Change::Set(key, value)) => {
+                    hash = Some(Nid::of_json(&value));
+                    self.take_in(Change::Set(key, value));
+                }
+                _ => too_large.push(gid.clone()),
             }
-            let (config, members) = (Arc::downgrade(&entry.config), Arc::downgrade(&entry.members));
-            self.groups.insert(gid.clone(), Stored { config, members, expected });
+            let stored = Stored {
+                config: Arc::downgrade(&entry.config),
+                members: Arc::downgrade(&entry.members),
+                expected,
+                hash,
+            };
+            self.groups.insert(gid.clone(), stored);
         }
         too_large
     }

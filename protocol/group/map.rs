@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 use super::{
     config::GroupConfig,
-    members::{Group, MAX_MEMBERS, is_sid_of},
+    members::{Group, MAX_MEMBERS},
+    seat::{Seat, is_sid_of},
     sharing::{Change, Sharing},
     table::Table,
 };
@@ -137,26 +138,75 @@ impl Groups {
         } else {
             self.meet(members.iter().map(|(_, member)| member.node.clone()));
         }
-        Ok(self.replace(config, Arc::new(members.in_table(&self.common.table))))
+        Ok(self.replace(config, self.share_set(&members)))
     }
 
-    /// Does the same with the [text](Group::to_text) of a set. Nodes that share their sets read it once.
-    ///
-    /// # Errors
-    /// As [`put`](Groups::put), and [`ErrorKind::BadArgument`] if the text is no set.
+    /// Returns a set whose members are the records of this node.
+    pub(crate) fn share_set(&self, set: &Group) -> Arc<Group> {
+        Arc::new(set.in_table(&self.common.table))
+    }
+
+    /// Reads the [text](Group::to_text) of a set. Nodes that share their sets read it once.
+    pub(crate) fn read_set(&self, text: &Text) -> Result<Arc<Group>, CallError> {
+        match &self.common.sharing {
+            Some(sharing) => sharing.read(text),
+            None => Ok(self.share_set(&Group::from_text(text)?)),
+        }
+    }
+
+    /// Adds the members of a set to `all`. Nodes that share their sets do that once for the same text.
+    pub(crate) fn meet_set(&mut self, set: &Group, text: Option<&Text>) {
+        let nodes = set.iter().map(|(_, member)| member.node.clone());
+        match self.entries.get_mut("all").zip(text) {
+            Some((all, text)) if set.extra_bytes() == 0 && all.members.len() + set.len() <= MAX_MEMBERS => {
+                edit(&self.common, &mut all.members, Change::Meet(text.clone()), |all| {
+                    for node in nodes {
+                        all.add(node);
+                    }
+                });
+            }
+            _ => self.meet(nodes),
+        }
+    }
+
+    /// Creates or replaces a group, and changes no other.
+    pub(crate) fn show(&mut self, entry: Entry) -> Result<(), CallError> {
+        self.check_put(&entry.config, &entry.members)?;
+        self.entries.insert(entry.config.gid.clone(), entry);
+        Ok(())
+    }
+
+    /// Gives a node a seat in one group. Returns whether that has changed it.
+    pub(crate) fn seat(&mut self, gid: &Gid, seat: &Seat) -> bool {
+        let Some(Entry { members, .. }) = self.entries.get_mut(gid) else { return false };
+        let changes =
+            members.seat_of(&seat.node.key()).map_or(members.len() < MAX_MEMBERS, |held| held != members.resolve(seat));
+        if changes {
+            edit(&self.common, members, Change::Seat(seat.clone()), |members| members.seat(seat));
+        }
+        changes
+    }
+
+    /// Takes a node out of one group. Returns whether it was in it.
+    pub(crate) fn unseat(&mut self, gid: &Gid, nid: &Nid) -> bool {
+        let Some(entry) = self.entries.get_mut(gid).filter(|entry| entry.members.contains(nid)) else { return false };
+        edit(&self.common, &mut entry.members, Change::Forget(*nid), |members| members.unseat(nid));
+        true
+    }
+
+    pub(crate) fn has(&self, gid: &Gid) -> bool {
+        self.entries.contains_key(gid)
+    }
+
+    /// Returns whether a node is in the view of a group.
     #[doc(hidden)]
-    pub fn put_text(&mut self, config: GroupConfig, text: &Text) -> Result<Arc<Group>, CallError> {
-        let Some(sharing) = self.common.sharing.clone() else { return self.put(config, Group::from_text(text)?) };
-        let (members, known) = (sharing.read(text)?, self.get(&Gid::all())?.len());
-        if config.gid.is_all() || members.extra_bytes() > 0 || known + members.len() > MAX_MEMBERS {
-            return self.put(config, Group::clone(&members));
-        }
-        self.check_put(&config, &members)?;
-        if let Some(all) = self.entries.get_mut("all") {
-            let meet = |all: &mut Group| members.iter().for_each(|(_, member)| drop(all.add(member.node.clone())));
-            sharing.change(&mut all.members, Change::Meet(text.clone()), meet);
-        }
-        Ok(self.replace(config, members))
+    pub fn lists(&self, gid: &Gid, nid: &Nid) -> bool {
+        self.entries.get(gid).is_some_and(|entry| entry.members.contains(nid))
+    }
+
+    /// Returns whether a node is in `all`.
+    pub(crate) fn has_met(&self, nid: &Nid) -> bool {
+        self.entries.get("all").is_some_and(|all| all.members.contains(nid))
     }
 
     fn replace(&mut self, config: GroupConfig, members: Arc<Group>) -> Arc<Group> {
@@ -164,7 +214,7 @@ impl Groups {
         members
     }
 
-    fn check_put(&self, config: &GroupConfig, members: &Group) -> Result<(), CallError> {
+    pub(crate) fn check_put(&self, config: &GroupConfig, members: &Group) -> Result<(), CallError> {
         let gid = &config.gid;
         self.nameable(gid)?;
         if !self.entries.contains_key(gid) && self.entries.len() >= MAX_GROUPS {
@@ -249,17 +299,21 @@ impl Groups {
         insert: impl FnOnce(&Common, &mut Arc<Group>, NodeAddr),
     ) -> Result<Arc<Group>, CallError> {
         self.writable(gid)?;
-        let entry = self.entries.get_mut(gid).ok_or_else(|| unknown(gid))?;
-        if entry.members.len() >= MAX_MEMBERS {
-            return Err(CallError::new(ErrorKind::Busy, format!("a group has at most {MAX_MEMBERS} members")));
-        }
-        let members = entry.members.len() + 1;
-        self.check_members(gid, members)?;
-        self.check_room(gid, 0, 0, node.extra_bytes())?;
+        self.check_add(gid, &node)?;
         let entry = self.entries.get_mut(gid).ok_or_else(|| unknown(gid))?;
         insert(&self.common, &mut entry.members, node.clone());
         self.meet([node]);
         self.get(gid)
+    }
+
+    /// Checks that a group has room for one more node.
+    pub(crate) fn check_add(&self, gid: &Gid, node: &NodeAddr) -> Result<(), CallError> {
+        let members = self.entries.get(gid).map_or(0, |entry| entry.members.len());
+        if members >= MAX_MEMBERS {
+            return Err(CallError::new(ErrorKind::Busy, format!("a group has at most {MAX_MEMBERS} members")));
+        }
+        self.check_members(gid, members + 1)?;
+        self.check_room(gid, 0, 0, node.extra_bytes())
     }
 
     /// Removes a node from this group alone, by its key, or by its SID if the group was put as an array. Returns the new set, even if the
@@ -284,10 +338,7 @@ impl Groups {
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], and [`ErrorKind::Reserved`] for `local` and `all`.
     pub fn del(&mut self, gid: &Gid) -> Result<Arc<Group>, CallError> {
-        self.writable(gid)?;
-        if gid.is_all() {
-            return Err(reserved(gid));
-        }
+        self.deletable(gid)?;
         Ok(self.entries.remove(gid).ok_or_else(|| unknown(gid))?.members)
     }
 
@@ -345,11 +396,7 @@ impl Groups {
         }
         for (gid, entry) in &mut self.entries {
             if let Some(sid) = entry.members.sid_of(nid).cloned() {
-                edit(&self.common, &mut entry.members, Change::Forget(*nid), |members| {
-                    while let Some(key) = members.sid_of(nid).cloned() {
-                        members.remove(key.as_str());
-                    }
-                });
+                edit(&self.common, &mut entry.members, Change::Forget(*nid), |members| members.unseat(nid));
                 left.push((gid.clone(), sid));
             }
         }
@@ -359,15 +406,7 @@ impl Groups {
     /// Adds a node again to a group that it was removed from, under its former SID unless another node has that now.
     /// Returns whether the group exists and the node was missing in it.
     pub fn restore(&mut self, gid: &Gid, sid: &Sid, node: &NodeAddr) -> bool {
-        let Some(entry) = self.entries.get_mut(gid) else { return false };
-        let key = node.key();
-        if entry.members.contains(&key) || entry.members.len() >= MAX_MEMBERS {
-            return false;
-        }
-        edit(&self.common, &mut entry.members, Change::Restore(sid.clone(), node.clone()), |members| {
-            members.restore(sid, node.clone());
-        });
-        true
+        !self.lists(gid, &node.key()) && self.seat(gid, &Seat { node: node.clone(), keys: vec![sid.clone()] })
     }
 
     /// Checks that a group can have this name.
@@ -424,7 +463,11 @@ impl Groups {
         self.entries.values().map(Entry::option_bytes).sum()
     }
 
-    fn writable(&self, gid: &Gid) -> Result<(), CallError> {
+    pub(crate) fn deletable(&self, gid: &Gid) -> Result<(), CallError> {
+        if gid.is_all() { Err(reserved(gid)) } else { self.writable(gid) }
+    }
+
+    pub(crate) fn writable(&self, gid: &Gid) -> Result<(), CallError> {
         if gid.is_local() { Err(reserved(gid)) } else { Ok(()) }
     }
 }

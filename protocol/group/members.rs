@@ -5,7 +5,10 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use super::table::{Member, Named, Table};
+use super::{
+    seat::{Seat, is_index, is_named_by, is_sid_of},
+    table::{Member, Named, Table},
+};
 use crate::{
     call::{CallError, ErrorKind},
     identity::{NameError, Nid, NodeAddr, SID_DIGITS, Sid},
@@ -226,6 +229,63 @@ impl Group {
         self.hold(sid, node.key(), node);
     }
 
+    /// Stores a node under a key. A node with several keys is found by its own SID, or else by the first.
+    pub(crate) fn insert(&mut self, sid: Sid, node: NodeAddr) {
+        let is_alias = self.contains(&node.key()) && !is_sid_of(&sid, &node.nid());
+        self.set(self.record(Named { sid, member: node.into() }), is_alias);
+    }
+
+    pub(crate) fn seat_of(&self, nid: &Nid) -> Option<Seat> {
+        let (sid, member) = pair(self.of_node(nid)?);
+        let keys = if self.by_key.len() == self.len() {
+            vec![sid.clone()]
+        } else {
+            self.iter().filter(|(_, other)| other.nid == member.nid).map(|(key, _)| key.clone()).collect()
+        };
+        Some(Seat { node: member.node.clone(), keys })
+    }
+
+    /// Returns the seat of the member that a caller means by a key.
+    pub(crate) fn seat_under(&self, key: &str) -> Option<Seat> {
+        self.seat_of(&self.get(self.key_for(key)?.as_str())?.nid)
+    }
+
+    /// Returns a seat with the keys that it gets here. The node's SID stands in for a key that another node has.
+    pub(super) fn resolve(&self, Seat { node, keys }: &Seat) -> Seat {
+        let nid = node.key();
+        let own = || {
+            self.sid_of(&nid)
+                .filter(|sid| is_sid_of(sid, &node.nid()))
+                .cloned()
+                .unwrap_or_else(|| self.own_sid(&node.nid()))
+        };
+        let is_free = |key: &Sid| self.get(key.as_str()).is_none_or(|member| member.nid == nid);
+        let mut keys: Vec<Sid> = keys.iter().map(|key| if is_free(key) { key.clone() } else { own() }).collect();
+        if keys.is_empty() {
+            keys.push(own());
+        }
+        Seat { node: node.clone(), keys }
+    }
+
+    /// Gives a node these keys and no others. Those that it has keep their places.
+    pub(crate) fn seat(&mut self, seat: &Seat) {
+        let Seat { node, keys } = self.resolve(seat);
+        for former in self.seat_of(&node.key()).into_iter().flat_map(|seat| seat.keys).filter(|key| !keys.contains(key))
+        {
+            self.remove(former.as_str());
+        }
+        for key in keys {
+            self.insert(key, node.clone());
+        }
+    }
+
+    /// Removes a node under all its keys.
+    pub(super) fn unseat(&mut self, nid: &Nid) {
+        while let Some(key) = self.sid_of(nid).cloned() {
+            self.remove(key.as_str());
+        }
+    }
+
     /// Stores a node under a SID, and makes its key and its NID lead to that SID.
     pub(super) fn hold(&mut self, sid: Sid, key: Nid, node: NodeAddr) {
         self.set(self.record(Named { sid, member: Member { nid: key, node } }), false);
@@ -357,17 +417,12 @@ impl Group {
                 entry => NodeAddr::from_value(entry),
             };
             let node = node.map_err(|why| bad(format!("node {sid}: {why}")))?;
-            let key = node.key();
-            if let Some((twice, Member { node: held, .. })) = group.of_node(&key).map(pair) {
-                if !held.is_spelled_like(&node) {
-                    return Err(bad(format!("{twice} ({held}) and {sid} ({node}) are the same node")));
-                }
-                if !is_sid_of(&sid, &node.nid()) {
-                    group.set(Record::new(Named { sid, member: node.into() }), true);
-                    continue;
-                }
+            if let Some((twice, Member { node: held, .. })) = group.of_node(&node.key()).map(pair)
+                && !held.is_spelled_like(&node)
+            {
+                return Err(bad(format!("{twice} ({held}) and {sid} ({node}) are the same node")));
             }
-            group.hold(sid, key, node);
+            group.insert(sid, node);
         }
         Ok(group)
     }
@@ -447,20 +502,4 @@ impl FromIterator<NodeAddr> for Group {
 
 fn pair(named: &Record<Named>) -> (&Sid, &Member) {
     (&named.sid, &named.member)
-}
-
-/// Returns whether a key is derived from the NID, and not one that a caller chose.
-pub(super) fn is_sid_of(sid: &Sid, nid: &Nid) -> bool {
-    sid.as_str().len() >= SID_DIGITS && nid.begins_with(sid.as_str())
-}
-
-/// Returns whether a key is an index of an array that is too short for a SID.
-fn is_index(key: &Sid) -> bool {
-    key.as_str().len() < SID_DIGITS && array_index(key.as_str()).is_some()
-}
-
-/// Returns whether a SID names a node that has a key: it is that key, or the node's own SID and the key an index.
-pub(crate) fn is_named_by(sid: &str, key: &Sid, node: &NodeAddr) -> bool {
-    let is_own = || sid.len() >= SID_DIGITS && node.nid().begins_with(sid);
-    key.as_str() == sid || array_index(key.as_str()).is_some() && is_own()
 }

@@ -10,11 +10,13 @@
 //! have chosen them. In `all`, nobody chooses spellings, so it adopts the spelling in which a node states [its own
 //! address](Groups::stated).
 //!
-//! This module does not know which nodes are alive (see [`swim`](crate::swim)), and does not make views agree.
+//! This module does not know which nodes are alive (see [`swim`](crate::swim)), and does not make views agree. A node computes
+//! its views from its rosters.
 
 mod config;
 mod map;
 mod members;
+mod seat;
 mod sharing;
 mod table;
 
@@ -25,8 +27,8 @@ mod tests;
 
 pub use config::GroupConfig;
 pub use map::{Entry, Groups, MAX_GROUPS, MAX_OPTION_BYTES, MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES};
-pub(crate) use members::is_named_by;
 pub use members::{Group, MAX_MEMBERS};
+pub(crate) use seat::{Seat, is_named_by};
 pub use sharing::Sharing;
 pub use table::Member;
 pub(crate) use table::Table;

@@ -2,10 +2,10 @@
 
 use std::{cell::RefCell, collections::VecDeque, rc::Rc, sync::Arc};
 
-use super::members::Group;
+use super::{members::Group, seat::Seat};
 use crate::{
     call::CallError,
-    identity::{Nid, NodeAddr, Sid},
+    identity::{Nid, NodeAddr},
     value::Text,
 };
 
@@ -56,7 +56,7 @@ struct Changed {
 pub(super) enum Change {
     Add(NodeAddr),
     Forget(Nid),
-    Restore(Sid, NodeAddr),
+    Seat(Seat),
     /// Adds the members of the set with this text.
     Meet(Text),
 }

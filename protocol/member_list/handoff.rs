@@ -6,21 +6,20 @@
 //!                               H -- the change --> M    M has returned, with the state that it had
 //! ```
 //!
-//! A member that is silent and has not been removed yet gets the change again in the same way. Only changes that are addressed to all
-//! members of a group are deferred. A change on one node is none, so views that were made different on purpose stay different.
+//! A member that is silent and has not been removed yet gets the change again in the same way. This serves the nodes that comparisons
+//! of rosters do not reach: those outside of the edited group, the receivers of a private edit, and nodes without rosters.
 //!
-//! A node passes a change on only if its own group still shows it. Several nodes can therefore hold the same change without ids or
-//! versions, and a change that failed or was undone reaches nobody. What is absent: storage. A node that restarts holds no changes.
+//! A peer is first given the edit with its stamp. One that lacks that method gets a plain call, and only if this node's own view still
+//! shows the change, so a change that failed or was undone reaches nobody. What is absent: storage. A node that restarts holds no changes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
-use super::MemberList;
 use crate::{
     call::{Call, Rights},
-    group::{GroupConfig, Groups},
+    group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr},
     swim::{Status, Swim},
     value::Value,
@@ -46,6 +45,33 @@ pub enum GroupChange {
     Delete,
 }
 
+/// A change that some members may miss.
+#[derive(Clone, Debug)]
+pub struct MissedEdit {
+    /// The group.
+    pub gid: Gid,
+    /// The change.
+    pub change: GroupChange,
+    /// The rights of the operator who made it.
+    pub rights: Rights,
+    /// The arguments of `groups.edit`, unless an earlier release has made the change.
+    pub ordered: Option<Vec<Value>>,
+}
+
+/// What a node knows of its members.
+pub trait Membership {
+    /// Returns the views.
+    fn groups(&self) -> &Groups;
+    /// Returns who is alive.
+    fn swim(&self) -> &Swim<Nid>;
+    /// Returns where a peer is.
+    fn address(&self, peer: &Nid) -> Option<&NodeAddr>;
+    /// Returns the members of a group that have failed or left.
+    fn away(&self, gid: &Gid) -> Group;
+    /// Returns whether a peer has the state of an earlier life in this one, or `None` if it has not said so yet.
+    fn continues(&self, peer: &Nid, life: u64) -> Option<bool>;
+}
+
 /// A change that waits.
 #[derive(Debug)]
 struct Hint {
@@ -54,13 +80,23 @@ struct Hint {
     /// The group as it was put before the change.
     before: Weak<GroupConfig>,
     rights: Rights,
+    ordered: Option<Vec<Value>>,
     /// If a node is admitted: the members that it learns of anyway.
     introduced: Mutex<BTreeSet<Nid>>,
 }
 
 impl Hint {
-    fn new(gid: &Gid, change: GroupChange, before: Weak<GroupConfig>, rights: Rights) -> Arc<Hint> {
-        Arc::new(Hint { gid: gid.clone(), change, before, rights, introduced: Mutex::default() })
+    fn new(MissedEdit { gid, change, rights, ordered }: MissedEdit, before: Weak<GroupConfig>) -> Arc<Hint> {
+        Arc::new(Hint { gid, change, before, rights, ordered, introduced: Mutex::default() })
+    }
+
+    /// Returns the hint that lets a node add another one after this admission. A node with rosters needs none, so it gets the same edit.
+    fn introduction(&self, added: &NodeAddr) -> Arc<Hint> {
+        let change = GroupChange::Add(added.bare());
+        Hint::new(
+            MissedEdit { gid: self.gid.clone(), change, rights: self.rights, ordered: self.ordered.clone() },
+            Weak::new(),
+        )
     }
 
     /// Returns those of some nodes that an admitted one has yet to meet, each of them once.
@@ -82,6 +118,8 @@ struct Waiting {
     life: u64,
     /// The changes, by their rising numbers.
     hints: BTreeMap<u64, Arc<Hint>>,
+    /// The life in which the peer has lacked `groups.edit`.
+    plain_in: Option<u64>,
 }
 
 /// A call that brings a change to a peer.
@@ -112,46 +150,34 @@ pub struct Handoff {
 }
 
 impl Handoff {
-    /// Notes that the members of `among` are about to change the group `gid`. Returns whether one of them is away.
-    pub fn defer(
-        &mut self,
-        among: &Gid,
-        (gid, change, rights): (Gid, GroupChange, Rights),
-        list: &MemberList,
-        groups: &Groups,
-        swim: &Swim<Nid>,
-    ) -> bool {
-        let Ok(entry) = groups.entry(among) else { return false };
-        let away = [false, true].into_iter().flat_map(|left| list.expected_in(among, &entry.config, left));
-        let away: Vec<&NodeAddr> = away.map(|(_, node)| node).collect();
-        let before = groups.entry(&gid).map_or_else(|_| Weak::new(), |entry| Arc::downgrade(&entry.config));
-        let hint = |change| Hint::new(&gid, change, before.clone(), rights);
-        let missed = hint(change.clone());
-        if !away.is_empty() {
-            missed.strangers(members_of(groups, &gid).chain(away.iter().copied()));
+    /// Notes that the members of `among` are about to make a change. Returns whether one of them is away.
+    #[doc(hidden)]
+    pub fn keep_for_absent(&mut self, among: &Gid, edit: MissedEdit, known: &dyn Membership) -> bool {
+        let away = known.away(among);
+        if away.is_empty() {
+            return false;
         }
-        for node in &away {
-            self.add(node.key(), missed.clone(), swim);
-            if let GroupChange::Admit(newcomer) = &change {
-                self.add(newcomer.key(), hint(GroupChange::Add(node.bare())), swim);
+        let before = known.groups().entry(&edit.gid).map(|entry| Arc::downgrade(&entry.config)).unwrap_or_default();
+        let missed = Hint::new(edit, before);
+        missed.strangers(members_of(known.groups(), &missed.gid).chain(away.iter().map(|(_, member)| &member.node)));
+        for (_, member) in away.iter() {
+            self.add(member.nid, missed.clone(), known.swim());
+            if let GroupChange::Admit(newcomer) = &missed.change {
+                self.add(newcomer.key(), missed.introduction(&member.node), known.swim());
             }
         }
         self.drop_oldest();
-        !away.is_empty()
+        true
     }
 
-    /// Notes that these members have not answered a change that this node has made, too.
+    /// Notes that these members have not answered a change.
     #[doc(hidden)]
-    pub fn repeat(
-        &mut self,
-        silent: &[Nid],
-        (gid, change, rights): (Gid, GroupChange, Rights),
-        groups: &Groups,
-        swim: &Swim<Nid>,
-    ) {
-        let missed = Hint::new(&gid, change, Weak::new(), rights);
-        missed.strangers(members_of(groups, &gid));
-        silent.iter().for_each(|peer| self.add(*peer, missed.clone(), swim));
+    pub fn keep_for_silent(&mut self, silent: &[Nid], edit: MissedEdit, groups: &Groups, swim: &Swim<Nid>) {
+        let missed = Hint::new(edit, Weak::new());
+        missed.strangers(members_of(groups, &missed.gid));
+        for peer in silent {
+            self.add(*peer, missed.clone(), swim);
+        }
         self.drop_oldest();
     }
 
@@ -166,30 +192,40 @@ impl Handoff {
     fn add(&mut self, peer: Nid, hint: Arc<Hint>, swim: &Swim<Nid>) {
         let waiting = self.peers.entry(peer).or_default();
         waiting.life = swim.incarnation_of(&peer).map_or(0, |incarnation| incarnation.life);
+        if hint.change == GroupChange::Put && hint.ordered.is_some() {
+            // each holds a set; the last one stays, too, because this put may fail
+            let puts = waiting.hints.iter().filter(|(_, held)| held.gid == hint.gid && held.change == GroupChange::Put);
+            if let Some(number) = puts.map(|(number, _)| *number).nth_back(1) {
+                waiting.hints.remove(&number);
+            }
+        }
         self.numbers += 1;
         waiting.hints.insert(self.numbers, hint);
     }
 
     /// Returns the next change of each peer that is there, and drops the changes that no longer apply. A change is returned until it
     /// is [`delivered`](Self::delivered).
-    pub fn due(&mut self, list: &MemberList, groups: &Groups, swim: &Swim<Nid>) -> Vec<Delivery> {
+    #[doc(hidden)]
+    pub fn next_deliveries(&mut self, known: &dyn Membership) -> Vec<Delivery> {
+        let swim = known.swim();
         let mut due = Vec::new();
         self.peers.retain(|peer, waiting| {
-            let (Some(status), Some(to)) = (swim.status(peer), list.address(peer)) else { return false };
+            let (Some(status), Some(to)) = (swim.status(peer), known.address(peer)) else { return false };
             let life = swim.incarnation_of(peer).map_or(0, |incarnation| incarnation.life);
             if status != Status::Alive {
                 return !waiting.hints.is_empty();
             }
-            if ![0, life].contains(&waiting.life) && !list.continues(peer, life) {
+            if ![0, life].contains(&waiting.life) && known.continues(peer, life) != Some(true) {
                 // A peer that has forgotten its groups learns them anew. It may not have said yet whether it has.
-                return !list.has_declared(peer, life);
+                return known.continues(peer, life).is_none();
             }
             let mut next = None;
             waiting.hints.retain(|number, hint| {
                 if next.is_some() {
                     return true;
                 }
-                match hint.step(peer, list, groups) {
+                let ordered = hint.ordered.clone().filter(|_| waiting.plain_in != Some(life));
+                match ordered.map_or_else(|| hint.step(peer, known), |arguments| Step::Call("edit", arguments)) {
                     Step::Call(method, arguments) => {
                         let call = Call::new(Gid::local(), "groups", method, arguments);
                         next = Some(Delivery { to: to.clone(), call, rights: hint.rights, number: *number });
@@ -214,10 +250,19 @@ impl Handoff {
         let Some(hint @ Hint { gid, change: GroupChange::Admit(newcomer), .. }) = hint.as_deref() else { return };
         for stranger in hint.strangers(members_of(groups, gid)) {
             for (peer, added) in [(stranger, newcomer), (newcomer, stranger)] {
-                self.add(peer.key(), Hint::new(gid, GroupChange::Add(added.bare()), Weak::new(), hint.rights), swim);
+                self.add(peer.key(), hint.introduction(added), swim);
             }
         }
         self.drop_oldest();
+    }
+
+    /// Notes that a peer lacks the method of a delivery. Returns whether the change is due again, as a plain call.
+    #[doc(hidden)]
+    pub fn fall_back(&mut self, delivery: &Delivery, swim: &Swim<Nid>) -> bool {
+        let peer = delivery.to.key();
+        let Some(waiting) = self.peers.get_mut(&peer).filter(|_| delivery.call.method == "edit") else { return false };
+        waiting.plain_in = swim.incarnation_of(&peer).map(|incarnation| incarnation.life);
+        true
     }
 
     /// Notes that a peer has answered a delivery.
@@ -230,20 +275,18 @@ impl Handoff {
 
 impl Hint {
     /// Compares the change with this node's own group.
-    fn step(&self, peer: &Nid, list: &MemberList, groups: &Groups) -> Step {
+    fn step(&self, peer: &Nid, known: &dyn Membership) -> Step {
         let gid = Value::from(self.gid.as_str());
-        let Ok(entry) = groups.entry(&self.gid) else {
+        let Ok(entry) = known.groups().entry(&self.gid) else {
             return if self.change == GroupChange::Delete { Step::Call("del", vec![gid]) } else { Step::Drop };
         };
         let is_replaced = !std::ptr::eq(self.before.as_ptr(), Arc::as_ptr(&entry.config));
         match &self.change {
             GroupChange::Add(node) | GroupChange::Admit(node) => {
                 let nid = node.key();
-                let is_away =
-                    |removed: &super::Removed| removed.groups.iter().any(|of| Arc::ptr_eq(&of.config, &entry.config));
                 match entry.members.by_nid(&nid) {
                     Some(member) => Step::Call("add", vec![gid, member.node.to_value()]),
-                    None if list.removed.get(&nid).is_some_and(is_away) => Step::Wait,
+                    None if known.away(&self.gid).contains(&nid) => Step::Wait,
                     None => Step::Drop,
                 }
             }

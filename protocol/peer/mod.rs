@@ -24,6 +24,7 @@ mod facts;
 mod fields;
 mod gossip;
 mod handover;
+pub(crate) mod known;
 mod membership;
 mod method;
 mod packed;

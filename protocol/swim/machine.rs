@@ -109,7 +109,10 @@ impl<P: PeerId> Swim<P> {
             Input::Start => self.start(now, chance),
             Input::Leave => self.leave(),
             Input::Know(peer, incarnation) => self.know(peer, incarnation),
-            Input::Add(peer) => self.add(now, peer),
+            Input::Add(peer) => {
+                self.add(now, peer);
+                self.vouch_for(self.unheard);
+            }
             Input::Remove(peer) => self.expel(now, peer),
             Input::Timer(timer) if self.running => match timer {
                 Timer::Period { number } => self.begin_period(now, number, chance),
@@ -410,7 +413,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Handles an operator's addition of a peer. Its suspicions and removal are forgotten here. If others still have
     /// them, the peer learns that from them and refutes it.
-    fn add(&mut self, now: Duration, peer: P) {
+    pub(super) fn add(&mut self, now: Duration, peer: P) {
         if peer == self.me {
             return;
         }
@@ -434,7 +437,6 @@ impl<P: PeerId> Swim<P> {
             }
             Err(_) => self.turned_away += 1,
         }
-        self.vouch_for(self.unheard);
     }
 
     fn expel(&mut self, now: Duration, peer: P) {

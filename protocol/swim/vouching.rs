@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use super::machine::Swim;
+use super::standing::Status;
 use crate::Chance;
 use crate::peer_id::PeerId;
 
@@ -37,6 +38,22 @@ impl<P: PeerId> Swim<P> {
     pub fn vouch_for(&mut self, members: usize) {
         // they also cause no sample
         self.vouching.vouched = self.vouching.vouched.max(2 * members);
+    }
+
+    /// Waits for a peer that a roster names, and that this node has not heard of or has expelled. Returns whether it belongs in the
+    /// groups now. Unlike a peer that this node's operator names, it is asked for no merge, and needs room unless a seed has named it.
+    #[doc(hidden)]
+    pub fn expect(&mut self, now: Duration, peer: P, is_vouched: bool) -> bool {
+        let (reported, most) = self.reported();
+        let is_taken = self.find(&peer).map_or(is_vouched || reported + self.unheard < most, |member| member.expelled);
+        if is_taken {
+            self.add(now, peer);
+            if let Ok(at) = self.position(&peer) {
+                self.members[at].errands.merge = false;
+            }
+            self.arm_ask(now, None);
+        }
+        self.status(&peer).is_some_and(Status::is_present)
     }
 
     /// Probes a sample of the members that this node knows from others alone, if they take half of the room.

@@ -11,8 +11,9 @@ use std::{
 
 use chinwag_actors::durable::{Durable, Storage, StorageFuture};
 use chinwag_protocol::{
-    durable::{Change, LeftRumor, Memory, read_first_life, read_rumors, read_values},
+    durable::{Change, LeftRumor, Memory, read_first_life, read_rosters, read_rumors, read_values},
     identity::{Gid, NodeAddr},
+    roster::StoredRoster,
     values::Saved,
 };
 use fd_lock::RwLock;
@@ -97,10 +98,13 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     };
     let thread = std::thread::Builder::new().name("chinwag-data".to_owned()).stack_size(STACK);
     thread.spawn(run).map_err(failed)?;
-    let Found { memory, values, rumors, first_life, life } =
+    let Found { memory, values, rumors, rosters, first_life, life } =
         opened.recv().map_err(|_| failed(io::Error::other("the thread that reads it has ended")))??;
     let epoch = i64::try_from(now.as_micros()).unwrap_or(i64::MAX);
-    Ok((Durable { memory, values, first_life, epoch, storage: Arc::new(Writer(send, Mutex::new(rumors))) }, life))
+    Ok((
+        Durable { memory, values, rosters, first_life, epoch, storage: Arc::new(Writer(send, Mutex::new(rumors))) },
+        life,
+    ))
 }
 
 /// Opens the file whose lock keeps other nodes away.
@@ -119,6 +123,7 @@ struct Found {
     memory: Memory,
     values: BTreeMap<Gid, Saved>,
     rumors: Vec<LeftRumor>,
+    rosters: BTreeMap<Gid, StoredRoster>,
     first_life: Option<u64>,
     life: u64,
 }
@@ -129,6 +134,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
     let unreadable = |why| DataError::Unreadable { file: folder.state(), why };
     let (mut memory, values) =
         (Memory::read(&entries).map_err(unreadable)?, read_values(&entries).map_err(unreadable)?);
+    let rosters = read_rosters(&entries).map_err(unreadable)?;
     let rumors = read_rumors(&entries).map_err(unreadable)?;
     if let Some(owner) = memory.node.as_ref().filter(|owner| !owner.is_same_node(me)) {
         let (owner, me) = (Box::new(owner.clone()), Box::new(me.bare()));
@@ -149,7 +155,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
         // the first batch reserves the life
         memory.life = reserved;
     }
-    Ok((folder, Found { memory, values, rumors, first_life, life }))
+    Ok((folder, Found { memory, values, rumors, rosters, first_life, life }))
 }
 
 /// Writes until the node has ended. Returns the sender that is dropped once the folder is free.

@@ -229,6 +229,7 @@ fn a_comparison_without_a_put_or_join_merges_no_clusters() {
         // when it answers the comparison, a node of a cluster with a lower id has its address
         network.forge(&at(2), "ping", "view", "abc".into());
         network.forge(&at(2), "sync", "cluster", "1".into());
+        network.forge(&at(2), "sync", "life", 7.into());
         until("both compare views with it", async || network.receivers_of("sync").len() >= 10).await;
         for mut events in events {
             while let Some(Some(event)) = events.next().now_or_never() {

@@ -98,11 +98,13 @@ impl Machine {
         let mut memory = Memory::read(&state.entries).unwrap();
         let life = memory.begin(&mut state.entries, at, now);
         let first_life = durable::read_first_life(&state.entries);
+        let rosters = durable::read_rosters(&state.entries).unwrap();
         let (at_a_time, is_late) = (state.at_a_time, std::mem::take(&mut state.is_late));
         drop(state);
         let durable = Durable {
             memory,
             first_life,
+            rosters,
             values: Default::default(),
             epoch: now as i64 * 1_000,
             storage: Arc::new(self.clone()),

@@ -130,8 +130,10 @@ impl LivenessObserver {
         stated: &Statement,
         gid: &Gid,
     ) -> Result<(), CallError> {
-        let (peer, groups) = ((peer, stated.incarnation), state.groups.borrow());
-        if self.read().is_some_and(|membership| membership.list().withholds(peer, gid, &groups, membership.swim())) {
+        let Some(membership) = self.read().filter(|_| !state.groups.borrow().lists(gid, peer)) else { return Ok(()) };
+        let known = membership.swim().incarnation_of(peer);
+        let has_left = membership.swim().status(peer) == Some(Status::Left) && known == Some(stated.incarnation);
+        if has_left || state.rosters.borrow().withholds(gid, peer, stated.incarnation.life) {
             return Err(CallError::new(ErrorKind::UnknownGroup, format!("the sender is no longer a member of {gid}")));
         }
         Ok(())

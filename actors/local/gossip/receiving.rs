@@ -57,6 +57,10 @@ impl Gossip {
                 self.liveness.check_reader(&self.state, &nid, &statement, &gid)?;
             }
         }
+        // The sender's view may be old. A removed node still hands out the rumors that it sends itself.
+        if method != peer::Method::Pull && self.state.rosters.borrow().has_removed(&gid, &self.state.nid) {
+            return Err(CallError::new(ErrorKind::UnknownGroup, format!("this node was removed from {gid}")));
+        }
         let opaque_id = match &request {
             rumor::Request::Push(rumor::Rumor { id: rumor::Id::Opaque(text), .. }) if direct => Some(text.clone()),
             _ => None,

@@ -1,95 +1,95 @@
-//! [`GroupMap`]: the only way to change the map of groups.
+//! [`GroupMap`]: the only way to change the rosters, and with them the views.
 //!
-//! Operators change it through the actor of this folder. The membership passes its verdicts to the methods here, which run at once: a
-//! message could let a call find a member that the node has already declared dead.
+//! Operators change them through the actor of this folder. The membership passes its verdicts in at once: a message could let a call
+//! find a member that the node has already declared dead.
 
-use std::{cell::RefMut, collections::BTreeSet, sync::Arc};
+use std::{
+    cell::{Cell, Ref},
+    sync::Arc,
+};
 
 use chinwag_protocol::{
     call::CallError,
-    group::{Group, GroupConfig, Groups},
-    identity::{Gid, Nid, NodeAddr, Sid},
-    member_list::{Arrival, MemberList, Removal},
-    swim::Swim,
+    group::Groups,
+    identity::NodeAddr,
+    roster::{Rosters, ServiceChanges},
+    swim::ClusterId,
 };
+use futures_util::future::join_all;
 
 use crate::{
     runtime::owner::{Owner, Published},
-    wiring::group_changes::GroupChanges,
+    wiring::{
+        doors::Doors,
+        group_changes::GroupChanges,
+        messages::{Enter, Reconcile},
+    },
 };
 
-/// The owner of the map of groups.
+/// The owner of the rosters and the views.
 pub(crate) struct GroupMap {
-    map: Owner<Published<Groups>>,
-    me: Nid,
+    views: Owner<Published<Groups>>,
+    rosters: Owner<Published<Rosters>>,
     changes: Arc<GroupChanges>,
+    /// The cluster of the node that has ordered the last edit, until the membership has looked at its members.
+    pub(crate) offered_cluster: Cell<Option<ClusterId>>,
 }
 
 impl GroupMap {
-    pub(crate) fn new(groups: Groups, me: Nid, changes: Arc<GroupChanges>) -> GroupMap {
-        GroupMap { map: Published::owned(groups), me, changes }
+    pub(crate) fn new(views: Groups, rosters: Rosters, changes: Arc<GroupChanges>) -> GroupMap {
+        GroupMap {
+            views: Published::owned(views),
+            rosters: Published::owned(rosters),
+            changes,
+            offered_cluster: Cell::default(),
+        }
     }
 
-    /// Returns the map for those that read it.
-    pub(crate) fn publish(&self) -> Arc<Published<Groups>> {
-        self.map.publish()
+    /// Returns the views for those that read them.
+    pub(crate) fn publish_views(&self) -> Arc<Published<Groups>> {
+        self.views.publish()
     }
 
-    /// Borrows the map to change it. The change is reported first. This is safe because only this thread reads the map: code that
-    /// reads it because of the report sees the change.
-    pub(super) fn edit(&self) -> RefMut<'_, Groups> {
-        self.changes.report();
-        self.map.borrow_mut()
+    /// Returns the rosters for those that read them.
+    pub(crate) fn publish_rosters(&self) -> Arc<Published<Rosters>> {
+        self.rosters.publish()
     }
 
-    /// Adopts the spelling that a peer uses for its own address. Returns whether that has changed anything.
-    pub(crate) fn respell(&self, peer: &NodeAddr) -> bool {
-        let changed = self.map.borrow_mut().stated(peer);
-        if changed {
+    pub(crate) fn rosters(&self) -> Ref<'_, Rosters> {
+        self.rosters.borrow()
+    }
+
+    /// Gives the rosters an input, and reports it if they have changed.
+    pub(crate) fn change<T>(&self, input: impl FnOnce(&mut Rosters, &mut Groups) -> T) -> T {
+        let mut rosters = self.rosters.borrow_mut();
+        let version = rosters.version();
+        let output = input(&mut rosters, &mut self.views.borrow_mut());
+        if rosters.version() != version {
             self.changes.report();
         }
-        changed
+        output
     }
 
-    /// See [`MemberList::admit`].
-    pub(crate) fn admit(&self, list: &mut MemberList, peer: &Nid, life: u64) -> Arrival {
-        list.admit(peer, life, &mut self.edit())
+    /// Takes what the services of the groups have yet to [follow].
+    pub(crate) fn take_service_changes(&self) -> ServiceChanges {
+        self.rosters.borrow_mut().take_service_changes()
     }
+}
 
-    /// See [`MemberList::remove`].
-    pub(crate) fn dismiss(&self, list: &mut MemberList, swim: &Swim<Nid>, peer: &Nid, why: Removal) -> Vec<(Gid, Sid)> {
-        list.remove(peer, &mut self.edit(), swim, why)
+/// Starts and ends the services of groups, and enters the gossip of those that this node has come into.
+pub(crate) async fn follow(
+    doors: Arc<Doors>,
+    changes: ServiceChanges,
+    through: Option<NodeAddr>,
+) -> Result<(), CallError> {
+    for (gid, why) in changes.refused {
+        log::error!(target: "chinwag::groups", cause:% = why; "this node cannot hold the group {gid} as it was put: {why}");
     }
-
-    /// See [`MemberList::enroll`].
-    pub(crate) fn enroll(&self, list: &mut MemberList, swim: &Swim<Nid>, new: Vec<(Gid, NodeAddr)>) -> BTreeSet<Gid> {
-        list.enroll(new, &self.me, &mut self.edit(), swim)
+    for gid in changes.replaced {
+        doors.lifecycle.deliver(Reconcile(gid)).await?;
     }
-
-    /// See [`MemberList::found`].
-    pub(crate) fn found(
-        &self,
-        list: &mut MemberList,
-        swim: &Swim<Nid>,
-        new: (&Gid, &NodeAddr, bool),
-    ) -> Result<bool, CallError> {
-        list.found(new, &self.me, &mut self.edit(), swim)
-    }
-
-    /// Takes a member out of a group other than `all`, because the operator of another node has. Returns whether it was in it.
-    pub(crate) fn exclude(&self, gid: &Gid, member: &Nid) -> bool {
-        let sid = self.map.borrow().entry(gid).ok().and_then(|entry| entry.members.sid_of(member).cloned());
-        sid.is_some_and(|sid| self.edit().rem(gid, sid.as_str()).is_ok())
-    }
-
-    /// See [`MemberList::expect`].
-    pub(crate) fn expect(
-        &self,
-        list: &mut MemberList,
-        swim: &Swim<Nid>,
-        of: &Arc<GroupConfig>,
-        gone: &[Group; 2],
-    ) -> bool {
-        list.expect(of, gone, &self.me, &mut self.edit(), swim)
-    }
+    // If the gossip actor panics, its replacement enters the groups.
+    join_all(changes.entered.into_iter().map(|gid| doors.gossip.deliver(Enter { gid, through: through.clone() })))
+        .await;
+    Ok(())
 }

@@ -7,180 +7,194 @@
 //! | `add(gid, node)` | the changed set | unknown group |
 //! | `rem(gid, sid)` | the changed set, or the unchanged set if no member has this key, or this SID in an array | unknown group |
 //! | `del(gid)` | the deleted set | unknown group |
-//! | `enroll(gid, node)`, `take(gid, text)` | used by chinwag nodes: `add`, and `put` with the set as one text; the number of members | |
 //!
-//! The map itself is [`chinwag_protocol::group::Groups`]. `put` and `del` answer once the group's services run or have ended.
-//! A node that such a call adds to a group has also entered the group's gossip when the call is answered, so it performs every
+//! These edit this node alone. Nodes call the further methods on each other, with the rights of the operator:
+//!
+//! | method | answers |
+//! |---|---|
+//! | `enroll(gid, node)`, `take(gid, text)` | as `add`, and as `put` with the set as one text, but only the number of members |
+//! | `edit(order, method, gid[, argument])` | as that method; the edit has the stamp and the audience of the order |
+//! | `describe(order, gid)` | the roster, for a node that this order adds |
+//! | `receive(order, roster)` | the number of members, once that node has the group |
+//!
+//! The sets are the views that the [rosters](chinwag_protocol::roster) compute. `put` and `del` answer once the group's services run or
+//! have ended. A node that a call adds to a group has also entered the group's gossip when the call is answered, so it performs every
 //! message that is sent after that. See `messages::Enter`.
 
+pub(crate) mod arguments;
 pub(crate) mod map;
 
-use std::{borrow::Cow, rc::Rc, sync::Arc};
+use std::{rc::Rc, sync::Arc};
 
 use actix::{Actor, Context, Handler, MessageResult, ResponseFuture};
 use chinwag_protocol::{
-    call::{CallError, Reply, Rights},
-    group::{Entry, Group, GroupConfig},
-    identity::{Gid, NodeAddr},
+    call::{Call, CallError, Rights},
+    group::{Entry, Group},
+    identity::{Gid, Nid},
+    roster::{Audience, Order, Snapshot},
+    swim::ClusterId,
     value::Value,
 };
-use futures_util::{FutureExt as _, future::join};
+use futures_util::FutureExt as _;
+use rand::RngExt as _;
 
-use self::map::GroupMap;
-use super::gossip::Options;
+use self::{
+    arguments::{read_edit, read_gid, usable_options},
+    map::{GroupMap, follow},
+};
+use super::membership::PublishedMembership;
 use crate::{
-    dispatch::rights::is_code,
     request::{Request, Response, value},
-    runtime::{errors::unknown_method, task::outlasting},
-    scripts::keep,
+    runtime::task::outlasting,
     wiring::{
         caller::Caller,
-        messages::{Change, Configuration, Enter, GroupChanged, Meet, Members, Merge, OwnGroups, Reconcile},
+        messages::{Configuration, GroupChanged, Meet, Members, OwnGroups, StampAgain, StampEdit, StampedEdit},
         state::NodeState,
     },
 };
+
+/// The methods that peers can call.
+pub(crate) const METHODS: [&str; 10] =
+    ["add", "del", "describe", "edit", "enroll", "get", "put", "receive", "rem", "take"];
+
+/// Those that do not answer with the set, which as a value takes more memory than the group.
+const BRIEF: [&str; 3] = ["enroll", "receive", "take"];
 
 /// The actor that holds the map of groups.
 pub(crate) struct Groups {
     state: Rc<NodeState>,
     map: Rc<GroupMap>,
     caller: Caller,
+    membership: Option<PublishedMembership>,
 }
 
 impl Groups {
-    pub(crate) fn new(state: Rc<NodeState>, map: Rc<GroupMap>, caller: Caller) -> Groups {
-        Groups { state, map, caller }
+    pub(crate) fn new(
+        state: Rc<NodeState>,
+        map: Rc<GroupMap>,
+        caller: Caller,
+        membership: Option<PublishedMembership>,
+    ) -> Groups {
+        Groups { state, map, caller, membership }
     }
 
-    /// Returns the number of members of the group that a request names.
-    fn member_count(&self, request: &Request) -> usize {
-        let config = GroupConfig::from_value(request.call.arguments.first().unwrap_or(&Value::Undefined));
-        config.ok().and_then(|config| self.state.groups.borrow().get(&config.gid).ok()).map_or(0, |group| group.len())
-    }
-
-    /// Performs a request. Returns the set, and the group whose services may have to start or end.
-    fn answer(&mut self, request: &Request) -> Result<(Arc<Group>, Option<Gid>), CallError> {
-        let call = &request.call;
+    fn respond(&self, call: &Call) -> Result<Response, CallError> {
         let argument = |index: usize| call.arguments.get(index).unwrap_or(&Value::Undefined);
-        if call.method == "get" {
-            return Ok((self.state.groups.borrow().get(&gid("get", argument(0))?)?, None));
-        }
-        let mut groups = self.map.edit();
-        match call.method.as_str() {
-            method @ ("put" | "take") => {
-                let rejected =
-                    |position, name| move |why: CallError| CallError::argument("groups.put", position, name, why);
-                let mut config = GroupConfig::from_value(argument(0)).map_err(rejected(1, "gid"))?;
-                for (_, option) in config.options.iter_mut() {
-                    if let Value::Function(function) = option {
-                        *function = keep(function);
-                    }
-                }
-                Options::read(&config).map_err(rejected(1, "gid"))?;
-                let gid = config.gid.clone();
-                let set = match (method, argument(1)) {
-                    ("take", Value::String(text)) => groups.put_text(config, text)?,
-                    (_, set) => groups.put(config, Group::from_value(set).map_err(rejected(2, "nodes"))?)?,
-                };
-                Ok((set, Some(gid)))
+        let clock = self.state.time_of_day();
+        let mut method = call.method.as_str();
+        let gid;
+        let set = match method {
+            "get" => {
+                let set = self.state.groups.borrow().get(&read_gid(method, argument(0))?)?;
+                return Ok(Response::Now(value(set.to_value())));
             }
-            "add" | "enroll" => {
-                let node = NodeAddr::from_value(argument(1));
-                let node = node.map_err(|why| CallError::argument("groups.add", 2, "node", why))?;
-                Ok((groups.add(&gid("add", argument(0))?, node)?, None))
+            "describe" => {
+                let is_private = Order::from_value(argument(0))?.audience == Audience::Called;
+                let roster = self.map.rosters().describe(
+                    &read_gid(method, argument(1))?,
+                    is_private,
+                    &self.state.groups.borrow(),
+                )?;
+                return Ok(Response::Now(value(roster.to_value()?)));
             }
-            "rem" => Ok((groups.rem(&gid("rem", argument(0))?, &key(argument(1)))?, None)),
-            "del" => {
-                let gid = gid("del", argument(0))?;
-                Ok((groups.del(&gid)?, Some(gid)))
+            "receive" => {
+                self.read_order(argument(0))?;
+                let mut roster = Snapshot::from_value(argument(1), clock)?;
+                let is_vouched = call.context.rights.has(Rights::CODE) && !roster.is_restricted;
+                roster.restrict(|config| usable_options(config, is_vouched));
+                gid = roster.gid.clone();
+                self.map.change(|rosters, views| rosters.receive(roster, views).and_then(|()| views.get(&gid)))
             }
-            other => Err(unknown_method("groups", other)),
-        }
+            "edit" => {
+                let order = self.read_order(argument(0))?;
+                method = argument(1).as_str().unwrap_or_default();
+                let edit = read_edit(method, call.arguments.get(2..).unwrap_or_default())?;
+                gid = edit.gid().clone();
+                self.map.change(|rosters, views| rosters.edit(edit, &order, clock, views))
+            }
+            _ => {
+                let edit = read_edit(method, &call.arguments)?;
+                let is_relayed = self.is_relayed(call);
+                gid = edit.gid().clone();
+                self.map.change(|rosters, views| rosters.edit_locally(edit, is_relayed, clock, views))
+            }
+        };
+        // a comparison may have brought the same edit just before, and the answer has to wait all the same
+        let enters = method != "rem" && self.state.groups.borrow().lists(&gid, &self.state.nid);
+        let finishing = self.finish(enters.then_some(gid), None);
+        let is_brief = BRIEF.contains(&method);
+        Ok(Response::Later(Box::pin(async move {
+            finishing.await?;
+            set.and_then(|set| if is_brief { value(set.len() as u64) } else { value(set.to_value()) })
+        })))
     }
-}
 
-/// Returns the change that a request has made, for the membership.
-fn changed(request: &Request, set: &Arc<Group>, before: usize) -> Option<GroupChanged> {
-    let argument = |index: usize| request.call.arguments.get(index).unwrap_or(&Value::Undefined);
-    let gid = GroupConfig::from_value(argument(0)).ok()?.gid;
-    let resized = set.len() != before;
-    let change = match request.call.method.as_str() {
-        "put" | "take" => Change::Put(set.clone()),
-        "add" | "enroll" => Change::Added(resized),
-        "rem" => Change::Removed(key(argument(1)).into_owned(), resized),
-        _ => Change::Deleted,
-    };
-    Some(GroupChanged { gid, change })
-}
-
-/// Returns the key that a value names, as in JavaScript. An object names none, even a node, and gets the empty key, which no
-/// member has.
-fn key(value: &Value) -> Cow<'_, str> {
-    match value {
-        Value::String(text) => Cow::Borrowed(text.as_str()),
-        Value::Number(number) => Cow::Owned(number.to_string()),
-        _ => Cow::Borrowed(""),
+    fn read_order(&self, argument: &Value) -> Result<Order, CallError> {
+        let order = Order::from_value(argument)?;
+        self.map.offered_cluster.set(ClusterId::new(order.cluster));
+        Ok(order)
     }
-}
 
-/// Notifies the membership of a change. The change is complete whether or not this succeeds.
-async fn notify_membership(caller: &Caller, changed: Option<GroupChanged>) {
-    if let (Some(membership), Some(changed)) = (&caller.doors().membership, changed) {
-        // If the membership actor panics, its replacement finds the change by comparison.
-        let _ = membership.deliver(changed).await;
+    /// Returns whether a call may be part of one that a node without rosters makes on all members. A reference node does not say so.
+    fn is_relayed(&self, call: &Call) -> bool {
+        let has_passive =
+            |membership: &PublishedMembership| membership.borrow().swim().passive_members().next().is_some();
+        call.context.depth > 0 || call.context.outside && self.membership.as_ref().is_some_and(has_passive)
     }
-}
 
-/// Enters the gossip of a group that this node has come into. The change is complete whether or not this succeeds.
-async fn enter_gossip(caller: &Caller, gid: Gid, through: Option<NodeAddr>) {
-    // If the gossip actor panics, its replacement enters the group.
-    let _ = caller.doors().gossip.deliver(Enter { gid, through }).await;
-}
-
-/// Reads the name of a group from a string, or from an object with a `gid`.
-fn gid(method: &str, argument: &Value) -> Result<Gid, CallError> {
-    let config = GroupConfig::from_value(argument);
-    Ok(config.map_err(|why| CallError::argument(&format!("groups.{method}"), 1, "gid", why))?.gid)
+    /// Makes the membership and the services follow a change, also if the caller gives up.
+    fn finish(
+        &self,
+        entered: Option<Gid>,
+        spawned: Option<Nid>,
+    ) -> impl Future<Output = Result<(), CallError>> + use<> {
+        let mut changes = self.map.take_service_changes();
+        changes.entered.extend(entered);
+        let doors = self.caller.doors().clone();
+        outlasting(async move {
+            if let Some(membership) = &doors.membership {
+                // If the membership actor panics, its replacement finds the change.
+                let _ = membership.deliver(GroupChanged { spawned }).await;
+            }
+            follow(doors, changes, None).await
+        })
+    }
 }
 
 impl Actor for Groups {
     type Context = Context<Groups>;
 }
 
-/// The methods that peers can call.
-pub(crate) const METHODS: [&str; 7] = ["add", "del", "enroll", "get", "put", "rem", "take"];
-
-/// Those that do not answer with the set, which as a value takes more memory than the group.
-pub(crate) const BRIEF: [&str; 2] = ["enroll", "take"];
-
 impl Handler<Request> for Groups {
     type Result = Response;
 
     fn handle(&mut self, request: Request, _: &mut Context<Groups>) -> Response {
-        let before = if request.call.method == "get" { 0 } else { self.member_count(&request) };
-        match self.answer(&request) {
-            Err(error) => Response::Now(Err(error)),
-            Ok((set, _)) if request.call.method == "get" => Response::Now(value(set.to_value())),
-            Ok((set, reconcile)) => {
-                let (caller, is_brief) = (self.caller.clone(), BRIEF.contains(&request.call.method.as_str()));
-                let changed = changed(&request, &set, before);
-                let entered = changed.as_ref().filter(|changed| match &changed.change {
-                    Change::Put(_) | Change::Added(_) | Change::Merged(..) => set.contains(&self.state.nid),
-                    Change::Spawned(_) | Change::Removed(..) | Change::Deleted => false,
-                });
-                let entered = entered.map(|changed| changed.gid.clone());
-                Response::Later(Box::pin(outlasting(async move {
-                    if let Some(gid) = reconcile {
-                        caller.doors().lifecycle.deliver(Reconcile(gid)).await?;
-                    }
-                    notify_membership(&caller, changed).await;
-                    if let Some(gid) = entered {
-                        enter_gossip(&caller, gid, None).await;
-                    }
-                    Reply::Ok(if is_brief { Value::from(set.len() as u64) } else { set.to_value() }.into())
-                })))
-            }
-        }
+        self.respond(&request.call).unwrap_or_else(|why| Response::Now(Err(why)))
+    }
+}
+
+impl Handler<StampEdit> for Groups {
+    type Result = MessageResult<StampEdit>;
+
+    fn handle(&mut self, StampEdit { edit, among }: StampEdit, _: &mut Context<Groups>) -> Self::Result {
+        let clock = self.state.time_of_day();
+        let mut order = self.map.change(|rosters, views| rosters.order(&edit, among.as_ref(), clock, views));
+        let own = self.membership.as_ref().and_then(|membership| membership.borrow().swim().cluster());
+        let drawn = || ClusterId::drawn(clock / 1_000, self.state.chance(|chance| chance.random()));
+        order.cluster = own.unwrap_or_else(drawn).number();
+        MessageResult(StampedEdit {
+            order,
+            follows: self.map.rosters().follows(edit.gid(), &self.state.groups.borrow()),
+        })
+    }
+}
+
+impl Handler<StampAgain> for Groups {
+    type Result = MessageResult<StampAgain>;
+
+    fn handle(&mut self, StampAgain { mut order, after }: StampAgain, _: &mut Context<Groups>) -> Self::Result {
+        self.map.change(|rosters, _| rosters.stamp_again(&mut order, after, self.state.time_of_day()));
+        MessageResult(order)
     }
 }
 
@@ -208,63 +222,11 @@ impl Handler<OwnGroups> for Groups {
     }
 }
 
-impl Handler<Merge> for Groups {
-    type Result = ResponseFuture<Result<[Arc<Group>; 2], CallError>>;
-
-    fn handle(
-        &mut self,
-        Merge { mut config, mut members, removed, through }: Merge,
-        _: &mut Context<Groups>,
-    ) -> Self::Result {
-        if !self.state.settings.rumors.has(Rights::CODE) {
-            remove_code(&mut config);
-        }
-        let (gid, caller) = (config.gid.clone(), self.caller.clone());
-        let before = self.state.groups.borrow().get(&gid).unwrap_or_default();
-        for (_, member) in before.iter() {
-            if !members.contains(&member.nid) {
-                members.add(member.node.clone());
-            }
-        }
-        let put = Options::read(&config).and_then(|_| self.map.edit().widen(config, members));
-        let config = self.state.groups.borrow().entry(&gid).map(|entry| entry.config.clone());
-        Box::pin(outlasting(async move {
-            let (put, config) = (put?, config?);
-            let member = put.contains(&caller.doors().nid);
-            // at once, because this node would otherwise tell another newcomer of the group without its removed members
-            let change = Change::Merged(config, Box::new(removed));
-            let notified = notify_membership(&caller, Some(GroupChanged { gid: gid.clone(), change }));
-            join(caller.doors().lifecycle.deliver(Reconcile(gid.clone())), notified).await.0?;
-            if member {
-                enter_gossip(&caller, gid, through).await;
-            }
-            Ok([before, put])
-        }))
-    }
-}
-
-/// Removes the options of a group that are functions. When another member states the group, its statement does not say who has
-/// put them there.
-fn remove_code(config: &mut GroupConfig) {
-    let (code, rest): (Vec<_>, Vec<_>) = config.options.iter().partition(|(_, value)| is_code(value));
-    if let [(option, _), ..] = code[..] {
-        let gid = &config.gid;
-        log::warn!(
-            target: "chinwag::groups",
-            "this node takes no code from other members and uses the group {gid} without its option {option:?}"
-        );
-        config.options = rest.into_iter().map(|(key, value)| (key.to_owned(), value.clone())).collect();
-    }
-}
-
 impl Handler<Meet> for Groups {
     type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, Meet(met): Meet, _: &mut Context<Groups>) -> Self::Result {
-        let key = met.key();
-        self.map.edit().meet([met]);
-        let caller = self.caller.clone();
-        let met = GroupChanged { gid: Gid::all(), change: Change::Spawned(key) };
-        Box::pin(outlasting(async move { notify_membership(&caller, Some(met)).map(Ok).await }).map(drop))
+    fn handle(&mut self, Meet(child): Meet, _: &mut Context<Groups>) -> Self::Result {
+        self.map.change(|rosters, views| rosters.meet(&child, views));
+        Box::pin(self.finish(None, Some(child.key())).map(drop))
     }
 }

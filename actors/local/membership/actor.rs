@@ -6,10 +6,10 @@ use actix::{Actor, AsyncContext, Context, Handler, Message, ResponseFuture, Spaw
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     group::Member,
-    identity::{Gid, Nid, NodeAddr},
+    identity::{Gid, Nid},
     join::Joining,
     lifecycle::FAREWELL_TIME,
-    member_list::{Known, MemberTable},
+    member_list::Known,
     path,
     peer::{self, Body, Entry, Outgoing, Ping, Relay, Stated},
     swim::{Claim, ClusterId, Input, Outcome, Output, Status, Swim, Update},
@@ -22,8 +22,8 @@ use super::{
     wire,
 };
 use crate::{
-    cluster::events::{Event, Events},
-    local::gossip::GossipState,
+    cluster::events::Events,
+    local::{gossip::GossipState, groups::map::follow},
     request::{FromPeer, Request, Response, value},
     runtime::{
         errors::unknown_method,
@@ -32,7 +32,7 @@ use crate::{
     },
     wiring::{
         caller::Caller,
-        messages::{Change, Enter, Farewell, GroupChanged, Inputs, Observed, Subscribe, Unreachable},
+        messages::{Enter, Farewell, GroupChanged, Inputs, Observed, Subscribe, Unreachable},
         state::NodeState,
     },
 };
@@ -68,16 +68,10 @@ impl ActorHandle {
     {
         self.actor.deliver(message)
     }
-
-    /// Adds a node to a group on this node.
-    pub(super) async fn add_to_group(&self, gid: &Gid, node: &NodeAddr) -> Result<(), CallError> {
-        let arguments = vec![Value::from(gid.as_str()), node.to_value()];
-        self.caller.call_local("groups", "enroll", arguments).await.map(drop)
-    }
 }
 
 /// Creates the state that outlives the actor, or `None` if membership is off.
-pub(crate) fn create_state(state: &NodeState, owned: Owned, table: MemberTable) -> Option<SharedMembership> {
+pub(crate) fn create_state(state: &NodeState, owned: Owned) -> Option<SharedMembership> {
     let settings = &state.settings.membership;
     if !settings.on {
         return None;
@@ -95,7 +89,7 @@ pub(crate) fn create_state(state: &NodeState, owned: Owned, table: MemberTable) 
             if given.len() > 1 && state.returning.is_none() && !is_stand_in {
                 swim.take_cluster(ClusterId::of_members(given.digest()));
             }
-            Some(Rc::new(Published::owned(MembershipState::new(swim, state, owned, table))))
+            Some(Rc::new(Published::owned(MembershipState::new(swim, state, owned))))
         }
         Err(why) => {
             log::error!(target: "chinwag::membership", cause:% = why; "membership does not start: {why}");
@@ -147,7 +141,6 @@ impl Membership {
     pub(super) fn read_clock(&self, membership: &mut MembershipState) {
         let now = self.state.now();
         membership.swim.set_clock(now, time_of_day(&self.state));
-        membership.list.set_latest_life(membership.swim.latest_held_life(now));
     }
 
     /// Abandons a life that a wrong clock has made too late.
@@ -184,14 +177,12 @@ impl Membership {
 
     /// Does what is necessary after each change of the state machine.
     pub(super) fn finish(&mut self, membership: &mut MembershipState, context: &mut Context<Membership>) {
-        let MembershipState { list, swim, .. } = &mut *membership;
-        for returning in list.settle(swim) {
-            if membership.admit(&returning).is_some() {
-                // its welcome did not name these groups, and it may have ended before it stored them
-                membership.swim.welcome_again(&returning);
-            }
+        self.settle_groups(membership);
+        let changes = membership.owned.groups.take_service_changes();
+        if !changes.is_empty() {
+            // This fails if the node has ended.
+            crate::runtime::task::spawn(follow(self.handle.caller.doors().clone(), changes, None).map(drop));
         }
-        membership.apply_to_groups();
         self.state.standing.hear_of_life(membership.swim.incarnation().life);
         let seen = (membership.swim.view_hash(), membership.swim.cluster());
         if std::mem::replace(&mut membership.saved, seen) != seen {
@@ -218,7 +209,14 @@ impl Membership {
         membership.bursts.get_mut().log_due(self.state.now());
         self.enter_all(membership);
         self.hand_off(membership);
+        self.compare_rosters(membership);
         self.schedule_timer(membership, context);
+    }
+
+    pub(super) fn settle_groups(&self, membership: &mut MembershipState) {
+        while membership.settle_groups(self.state.now()) {
+            self.apply_inputs(membership, []);
+        }
     }
 
     /// Makes gossip enter `all` as soon as this node has company there. It then performs what is sent afterwards, and treats
@@ -298,6 +296,7 @@ impl Membership {
             Output::Cancel { at, timer } => membership.cancel_timer(at, timer),
             Output::Probe { token, peer, timeout, kept, merge, welcome, inquire, about } => {
                 let about = about.and_then(|update| self.entry(membership, &update)).map(Box::new);
+                membership.comparisons.note_probe();
                 let heard = self.gossip_hashes(&peer);
                 let welcome = welcome.then(|| self.listed_in(&peer));
                 // a welcomed node states its groups anyway
@@ -383,13 +382,17 @@ impl Membership {
     /// Returns what is known of a member, this node included, except its status.
     pub(super) fn find(&self, membership: &MembershipState, nid: &Nid) -> Option<Known> {
         if *nid != self.state.nid {
-            return membership.list.known(nid);
+            let known = self.state.rosters.borrow().known(membership.address(nid)?.clone());
+            let noted = membership.addresses.noted(nid);
+            let is_believed = |noted: &&Known| {
+                membership.swim.incarnation_of(nid).is_some_and(|believed| believed.life == noted.life)
+            };
+            return Some(noted.filter(is_believed).cloned().unwrap_or(known));
         }
         let life = membership.swim.incarnation().life;
         let (groups, remembered) = self.state.started_in(life);
-        let groups = (!groups.is_empty() || remembered.is_some()).then_some(groups);
         let Member { nid, node } = self.state.sender();
-        Some(Known { nid, node, life, groups, remembered })
+        Some(Known { nid, node, life, groups: Some(groups), remembered })
     }
 
     /// Creates the entry of a member for a message, or `None` if the member's address is not known.
@@ -439,7 +442,7 @@ impl Membership {
         let (updates, addresses) = wire::parts(about.into_iter().map(|entry| *entry).collect());
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
-        let has_declared = membership.note(&self.state, addresses);
+        let has_declared = membership.note(addresses);
         if let Some(Update { peer, incarnation, .. }) = own.filter(|_| has_declared) {
             self.tell_groups(&mut membership, peer, incarnation.life);
         }
@@ -479,11 +482,12 @@ impl Actor for Membership {
     /// Starts, or continues after a panic.
     fn started(&mut self, context: &mut Context<Membership>) {
         let started = std::mem::replace(&mut self.membership.borrow_mut().started, true);
+        let created = (!started).then(|| self.declare_own_groups());
         self.drive((!started).then_some(Input::Start), context);
         let joins =
             self.membership.borrow().joining.steps().is_active() || !self.state.settings.membership.groups.is_empty();
-        if joins && !started {
-            self.begin_joining();
+        if let Some(created) = created.filter(|_| joins) {
+            self.begin_joining(created);
         } else if !joins {
             self.membership.borrow_mut().advance(Joining::skip_steps);
         }
@@ -510,6 +514,7 @@ impl Handler<Request> for Membership {
             return Response::Now(match request.call.method.as_str() {
                 wire::SETTLED => self.report().and_then(value),
                 wire::COLLECT => self.collect(&request.call.arguments, context).and_then(value),
+                wire::ROSTERS => self.answer_rosters(&request.call, context).and_then(value),
                 wire::DIFFERENCES => self.differences(&request.call.arguments).and_then(value),
                 _ => self.take_rumor(&request.call, context).and_then(|()| value(Value::Null)),
             });
@@ -592,47 +597,11 @@ impl Handler<Unreachable> for Membership {
     }
 }
 
-/// This node has added nodes to a group. Passive members are called to add them too; other members learn it from the
-/// news about the nodes.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) struct Announce {
-    pub gid: Gid,
-    pub nodes: Vec<NodeAddr>,
-}
-
-impl Handler<Announce> for Membership {
-    type Result = ();
-
-    fn handle(&mut self, Announce { gid, nodes }: Announce, context: &mut Context<Membership>) {
-        self.announce(&self.membership.borrow(), &gid, &nodes);
-        self.drive([], context);
-    }
-}
-
 impl Handler<GroupChanged> for Membership {
     type Result = ();
 
-    fn handle(&mut self, GroupChanged { gid, change }: GroupChanged, context: &mut Context<Membership>) {
-        let shared = self.membership.clone();
-        let mut membership = shared.borrow_mut();
-        let (inputs, changed) = match change {
-            Change::Put(members) => (membership.list.operator_put(&gid, Some(&members)), true),
-            Change::Deleted => (membership.list.operator_put(&gid, None), true),
-            Change::Removed(sid, there) => (membership.list.operator_removed(&gid, &sid), there),
-            Change::Added(new) => (Vec::new(), new),
-            Change::Merged(config, removed) => {
-                membership.expect(&config, &removed);
-                (Vec::new(), true)
-            }
-            Change::Spawned(child) => (vec![Input::Answered(child)], true),
-        };
-        // A change of `all` is found by comparison, and its event is sent then.
-        if changed && !gid.is_all() {
-            membership.notify(Event::GroupChanged { gid });
-        }
-        drop(membership);
-        self.drive(inputs, context);
+    fn handle(&mut self, GroupChanged { spawned }: GroupChanged, context: &mut Context<Membership>) {
+        self.drive(spawned.map(Input::Answered), context);
     }
 }
 
@@ -651,6 +620,9 @@ impl Handler<Farewell> for Membership {
         if let Some(saving) = &self.state.saving {
             // after a restart, the node joins through the members that it has now
             saving.freeze();
+        } else {
+            self.membership.borrow_mut().retirement =
+                Some(self.state.rosters.borrow().retirement(self.state.time_of_day()));
         }
         let (leaving, membership) = (self.leave(context), self.membership.clone());
         Box::pin(async move {

@@ -8,19 +8,14 @@ use actix::{Context, Handler, Message, ResponseFuture};
 use chinwag_protocol::{
     call::{CallError, Reply},
     group::GroupConfig,
-    identity::{Gid, NodeAddr},
     member_list::Known,
-    swim::{Incarnation, Input, Statement},
+    swim::{Incarnation, Input, Statement, Status},
     value::{Object, Value},
 };
-use futures_util::{FutureExt as _, future::try_join_all};
+use futures_util::FutureExt as _;
 
 use super::{actor::Membership, state::MembershipState};
-use crate::{
-    request::value,
-    runtime::task::outlasting,
-    wiring::messages::{Enter, Reconcile},
-};
+use crate::{local::groups::map::follow, request::value, runtime::task::outlasting};
 
 type Done = ResponseFuture<Result<(), CallError>>;
 
@@ -28,8 +23,8 @@ impl Membership {
     /// Performs `declared(gid)`.
     pub(super) fn declared(&self, gid: &Value) -> Reply {
         let (gid, membership) = (GroupConfig::from_value(gid)?.gid, self.membership.borrow());
-        let own = (self.state.nid, membership.swim.incarnation().life);
-        let lives = membership.list.started_in(&gid, &membership.swim).chain([own]);
+        let rosters = self.state.rosters.borrow();
+        let lives = rosters.declared(&gid, &membership.swim);
         value(Object::from_iter(lives.map(|(nid, life)| (nid.to_string(), life as f64))))
     }
 
@@ -41,41 +36,27 @@ impl Membership {
             lives.and_then(Value::as_object).and_then(|lives| lives.iter().map(life).collect());
         let lives =
             lives.ok_or_else(|| CallError::argument("membership.inherit", 2, "lives", "expected lives by NID"))?;
-        self.membership.borrow_mut().list.remember(lives, [gid].into());
+        self.membership.borrow_mut().change_groups(|rosters, views, _| rosters.overrule(&gid, lives, views));
         value(Value::Null)
     }
 
-    /// Creates a group with a first member unless this node knows it. The future ends when the group's services run.
-    fn found(&self, membership: &mut MembershipState, gid: &Gid, first: &NodeAddr, is_fresh: bool) -> Done {
-        let MembershipState { list, swim, owned, .. } = membership;
-        match owned.groups.found(list, swim, (gid, first, is_fresh)) {
-            Ok(true) => membership.note_changes([gid.clone()]),
-            known => return Box::pin(std::future::ready(known.map(drop))),
+    /// Creates the groups that this node is started in. It is alone in them until it hears of others. The future ends when their
+    /// services run.
+    pub(super) fn declare_own_groups(&self) -> Done {
+        let membership = self.membership.borrow();
+        let map = &membership.owned.groups;
+        if let Some(own) = self.find(&membership, &self.state.nid) {
+            map.change(|rosters, views| rosters.declare_own(Known { node: self.state.me.clone(), ..own }, views));
         }
-        let (doors, gid, is_own) = (self.handle.caller.doors().clone(), gid.clone(), first.key() == self.state.nid);
-        Box::pin(outlasting(async move {
-            doors.lifecycle.deliver(Reconcile(gid.clone())).await?;
-            if is_own {
-                doors.gossip.deliver(Enter { gid, through: None }).await?;
-            }
-            Ok(())
-        }))
+        self.follow_groups(&membership)
     }
-}
 
-/// Creates a group that this node is started in, unless it knows the group.
-#[derive(Debug, Message)]
-#[rtype(result = "Result<(), CallError>")]
-pub(crate) struct Found(pub Gid);
-
-impl Handler<Found> for Membership {
-    type Result = Done;
-
-    fn handle(&mut self, Found(gid): Found, context: &mut Context<Membership>) -> Done {
-        self.drive([], context);
-        let founding = self.found(&mut self.membership.borrow_mut(), &gid, &self.state.me, true);
-        self.drive([], context);
-        founding
+    fn follow_groups(&self, membership: &MembershipState) -> Done {
+        let changes = membership.owned.groups.take_service_changes();
+        if changes.is_empty() {
+            return Box::pin(std::future::ready(Ok(())));
+        }
+        Box::pin(outlasting(follow(self.handle.caller.doors().clone(), changes, None)))
     }
 }
 
@@ -97,7 +78,7 @@ impl Handler<AddNewcomer> for Membership {
         AddNewcomer { newcomer, incarnation, answered }: AddNewcomer,
         context: &mut Context<Membership>,
     ) -> Done {
-        let Known { nid: peer, node, groups, remembered, .. } = newcomer.clone();
+        let Known { nid: peer, node, groups, .. } = newcomer.clone();
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
         if membership.swim.incarnation_of(&peer).is_some_and(|known| known.life > incarnation.life) {
@@ -105,24 +86,26 @@ impl Handler<AddNewcomer> for Membership {
             membership.swim.compare_clocks(self.state.now(), &peer, &answered);
             self.read_clock(&mut membership);
         }
-        let is_fresh = membership.note(&self.state, vec![newcomer]);
-        if is_fresh {
+        let is_news = membership.note(vec![newcomer]);
+        if membership.swim.status(&peer) == Some(Status::Expelled) {
+            // a new start brings it back
+            self.settle_groups(&mut membership);
+        }
+        if is_news {
             self.tell_groups(&mut membership, peer, incarnation.life);
         }
         // it may have drawn an id since it asked, for example because this node joins through it at the same time
         membership.swim.relate(&answered, true);
         self.apply_inputs(&mut membership, [Input::Met(peer, incarnation)]);
         let groups = Vec::from_iter(groups.into_iter().flatten().filter(|gid| !gid.is_local() && !gid.is_all()));
-        // a group that is created here lets the next newcomer find this one
-        let started_in =
-            groups.iter().filter(|gid| remembered.as_ref().is_none_or(|remembered| !remembered.contains(gid)));
-        let founding = Vec::from_iter(started_in.map(|gid| self.found(&mut membership, gid, &node, is_fresh)));
+        self.settle_groups(&mut membership);
+        let founded = membership
+            .change_groups(|rosters, views, _| groups.iter().try_for_each(|gid| rosters.found(gid, &peer, views)));
+        let starting = self.follow_groups(&membership);
         self.finish(&mut membership, context);
-        let lists_it =
-            |gid: &&Gid| self.state.groups.borrow().entry(gid).is_ok_and(|entry| entry.members.contains(&peer));
-        for gid in groups.iter().filter(lists_it) {
+        for gid in groups.iter().filter(|gid| self.state.groups.borrow().lists(gid, &peer)) {
             self.announce(&membership, gid, std::slice::from_ref(&node));
         }
-        Box::pin(try_join_all(founding).map(|founded| founded.map(drop)))
+        Box::pin(starting.map(|started| founded.and(started)))
     }
 }

@@ -41,10 +41,7 @@ pub(super) struct Sender {
 impl Membership {
     /// Adopts the spelling that a peer uses for its own address.
     pub(super) fn note_spelling(&self, from: &NodeAddr) {
-        let membership = self.membership.borrow();
-        if membership.owned.groups.respell(from) {
-            membership.notify(Event::GroupChanged { gid: Gid::all() });
-        }
+        self.membership.borrow().owned.groups.change(|rosters, views| rosters.respell(from, views));
     }
 
     /// Takes note of the sender of a request.
@@ -236,6 +233,13 @@ impl Membership {
             entries.extend(call.arguments.get(2).into_iter().flat_map(peer::read_accusations));
             entries.extend(peer::read_news(first.clone()).map_err(rejected)?);
             self.take_news(entries, facts, context);
+            if let Some((peer, stamp)) = call.arguments.get(3).and_then(wire::read_retirement) {
+                let clock = self.state.time_of_day();
+                self.membership
+                    .borrow_mut()
+                    .change_groups(|rosters, views, _| rosters.retire(&peer, stamp, clock, views));
+                self.drive([], context);
+            }
         }
         Ok(())
     }
@@ -283,15 +287,8 @@ impl Membership {
             .ok_or_else(|| CallError::argument("gossip.differences", 1, "node", "expected a NID"))?;
         let (membership, groups) = (self.membership.borrow(), self.state.groups.borrow());
         let listing = groups.listing(&nid).filter(|(gid, _)| !gid.is_all());
-        let life = membership.swim.incarnation().life;
-        let (declared, _) = self.state.started_in(life);
-        Ok(Differences::write(listing.map(|(gid, entry)| {
-            let mut differences = membership.list.differences_of(entry, &nid, &membership.swim);
-            if declared.contains(gid) && !entry.members.contains(&self.state.nid) {
-                differences.without.insert(self.state.nid, life);
-            }
-            differences
-        })))
+        let rosters = self.state.rosters.borrow();
+        Ok(Differences::write(listing.map(|(_, entry)| rosters.differences(entry, &nid, &membership.swim, &groups))))
     }
 
     /// Returns a page of the groups that list a node.
@@ -314,7 +311,7 @@ impl Membership {
             room -= part.len().clamp(1, room);
             // The first part of a group includes the removed members that may come back. They may exceed the page.
             let [gone, left]: [Group; 2] = if first == 0 {
-                self.membership.borrow().list.removed_from(gid, &entry.config)
+                self.state.rosters.borrow().failed_and_left(gid, &self.membership.borrow().swim, &groups)
             } else {
                 Default::default()
             };

@@ -155,7 +155,7 @@ impl Handler<TakePage> for Membership {
         membership.check_sender(&self.state, &stated, &name, merges)?;
         membership.swim.compare_clocks(self.state.now(), &from, &stated);
         self.read_clock(&mut membership);
-        membership.note(&self.state, addresses);
+        membership.note(addresses);
         self.apply_inputs(&mut membership, [Input::Heard { peer: from, stated }]);
         let (state, now) = (self.state.clone(), self.state.now());
         let (next, outputs) = state.chance(|chance| membership.swim.take_page(now, from, (&sync, &page), chance));
@@ -201,7 +201,7 @@ impl Handler<AnswerSync> for Membership {
         let sync = swim::Sync { parts: sync.parts, first: sync.first, news };
         let shared = self.membership.clone();
         let mut membership = shared.borrow_mut();
-        membership.note(&self.state, addresses);
+        membership.note(addresses);
         let (state, now, from) = (self.state.clone(), self.state.now(), sender.member.nid);
         let answered = state.chance(|chance| membership.swim.answer_sync(now, from, &sync, chance));
         let (mut page, outputs) = answered.map_err(|why| rejected(&why))?;

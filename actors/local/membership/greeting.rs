@@ -40,7 +40,7 @@ impl Handler<Greet> for Membership {
             let call = Call::new(Gid::local(), "gossip", "news", news);
             // If this fails, the child hears of its parent from the members.
             let _ = state.call(&child, call, end.saturating_sub(state.now())).await;
-            let newcomer = Known { nid: child.key(), node: child, ..Known::from(*entry) };
+            let newcomer = Known { nid: child.key(), node: child.bare(), ..Known::from(*entry) };
             // Delivery fails if the node has ended.
             let _ = handle.ask(AddNewcomer { newcomer, incarnation: answered.incarnation, answered }).await;
         })

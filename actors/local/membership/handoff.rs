@@ -2,11 +2,12 @@
 
 use chinwag_protocol::{
     call::{Call, CallError},
-    group::GroupConfig,
+    group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr},
-    member_list::{Delivery, GroupChange},
+    member_list::{self, AddressBook, Delivery, GroupChange, MissedEdit},
     path::Outcome,
-    swim::Status,
+    roster::Rosters,
+    swim::{Status, Swim},
     value::Value,
 };
 use futures_util::{StreamExt as _, future::join_all, stream};
@@ -33,6 +34,7 @@ const MAX_CALLS: usize = 32;
 
 impl Membership {
     /// Performs `defer(among, method, gid[, argument[, isCopy]])`. After the change, the NIDs of the silent members take the place of `isCopy`.
+    /// The arguments of `groups.edit` may follow.
     pub(super) fn defer(&self, request: &Request) -> Result<Response, CallError> {
         let argument = |index: usize| request.call.arguments.get(index).unwrap_or(&Value::Undefined);
         let rejected =
@@ -60,18 +62,21 @@ impl Membership {
             }
         };
         let subject = request.call.arguments.get(3).cloned().unwrap_or(Value::Null);
-        let copy = vec![among.as_str().into(), argument(1).clone(), gid.as_str().into(), subject, true.into()];
+        let mut copy = vec![among.as_str().into(), argument(1).clone(), gid.as_str().into(), subject, true.into()];
+        let ordered = request.call.arguments.get(5..).filter(|ordered| !ordered.is_empty()).map(<[Value]>::to_vec);
+        copy.extend(ordered.iter().flatten().cloned());
+        let edit = MissedEdit { gid, change, rights: request.call.context.rights, ordered };
 
         let (mut membership, groups) = (self.membership.borrow_mut(), self.state.groups.borrow());
-        let MembershipState { handoff, list, swim, .. } = &mut *membership;
+        let MembershipState { handoff, addresses, swim, .. } = &mut *membership;
         if let Some(silent) = argument(4).as_array() {
-            let has_lived =
-                |nid: &Nid| swim.status(nid).is_some_and(|status| status.is_known() || status == Status::Failed);
+            let has_lived = |nid: &Nid| swim.known_of(nid).is_some();
             let silent = Vec::from_iter(silent.iter().filter_map(wire::nid).filter(has_lived));
-            handoff.repeat(&silent, (gid, change, request.call.context.rights), &groups, swim);
+            handoff.keep_for_silent(&silent, edit, &groups, swim);
             return Ok(Response::Now(value(Value::Null)));
         }
-        let is_missed = handoff.defer(&among, (gid, change, request.call.context.rights), list, &groups, swim);
+        let known = Knowledge { groups: &groups, rosters: &self.state.rosters.borrow(), addresses, swim };
+        let is_missed = handoff.keep_for_absent(&among, edit, &known);
         if !is_missed || *argument(4) == Value::from(true) {
             return Ok(Response::Now(value(Value::Null)));
         }
@@ -105,8 +110,11 @@ impl Membership {
                 let reply = caller.limited_to(delivery.rights).call_on(&delivery.to, delivery.call.clone()).await;
                 let is_done =
                     matches!(Outcome::of(&reply), Outcome::Answered | Outcome::Declined | Outcome::Unsupported);
+                let MembershipState { handoff, swim, .. } = &mut *shared.borrow_mut();
+                if reply.as_ref().is_err_and(CallError::lacks_method) && handoff.fall_back(&delivery, swim) {
+                    return true;
+                }
                 if is_done {
-                    let MembershipState { handoff, swim, .. } = &mut *shared.borrow_mut();
                     handoff.introduce(&delivery, &state.groups.borrow(), swim);
                     handoff.delivered(&delivery);
                 }
@@ -127,6 +135,38 @@ impl Membership {
     }
 }
 
-fn due(state: &NodeState, MembershipState { handoff, list, swim, .. }: &mut MembershipState) -> Vec<Delivery> {
-    if swim.has_left() { Vec::new() } else { handoff.due(list, &state.groups.borrow(), swim) }
+fn due(state: &NodeState, MembershipState { handoff, addresses, swim, .. }: &mut MembershipState) -> Vec<Delivery> {
+    let known = Knowledge { groups: &state.groups.borrow(), rosters: &state.rosters.borrow(), addresses, swim };
+    if swim.has_left() { Vec::new() } else { handoff.next_deliveries(&known) }
+}
+
+/// What this node knows of its members.
+struct Knowledge<'a> {
+    groups: &'a Groups,
+    rosters: &'a Rosters,
+    addresses: &'a AddressBook,
+    swim: &'a Swim<Nid>,
+}
+
+impl member_list::Membership for Knowledge<'_> {
+    fn groups(&self) -> &Groups {
+        self.groups
+    }
+
+    fn swim(&self) -> &Swim<Nid> {
+        self.swim
+    }
+
+    fn address(&self, peer: &Nid) -> Option<&NodeAddr> {
+        self.addresses.address(peer)
+    }
+
+    fn away(&self, gid: &Gid) -> Group {
+        self.rosters.away(gid, self.groups)
+    }
+
+    fn continues(&self, peer: &Nid, life: u64) -> Option<bool> {
+        let continues = self.rosters.continues(peer, life);
+        (continues || self.rosters.has_declared(peer, life)).then_some(continues)
+    }
 }

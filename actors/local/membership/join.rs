@@ -6,7 +6,7 @@
 //!   seed: adds the newcomer as a member, and to those groups; gossip spreads the news of both
 //! newcomer <-- a page of the seed's view ---------------------------------------- seed   and so on, until both views agree
 //! newcomer -- facts --> seed, page by page: what the members say of themselves
-//! newcomer -- differences --> seed: every group that lists the newcomer; or else a listing, page by page
+//! newcomer -- rosters --> seed, page by page; and to a member of each of its groups that the seed is not in
 //! ```
 //!
 //! [`chinwag_protocol::join`] decides whom the node asks, and when. A seed is tried at all addresses that its name resolves to. A group
@@ -30,8 +30,8 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 
 use super::{
     actor::{ActorHandle, Membership},
-    admitting::Found,
-    join_through::{Through, fetch_listing, join_through_address, join_through_member},
+    join_groups::fetch_groups,
+    join_through::{Through, join_through_address, join_through_member},
     reaching::{at_address_or_name, sample},
     state::{SharedMembership, Task, pause},
     wire,
@@ -39,11 +39,12 @@ use super::{
 use crate::wiring::state::NodeState;
 
 impl Membership {
-    /// Creates the groups that the node starts in, and joins the cluster.
-    pub(super) fn begin_joining(&self) {
+    /// Joins the cluster, once the groups that the node starts in are `created`.
+    pub(super) fn begin_joining(&self, created: impl Future<Output = Result<(), CallError>> + 'static) {
         let driver = self.join_driver();
         self.spawn_joining(async move {
-            driver.create_groups().await;
+            // This fails if the node has ended.
+            let _ = created.await;
             driver.run().await;
         });
         self.begin_settling(false);
@@ -97,22 +98,6 @@ struct JoinDriver {
 }
 
 impl JoinDriver {
-    /// Creates the groups that the node starts in. It is alone in them until a seed names other members.
-    async fn create_groups(&self) {
-        let state = &self.state;
-        let is_in = |gid: &Gid| state.groups.borrow().get(gid).is_ok_and(|members| members.contains(&state.nid));
-        let create = async |gid: &Gid| {
-            self.handle.ask(Found(gid.clone())).await??;
-            if is_in(gid) { Ok(()) } else { self.handle.add_to_group(gid, &state.me).await }
-        };
-        // A node that remembers a group, or was started with one, has its members and its options, too.
-        for gid in state.settings.membership.groups.iter().filter(|gid| !is_in(gid)) {
-            if let Err(why) = create(gid).await {
-                log::error!(target: "chinwag::membership", cause:% = why; "this node cannot create the group {gid}: {why}");
-            }
-        }
-    }
-
     async fn run(mut self) {
         if self.membership.borrow().joining.steps().is_active() {
             // A seed connects to the newcomer before it answers.
@@ -216,7 +201,7 @@ impl JoinDriver {
     }
 
     async fn try_member(&self, member: &NodeAddr, reason: Reason) -> Outcome {
-        match join_through_member(&self.state, &self.handle, member, Through::Member(reason)).await {
+        match join_through_member(&self.state, &self.handle, member, Through::Member).await {
             Ok(others) => {
                 let how = match (reason, self.state.settings.membership.seeds.is_empty()) {
                     (Reason::Welcome, _) => {
@@ -238,7 +223,7 @@ impl JoinDriver {
     }
 
     async fn ask_for_groups(&self, member: &NodeAddr) -> Outcome {
-        let Err(why) = fetch_listing(&self.state, &self.handle, member, Reason::Welcome).await else {
+        let Err(why) = fetch_groups(&self.state, &self.handle, member).await else {
             return Outcome::Answered;
         };
         log::debug!(target: "chinwag::membership", peer:% = member, cause:% = why; "{member} welcomed this node, but listed no groups: {why}");

@@ -7,7 +7,6 @@ use chinwag_protocol::{
     call::{Answer, Call, CallError, Reply},
     group::Member,
     identity::{Gid, NodeAddr},
-    member_list::Removal,
     path::Outcome,
     peer::{Body, Entry, Ping},
     swim::Input,
@@ -64,9 +63,7 @@ impl Membership {
             let outputs = membership.swim.force_leave(self.state.now(), peer);
             self.carry_out_all(&mut membership, outputs);
             // a peer that had failed, or was removed from `all` alone, causes no event
-            if let Some(incarnation) = membership.swim.incarnation_of(&peer) {
-                membership.dismiss(&peer, Removal::Left { life: incarnation.life });
-            }
+            membership.dismiss(&peer);
         }
         self.finish(&mut membership, context);
         Ok(())
@@ -75,7 +72,13 @@ impl Membership {
     /// Gives this node's farewell to the members that notice its end at once. If many leave together, the rumor can come later than that,
     /// and they would suspect this node.
     pub(super) fn tell_neighbours(&self, membership: &MembershipState, farewell: &Entry) {
-        let call = Call::new(Gid::local(), "gossip", "news", vec![wire::entries(std::slice::from_ref(farewell))]);
+        let news = vec![wire::entries(std::slice::from_ref(farewell))];
+        let call = Call::new(
+            Gid::local(),
+            "gossip",
+            "news",
+            wire::with_retirement(news, self.state.nid, membership.retirement),
+        );
         let neighbours = membership.swim.neighbours().into_iter().filter(|peer| membership.swim.spreads_news(peer));
         for node in neighbours.filter_map(|peer| membership.address(&peer)) {
             crate::runtime::task::spawn(self.state.call(node, call.clone(), FAREWELL).map(drop));

@@ -2,7 +2,6 @@
 
 use chinwag_protocol::{
     identity::Nid,
-    member_list::{Removal, Removed},
     swim::{Incarnation, MemberEvent},
     value::Value,
 };
@@ -63,8 +62,10 @@ impl Membership {
                     let by = self.find(membership, &by).map_or(by, |known| known.node.nid());
                     membership.notify_of_failure(peer, by, evidence.map(|(_, evidence)| evidence));
                 }
-                let left = membership.dismiss(&peer, Removal::Verdict { told: own_verdict });
-                if own_verdict {
+                let left = membership.dismiss(&peer);
+                if own_verdict && membership.swim.passive_members().next().is_some() {
+                    membership.told.retain(|told| membership.swim.status(told).is_some());
+                    membership.told.insert(peer);
                     self.update_passive_members(membership, left, |sid| ("rem", Value::from(sid.as_str())));
                 }
             }
@@ -72,7 +73,7 @@ impl Membership {
                 if let Some(peer) = named(peer, incarnation) {
                     membership.notify(Event::Left(peer));
                 }
-                membership.dismiss(&peer, Removal::Left { life: incarnation.life });
+                membership.dismiss(&peer);
             }
         }
     }
@@ -80,16 +81,10 @@ impl Membership {
     /// Notifies the subscribers of a peer that has joined or returned, and adds the peer to this node's groups.
     fn admit(&self, membership: &mut MembershipState, peer: &Nid, event: Event) {
         membership.notify(event);
-        let returned = membership.admit(peer);
-        self.announce_return(membership, returned);
-    }
-
-    /// Adds a returned peer again on the passive members, if this node had them remove it.
-    fn announce_return(&self, membership: &MembershipState, returned: Option<Removed>) {
-        if let Some(returned) = returned.filter(|returned| returned.told) {
-            let node = returned.node.to_value();
-            let groups = returned.groups.into_iter().map(|of| (of.gid, of.sid)).collect();
-            self.update_passive_members(membership, groups, |_| ("add", node.clone()));
+        let Some(node) = membership.address(peer).cloned() else { return };
+        membership.change_groups(|rosters, views, _| rosters.arrive(&node, views));
+        if membership.told.remove(peer) {
+            self.update_passive_members(membership, self.seats_of(peer), |_| ("add", node.to_value()));
         }
     }
 }

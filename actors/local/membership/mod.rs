@@ -11,8 +11,8 @@
 //! | `rejoin()` | null; a node that has left takes part again |
 //! | `remove(node or nodes)` | null; this node treats those as if they had left |
 //! | `look()` | null; the node reads its seeds again, and asks those that are no members |
-//! | `declared(gid)` | the lives, by NID, whose declarations of the group this node has applied |
-//! | `inherit(gid, lives)` | null; a spawned node takes these declarations for applied, because it is about to get its parent's group |
+//! | `declared(gid)` | the lives, by NID, of the living nodes that declare the group |
+//! | `inherit(gid, lives)` | null; overrules these declarations on this node, which is about to get the view of a parent without rosters |
 //! | `defer(among, method, gid[, argument])` | null; the members of `among` are about to get this call of `groups`, and those that are away get it when they return. The method `admit` is an `add` whose node is given the group. |
 //!
 //! The requests between nodes are methods of `local.gossip`, see [`peer`](chinwag_protocol::peer).
@@ -30,17 +30,14 @@
 //!
 //! # How it changes groups
 //!
-//! - *joined*: the peer is added to `all`, and to the groups that it was started in, if this node knows them.
-//! - *failed*: the peer is removed from every group of this node. If the verdict is this node's own, passive members
-//!   (reference nodes, and nodes with membership off) are called with the `groups.rem` that they understand.
-//! - *rejoined* (or joined, if an operator had put the peer in a group): the peer returns to the groups that it was removed
-//!   from, under its former SIDs. Groups that an operator has deleted or put again meanwhile are excluded, and so are groups
-//!   that an operator removed the peer from.
-//! - *left*: the peer is removed from every group and does not return by itself.
+//! The actor passes who comes and goes, and what each node declares, to the [rosters](chinwag_protocol::roster), which compute the views.
+//!
+//! - *joined*, *rejoined*: the peer is shown in `all`, and in each group whose roster has it.
+//! - *failed*, *left*: no view shows the peer. After a verdict of this node, passive members (reference nodes, and nodes with membership
+//!   off) are called with the `groups.rem` that they understand, and with `groups.add` when the peer returns.
 //! - *unreachable*: the peer stays in its groups. Group calls give it only a short time.
 //!
-//! A peer that an operator removes from `all` stays removed, whatever other nodes report, until an operator of this node
-//! adds it again.
+//! A peer that an operator removes from `all` is not watched until an operator names it, or it starts again.
 //!
 //! # Requests bypass the queues of calls
 //!
@@ -71,6 +68,7 @@ mod gossip_hashes;
 mod greeting;
 mod handoff;
 mod join;
+mod join_groups;
 mod join_through;
 mod leaving;
 mod listing;
@@ -79,6 +77,7 @@ mod news;
 mod part;
 mod passive;
 mod reaching;
+mod rosters;
 mod seeds;
 mod settling;
 mod state;

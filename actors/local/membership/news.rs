@@ -51,14 +51,11 @@ impl Membership {
         }
         let entrusted = farewell.then(|| self.entrust_farewell(membership, news.clone()));
         let Some(entrust) = self.add_news(membership, news).then_some(entrusted).flatten() else { return };
-        let groups = self.state.groups.borrow().names().cloned().collect::<Vec<Gid>>();
-        let groups = groups.into_iter().filter_map(|gid| {
-            let sid = self.state.groups.borrow().get(&gid).ok()?.sid_of(&self.state.nid)?.clone();
-            Some((gid, sid))
-        });
-        let passive = self.passive_calls(membership, groups.collect(), |sid| ("rem", Value::from(sid.as_str())));
+        let passive =
+            self.passive_calls(membership, self.seats_of(&self.state.nid), |sid| ("rem", Value::from(sid.as_str())));
         let mut broadcasts = Vec::new();
         for news in self.take_due_news(membership, true) {
+            let news = wire::with_retirement(news, self.state.nid, membership.retirement);
             broadcasts.push(self.broadcast("news", news, FAREWELL));
         }
         let (sender, receiver) = oneshot::channel();
@@ -165,7 +162,7 @@ impl Membership {
             let is_said = updates.iter().any(|update| update.says_the_same_as(waiting));
             is_said && (groups.is_none() || with_groups(waiting))
         });
-        membership.note(&self.state, addresses);
+        membership.note(addresses);
         let introduces_me = updates.iter().any(|update| update.peer == me && update.claim == Claim::Alive);
         if introduces_me && !membership.swim.is_introduced() {
             membership.swim.vouch_for(updates.len());

@@ -59,6 +59,12 @@ impl Membership {
         });
     }
 
+    /// Returns the groups that list a node, with its SIDs.
+    pub(super) fn seats_of(&self, nid: &Nid) -> Vec<(Gid, Sid)> {
+        let groups = self.state.groups.borrow();
+        groups.listing(nid).filter_map(|(gid, entry)| Some((gid.clone(), entry.members.sid_of(nid)?.clone()))).collect()
+    }
+
     /// Makes passive members change their groups, in a task of its own.
     pub(super) fn update_passive_members(
         &self,

@@ -8,7 +8,7 @@ use chinwag_protocol::{
     call::CallError,
     group::Member,
     identity::{Gid, NodeAddr},
-    join::{Heard, Joining, Lead, Reason, Report, SAMPLE, Stage},
+    join::{Heard, Joining, Lead, Report, SAMPLE, Stage},
     swim::Status,
 };
 use futures_util::{StreamExt as _, future::LocalBoxFuture, stream::FuturesUnordered};
@@ -250,7 +250,7 @@ impl Rounds {
         let (state, handle) = (&self.state, &self.handle);
         let joined = match lead {
             _ if self.has_joined => join_through_member(state, handle, node, Through::Rejoin).await,
-            Lead::Member(_) => join_through_member(state, handle, node, Through::Member(Reason::Join)).await,
+            Lead::Member(_) => join_through_member(state, handle, node, Through::Member).await,
             _ => join_through_address(state, handle, node, Through::Seed).await,
         };
         let is_done = self.tell(|joining, now| joining.admitted(now, (lead, node), joined.map(drop)));

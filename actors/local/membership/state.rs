@@ -12,12 +12,13 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallError, Client, ErrorKind},
-    group::{Group, GroupConfig},
+    group::{Group, Groups},
     host,
     identity::{Gid, Nid, NodeAddr, Sid},
     join::{self, Joining, Lead, SeedRow, Start},
-    member_list::{Arrival, Collecting, Handoff, Known, MemberList, MemberTable, Removal, Removed},
+    member_list::{AddressBook, Collecting, Handoff, Known},
     peer::Entry,
+    roster::{Comparisons, Rosters, Stamp},
     swim::{self, Bulletin, ClusterId, Evidence, Input, Relation, Statement, Swim, Timer},
 };
 use tokio::{
@@ -135,11 +136,17 @@ pub(crate) struct MembershipState {
     pub(super) facts: FactsState,
     /// The joins and farewells that wait to be logged.
     pub(super) bursts: RefCell<Bursts>,
-    /// The addresses of the members, and the groups that they belong to.
-    pub(super) list: MemberList,
-    /// What the message in hand declares, and the groups that it has changed. Both wait for its end.
-    pub(super) declared: Vec<(Gid, NodeAddr)>,
-    changed_groups: Vec<Gid>,
+    me: Nid,
+    pub(super) addresses: AddressBook,
+    /// What operators have done to `all`, and the machine has yet to hear.
+    operator_inputs: Vec<Input<Nid>>,
+    /// Whether the subscribers have yet to hear of that.
+    is_all_changed: bool,
+    pub(super) comparisons: Comparisons,
+    /// The failed peers that this node has made the passive members remove.
+    pub(super) told: BTreeSet<Nid>,
+    /// The stamp with which this node marks itself out of its groups, once it ends without a data directory.
+    pub(super) retirement: Option<Stamp>,
     /// Whether a warning was logged that the member list is full.
     pub(super) warned_full: bool,
     /// Whether the log has said that no member reaches this node.
@@ -176,7 +183,7 @@ pub(crate) struct MembershipState {
 }
 
 impl MembershipState {
-    pub(crate) fn new(mut swim: Swim<Nid>, state: &NodeState, owned: Owned, table: MemberTable) -> MembershipState {
+    pub(crate) fn new(mut swim: Swim<Nid>, state: &NodeState, owned: Owned) -> MembershipState {
         let settings = &state.settings.membership;
         // Gossip compares clusters with the sender of each request, even before the membership actor has started.
         swim.expect_to_join(!settings.seeds.is_empty());
@@ -189,9 +196,13 @@ impl MembershipState {
             collecting: Collecting::new(settings.detection.news_interval),
             facts: FactsState::default(),
             bursts: RefCell::default(),
-            list: MemberList::with_table(table),
-            declared: Vec::new(),
-            changed_groups: Vec::new(),
+            me: state.nid,
+            addresses: AddressBook::default(),
+            operator_inputs: Vec::new(),
+            comparisons: Comparisons::default(),
+            told: BTreeSet::new(),
+            is_all_changed: false,
+            retirement: None,
             warned_full: false,
             is_out_of_reach: false,
             entered_all: false,
@@ -217,10 +228,6 @@ impl MembershipState {
 
     pub(crate) fn swim(&self) -> &Swim<Nid> {
         &self.swim
-    }
-
-    pub(crate) fn list(&self) -> &MemberList {
-        &self.list
     }
 
     /// Gives the machine of joining an input, and wakes the tasks that [wait](until) for it.
@@ -291,95 +298,117 @@ impl MembershipState {
 
     /// Returns the address of a peer.
     pub(crate) fn address(&self, nid: &Nid) -> Option<&NodeAddr> {
-        self.list.address(nid)
+        self.addresses.address(nid)
     }
 
     /// Returns whether this node knows which groups a peer was started in, in its present life.
     pub(crate) fn knows_groups(&self, peer: &Nid) -> bool {
         let life = self.swim.incarnation_of(peer).map(|incarnation| incarnation.life);
-        life.is_some_and(|life| self.list.has_declared(peer, life))
+        life.is_some_and(|life| self.owned.groups.rosters().has_declared(peer, life))
     }
 
     /// Returns the changes that operators have made to `all` since the last call, as inputs of the state machine.
     pub(super) fn operator_changes(&mut self, state: &NodeState) -> Vec<Input<Nid>> {
         let (me, Ok(all)) = (&state.nid, state.groups.borrow().get(&Gid::all())) else { return Vec::new() };
-        if let (false, Some(life)) = (self.list.has_begun(), state.acquainted) {
+        if let (false, Some(life)) = (self.addresses.has_begun(), state.acquainted) {
             let mut peers: Vec<Nid> = all.iter().map(|(_, member)| member.nid).filter(|nid| nid != me).collect();
             peers.sort_unstable();
             self.swim.acquaint(peers.into_iter(), swim::Incarnation::of_life(life));
-            self.list.begin_with(all);
+            self.addresses.begin_with(all);
             return Vec::new();
         }
-        if let (false, Some(Returning { lives, left, .. })) = (self.list.has_begun(), &state.returning) {
+        if let (false, Some(Returning { lives, .. })) = (self.addresses.has_begun(), &state.returning) {
             let known = |nid: Nid| match lives.get(&nid) {
                 Some(life) => Input::Know(nid, swim::Incarnation::of_life(*life)),
                 None => Input::Add(nid),
             };
             let peers: BTreeSet<Nid> = all.iter().map(|(_, member)| member.nid).filter(|nid| nid != me).collect();
-            self.list.begin_with(all);
-            let stored = state.returning.iter().flat_map(|returning| &returning.groups);
-            self.list.remember(lives.clone(), stored.map(|config| config.gid.clone()).collect());
-            for (gid, left) in left {
-                let config = state.groups.borrow().entry(gid).map(|entry| entry.config.clone());
-                if let Ok(config) = config {
-                    self.expect(&config, &[Group::default(), left.clone()]);
-                }
-            }
+            self.addresses.begin_with(all);
             return peers.into_iter().map(known).collect();
         }
-        let inputs = self.list.differences(me, &all);
-        if !inputs.is_empty() {
-            self.note_changes([Gid::all()]);
-        }
-        inputs
+        self.look_at_all(&all);
+        std::mem::take(&mut self.operator_inputs)
     }
 
-    /// Notes what a message says of peers beside their status. Returns whether it declares any group anew.
-    pub(super) fn note(&mut self, state: &NodeState, peers: Vec<Known>) -> bool {
-        let fresh = self.list.note(&state.nid, peers);
-        self.declared.extend_from_slice(&fresh);
-        !fresh.is_empty()
+    /// Notes what operators have done to `all`. A node that gets its first peers from an edit takes the cluster of its caller.
+    fn look_at_all(&mut self, all: &Arc<Group>) {
+        let inputs = self.addresses.differences(&self.me, all);
+        if let Some(cluster) = self.owned.groups.offered_cluster.take().filter(|_| all.len() > 1) {
+            self.swim.take_cluster(cluster);
+        }
+        self.is_all_changed |= !inputs.is_empty();
+        self.operator_inputs.extend(inputs);
     }
 
-    pub(super) fn note_changes(&mut self, groups: impl IntoIterator<Item = Gid>) {
-        for gid in groups {
-            if !self.changed_groups.contains(&gid) {
-                self.changed_groups.push(gid);
-            }
-        }
+    /// Gives the rosters an input of the membership's own.
+    pub(super) fn change_groups<T>(&mut self, input: impl FnOnce(&mut Rosters, &mut Groups, &mut Swim<Nid>) -> T) -> T {
+        self.owned.groups.clone().change(|rosters, views| {
+            self.look_at_all(&views.get(&Gid::all()).unwrap_or_default());
+            self.addresses.change(views, |views| input(rosters, views, &mut self.swim))
+        })
     }
 
-    /// Ends a message: adds members to the groups that they have declared, and sends one event for each group that has changed.
-    pub(super) fn apply_to_groups(&mut self) {
-        if !self.declared.is_empty() {
-            let changed = self.owned.groups.enroll(&mut self.list, &self.swim, std::mem::take(&mut self.declared));
-            self.note_changes(changed);
+    /// Notes what a message says of peers beside their status. Returns whether it declares anything new.
+    pub(super) fn note(&mut self, peers: Vec<Known>) -> bool {
+        let mut is_news = false;
+        for peer in peers.into_iter().filter(|peer| peer.nid != self.me) {
+            is_news = is_news || self.owned.groups.rosters().is_news(&peer);
+            self.addresses.note(peer);
         }
-        for gid in std::mem::take(&mut self.changed_groups) {
+        is_news
+    }
+
+    /// Ends a message: passes what it declares to the rosters, and follows what has changed in them. Subscribers get one event for each
+    /// group. Returns whether the machine has to run again.
+    pub(super) fn settle_groups(&mut self, now: Duration) -> bool {
+        let noted = self.addresses.settle(&self.swim);
+        if !noted.is_empty() {
+            self.change_groups(|rosters, views, swim| {
+                for peer in noted {
+                    rosters.declare(peer, swim, views);
+                }
+                rosters.prune(swim);
+            });
+        }
+        let mut news = self.owned.groups.change(|rosters, _| rosters.take_news());
+        let has_expulsions = !news.expulsions.is_empty();
+        for (peer, node) in news.expulsions {
+            self.follow_expulsion(now, peer, node);
+        }
+        for peer in news.behind {
+            self.comparisons.note_behind(peer);
+        }
+        if std::mem::take(&mut self.is_all_changed) | news.changed.remove("all") {
+            self.notify(Event::GroupChanged { gid: Gid::all() });
+        }
+        for gid in news.changed {
             self.notify(Event::GroupChanged { gid });
         }
+        has_expulsions || !self.operator_inputs.is_empty()
     }
 
-    /// Adds a peer to `all`, and to the groups that a verdict removed it from. Returns the latter.
-    pub(super) fn admit(&mut self, nid: &Nid) -> Option<Removed> {
-        let life = self.swim.incarnation_of(nid).map_or(0, |incarnation| incarnation.life);
-        let Arrival { returned, changed } = self.owned.groups.admit(&mut self.list, nid, life);
-        self.note_changes(changed);
-        returned
-    }
-
-    /// Removes a peer from all groups, and remembers them if the peer may return. Returns the groups and the peer's SIDs.
-    pub(super) fn dismiss(&mut self, nid: &Nid, removal: Removal) -> Vec<(Gid, Sid)> {
-        let left = self.owned.groups.dismiss(&mut self.list, &self.swim, nid, removal);
-        self.note_changes(left.iter().map(|(gid, _)| gid.clone()));
-        left
-    }
-
-    /// Notes the peers that a member reports as removed from a group, and those that left it.
-    pub(super) fn expect(&mut self, config: &Arc<GroupConfig>, gone: &[Group; 2]) {
-        if self.owned.groups.expect(&mut self.list, &self.swim, config, gone) {
-            self.note_changes([config.gid.clone()]);
+    /// Stops watching a peer that the roster of `all` expels, or watches one again that it takes back.
+    fn follow_expulsion(&mut self, now: Duration, peer: Nid, node: Option<NodeAddr>) {
+        let node = node.or_else(|| self.address(&peer).cloned());
+        if self.owned.groups.rosters().is_expelled(&peer) {
+            self.operator_inputs.push(Input::Remove(peer));
+            if let Some(node) = node {
+                self.addresses.keep(node);
+            }
+        } else if let Some(node) = node
+            && self.swim.status(&peer) == Some(swim::Status::Expelled)
+            && self.swim.expect(now, peer, true)
+        {
+            self.change_groups(|rosters, views, _| rosters.arrive(&node, views));
         }
+    }
+
+    /// Takes a peer that has failed or left out of all views. Returns those that had it, with its SIDs.
+    pub(super) fn dismiss(&mut self, nid: &Nid) -> Vec<(Gid, Sid)> {
+        let Some(node) = self.address(nid).cloned() else { return Vec::new() };
+        let views = self.change_groups(|rosters, views, _| rosters.depart(&node, views));
+        self.addresses.keep(node);
+        views
     }
 
     /// Sets a timer of the state machine.
@@ -485,7 +514,7 @@ impl MembershipState {
 
     /// Returns how full each bounded collection is.
     pub(crate) fn load(&self, config: &swim::SwimConfig) -> [(&'static str, Fill); 5] {
-        let (addresses, most_addresses) = self.list.addresses(&self.swim);
+        let (addresses, most_addresses) = self.addresses.fill(&self.swim);
         let gone = self.swim.size() - self.swim.present();
         [
             ("membership.members", Fill::new(self.swim.present(), config.members as usize)),

@@ -8,6 +8,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     member_list::Known,
     peer::{self, Entry, Pong},
+    roster::Stamp,
     swim::{Claim, Outcome, Statement, Update},
     value::{Object, Value},
 };
@@ -24,6 +25,9 @@ pub(super) const SETTLED: &str = "settled";
 pub(super) const COLLECT: &str = "collect";
 pub(super) const DIFFERENCES: &str = "differences";
 
+/// The method that compares rosters.
+pub(super) const ROSTERS: &str = "rosters";
+
 /// Why a request without the sender's address is rejected, where the address is required.
 pub(super) const NO_FROM: &str = "the message has no `from`";
 
@@ -35,6 +39,19 @@ pub(crate) fn parts(entries: Vec<Entry>) -> (Vec<Update<Nid>>, Vec<Known>) {
 /// Returns entries as an argument of a call.
 pub(super) fn entries(entries: &[Entry]) -> Value {
     entries.iter().map(Entry::to_value).collect::<Vec<_>>().into()
+}
+
+/// Adds to the arguments of news that a node marks itself out of its groups with a stamp, if it has one.
+pub(super) fn with_retirement(mut news: Vec<Value>, node: Nid, stamp: Option<Stamp>) -> Vec<Value> {
+    if let Some(text) = stamp.and_then(|stamp| serde_json::to_string(&(node, stamp)).ok()) {
+        news.resize(3, Value::Null);
+        news.push(text.into());
+    }
+    news
+}
+
+pub(super) fn read_retirement(argument: &Value) -> Option<(Nid, Stamp)> {
+    serde_json::from_str(argument.as_str()?).ok()
 }
 
 /// The call that makes a passive node probe another node.

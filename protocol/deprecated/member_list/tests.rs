@@ -305,22 +305,3 @@ fn what_others_say_of_the_groups_of_this_node_is_ignored() {
     let said = Known { life: 1, groups: Some(vec![gid("y")]), remembered: Some(vec![gid("y")]), ..Known::at(node(1)) };
     assert!(town.note(said).is_empty());
 }
-
-#[test]
-fn a_large_group_is_described_by_what_its_members_have_not_declared() {
-    let ports = Vec::from_iter(1..=200);
-    let declare = |town: &mut Town| {
-        for port in 3..=199 {
-            town.note(Known { life: 1, groups: Some(vec![gid("x")]), ..Known::at(node(port)) });
-        }
-    };
-    let (mut seed, mut newcomer) = (Town::of(&ports), Town::of(&ports));
-    declare(&mut seed);
-    declare(&mut newcomer);
-    let group = seed.groups.rem(&gid("x"), node(7).sid().as_str()).unwrap();
-    let differences = seed.list.differences_of(seed.groups.entry(&gid("x")).unwrap(), &node(3).key(), &seed.swim);
-    assert_eq!((differences.part.members.len(), differences.without.len()), (4, 1));
-    let read = Differences::read(&Differences::write([differences].into_iter())).unwrap().unwrap();
-    let (part, removed) = newcomer.list.complete(read[0].clone(), &newcomer.swim);
-    assert_eq!((part.members.ring(), removed), (group.ring(), vec![node(7).key()]));
-}

@@ -1,0 +1,168 @@
+//! Compares rosters with peers, by the method `gossip.rosters({from}, stated, query)`. [`Comparisons`] decides with whom.
+//!
+//! [`Comparisons`]: chinwag_protocol::roster::Comparisons
+
+use std::collections::BTreeSet;
+
+use actix::{Context, Handler, Message, ResponseFuture};
+use chinwag_protocol::{
+    call::{Call, CallError, Rights},
+    identity::{Gid, Nid, NodeAddr},
+    peer::{self, Stated},
+    roster::{Purpose, RosterPage, RosterQuery},
+    swim::Status,
+    value::{Object, Value},
+};
+
+use super::{
+    actor::{ActorHandle, Membership},
+    state::MembershipState,
+    wire::{NO_FROM, ROSTERS},
+};
+use crate::{
+    local::groups::{arguments::usable_options, map::follow},
+    runtime::task::outlasting,
+    wiring::{messages::Inputs, state::NodeState},
+};
+
+impl Membership {
+    /// Answers the query of a peer.
+    pub(super) fn answer_rosters(
+        &mut self,
+        call: &Call,
+        context: &mut Context<Membership>,
+    ) -> Result<Value, CallError> {
+        let argument = |index: usize| call.arguments.get(index).unwrap_or(&Value::Undefined);
+        let query = RosterQuery::from_value(argument(2))?;
+        let stated: Stated = argument(1).clone().deserialize()?;
+        let sender = self.identify_sender(peer::sender(call)?.map(Into::into), &stated, None, context)?;
+        let peer = sender.ok_or_else(|| CallError::argument("gossip.rosters", 1, "message", NO_FROM))?.member.nid;
+        let rosters = self.state.rosters.borrow();
+        if rosters.owes_query(&query) {
+            let mut membership = self.membership.borrow_mut();
+            membership.comparisons.note_query(peer);
+            self.compare_rosters(&mut membership);
+        }
+        rosters.answer(&peer, &query, &self.state.groups.borrow()).to_value()
+    }
+
+    /// Begins the comparisons that are due, each in a task of its own.
+    pub(super) fn compare_rosters(&self, membership: &mut MembershipState) {
+        while let Some((peer, purpose)) = membership.comparisons.begin() {
+            let swim = &membership.swim;
+            let may_run = !matches!(swim.status(&peer), Some(Status::Failed | Status::Left | Status::Unreachable));
+            let Some(node) = membership.address(&peer).filter(|_| may_run && !swim.has_left()).cloned() else {
+                membership.comparisons.end(peer, None);
+                continue;
+            };
+            let state = self.state.clone();
+            let handle = self.handle.clone();
+            let shared = self.membership.clone();
+            self.spawn_reporting(async move {
+                let outcome = fetch_rosters(&state, &handle, &node, purpose).await;
+                let mut membership = shared.borrow_mut();
+                membership.comparisons.end(peer, outcome.is_ok().then(|| state.rosters.borrow().hash_for(&peer)));
+                if let Err(why) = outcome {
+                    log::debug!(target: "chinwag::groups", peer:% = node, cause:% = why; "cannot compare groups with {node}: {why}");
+                    if !why.is_answer() && membership.swim.status(&peer).is_some_and(Status::is_known) {
+                        membership.comparisons.note_behind(peer);
+                    }
+                }
+                Some(Inputs::of([]))
+            });
+        }
+    }
+}
+
+/// Takes the rosters of a peer that differ, page by page.
+pub(super) async fn fetch_rosters(
+    state: &NodeState,
+    handle: &ActorHandle,
+    from: &NodeAddr,
+    purpose: Purpose,
+) -> Result<(), CallError> {
+    let mut after = None;
+    loop {
+        let call = handle.ask(BeginQuery { peer: from.key(), purpose, after: after.clone() }).await??;
+        let answer = state.call(from, call, state.patience(from).long_timeout()).await?;
+        let page = RosterPage::from_value(&answer.into_value(), state.time_of_day())?;
+        let next = page.rosters.last().filter(|_| page.has_more).map(|last| last.gid.clone());
+        handle.ask(TakeRosters { page, purpose, from: from.clone() }).await??;
+        // A page that does not advance would cause an endless loop.
+        if next <= after {
+            return Ok(());
+        }
+        after = next;
+    }
+}
+
+/// Creates the call that asks for a page.
+#[derive(Debug, Message)]
+#[rtype(result = "Result<Call, CallError>")]
+struct BeginQuery {
+    peer: Nid,
+    purpose: Purpose,
+    after: Option<Gid>,
+}
+
+impl Handler<BeginQuery> for Membership {
+    type Result = Result<Call, CallError>;
+
+    fn handle(&mut self, BeginQuery { peer, purpose, after }: BeginQuery, _: &mut Context<Membership>) -> Self::Result {
+        let from = Object::from_iter([("from", self.state.me.bare().to_value())]);
+        let stated = Value::from_serialize(&self.stated(&self.membership.borrow()))?;
+        let query = self.state.rosters.borrow().query(&peer, purpose, after).to_value();
+        Ok(Call::new(Gid::local(), "gossip", ROSTERS, vec![from.into(), stated, query]))
+    }
+}
+
+/// Takes a page. The result comes when the services of its groups run.
+#[derive(Debug, Message)]
+#[rtype(result = "Result<(), CallError>")]
+struct TakeRosters {
+    page: RosterPage,
+    purpose: Purpose,
+    from: NodeAddr,
+}
+
+impl Handler<TakeRosters> for Membership {
+    type Result = ResponseFuture<Result<(), CallError>>;
+
+    fn handle(
+        &mut self,
+        TakeRosters { mut page, purpose, from }: TakeRosters,
+        context: &mut Context<Membership>,
+    ) -> Self::Result {
+        let takes_code = self.state.settings.rumors.has(Rights::CODE);
+        for roster in &mut page.rosters {
+            roster.restrict(|config| usable_options(config, takes_code));
+        }
+        let joins = purpose == Purpose::Join;
+        let joined = page.rosters.iter().filter(|_| joins).map(|roster| roster.gid.clone()).collect();
+        let now = self.state.now();
+        let taken = self.membership.borrow_mut().change_groups(|rosters, views, swim| {
+            rosters.take_page(page, purpose, &mut |node| swim.expect(now, node.key(), joins), views)
+        });
+        if let Err(why) = taken {
+            log::error!(target: "chinwag::groups", peer:% = from, cause:% = why; "this node does not take the groups of {from}: {why}");
+        }
+        self.enter_through(from, joined, context)
+    }
+}
+
+impl Membership {
+    /// Makes the services follow what a peer has told, and enters those of some groups through it that list this node.
+    pub(super) fn enter_through(
+        &mut self,
+        peer: NodeAddr,
+        groups: BTreeSet<Gid>,
+        context: &mut Context<Membership>,
+    ) -> ResponseFuture<Result<(), CallError>> {
+        let mut changes = self.membership.borrow().owned.groups.take_service_changes();
+        changes.entered.extend(
+            groups.into_iter().filter(|gid| !gid.is_all() && self.state.groups.borrow().lists(gid, &self.state.nid)),
+        );
+        self.drive([], context);
+        Box::pin(outlasting(follow(self.handle.caller.doors().clone(), changes, Some(peer))))
+    }
+}

@@ -1,0 +1,66 @@
+//! [`Seat`]: one node in a set, with all its keys.
+
+use crate::{
+    identity::{Nid, NodeAddr, SID_DIGITS, Sid},
+    value::number::array_index,
+};
+
+/// One node in a set.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Seat {
+    pub node: NodeAddr,
+    /// Without any, the node is under its SID, which is as long as each set needs it.
+    pub keys: Vec<Sid>,
+}
+
+impl From<NodeAddr> for Seat {
+    fn from(node: NodeAddr) -> Seat {
+        Seat { node, keys: Vec::new() }
+    }
+}
+
+impl Seat {
+    /// Returns the seat that an add gives a node, as [`Group::add_under_sid`](super::Group::add_under_sid) does.
+    pub(crate) fn after_add(before: Option<Seat>, node: NodeAddr) -> Seat {
+        let Some(Seat { node: held, mut keys }) = before else { return node.into() };
+        if !held.is_spelled_like(&node) {
+            return Seat { node: held, keys };
+        }
+        if keys.iter().all(|key| is_sid_of(key, &node.nid())) {
+            // equal on the members that had the node and on those that did not
+            return node.into();
+        }
+        if !keys.iter().any(|key| is_sid_of(key, &node.nid()) || is_index(key)) {
+            keys.push(node.sid());
+        }
+        Seat { node, keys }
+    }
+
+    /// Returns what a rem of a key leaves of the seat. A rem that is meant for this node leaves nothing if it has no such key here.
+    pub(crate) fn without(mut self, sid: &str) -> Option<Seat> {
+        let before = self.keys.len();
+        self.keys.retain(|key| !is_named_by(sid, key, &self.node));
+        (1..before).contains(&self.keys.len()).then_some(self)
+    }
+
+    /// Returns whether a key is derived from the node's NID.
+    pub(crate) fn has_sid(&self, key: &str) -> bool {
+        key.len() >= SID_DIGITS && self.node.nid().begins_with(key)
+    }
+}
+
+/// Returns whether a key is derived from the NID, and not one that a caller chose.
+pub(super) fn is_sid_of(sid: &Sid, nid: &Nid) -> bool {
+    sid.as_str().len() >= SID_DIGITS && nid.begins_with(sid.as_str())
+}
+
+/// Returns whether a key is an index of an array that is too short for a SID.
+pub(super) fn is_index(key: &Sid) -> bool {
+    key.as_str().len() < SID_DIGITS && array_index(key.as_str()).is_some()
+}
+
+/// Returns whether a SID names a node that has a key: it is that key, or the node's own SID and the key an index.
+pub(crate) fn is_named_by(sid: &str, key: &Sid, node: &NodeAddr) -> bool {
+    let is_own = || sid.len() >= SID_DIGITS && node.nid().begins_with(sid);
+    key.as_str() == sid || array_index(key.as_str()).is_some() && is_own()
+}

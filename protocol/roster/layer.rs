@@ -1,0 +1,281 @@
+//! [`Layer`]: the edits of one group. Merging layers is commutative, associative and idempotent, and an edit is a small layer.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::{stamp::Stamp, written};
+use crate::{
+    group::{Group, GroupConfig, Seat},
+    identity::Nid,
+    peer_id::{PeerId as _, mix},
+};
+
+/// The most removals of nodes that are long gone. A guess: four times as many as the membership remembers.
+pub(super) const MAX_REMOVALS: usize = 4_096;
+
+/// The most locally put sets that a layer edits. A guess: members that agree have one, or a few if they came at different times.
+const MAX_LOCAL_SETS: usize = 16;
+
+/// The edits of one group.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Layer {
+    pub base: Option<Base>,
+    /// A mark that is no later than the base has no seat, and is for a node that the base omits. It records a former member.
+    pub marks: BTreeMap<Nid, Mark>,
+    /// The nodes, with the lives in which they started, whose declarations do not count.
+    #[serde(with = "written::pairs")]
+    pub overruled: BTreeMap<(Nid, u64), Stamp>,
+    /// All marks and overruled lives are of this time or later.
+    pub horizon: u64,
+    /// Whether every node of the cluster keeps the layer, because the group is declared or was edited on `all`.
+    pub is_public: bool,
+    /// The last edit on `all`. The layer edits each set that was put locally before it.
+    pub on_all: Stamp,
+    /// The digests of further locally put sets that it edits.
+    pub local_sets: BTreeSet<u64>,
+}
+
+/// The last put or del.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Base {
+    pub stamp: Stamp,
+    /// `None` for a del.
+    pub put: Option<Put>,
+}
+
+/// The arguments of a put.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Put {
+    #[serde(with = "written::config")]
+    pub config: Arc<GroupConfig>,
+    #[serde(with = "written::set")]
+    pub set: Arc<Group>,
+    /// What this node uses instead of `config`, if it does not take all of the options.
+    #[serde(skip)]
+    pub restricted: Option<Arc<GroupConfig>>,
+}
+
+/// The last add or rem of a node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Mark {
+    pub stamp: Stamp,
+    /// `None` if the node is out.
+    #[serde(with = "written::seat")]
+    pub seat: Option<Seat>,
+}
+
+impl Base {
+    pub(super) fn of(stamp: Stamp, config: Arc<GroupConfig>, set: Arc<Group>) -> Base {
+        Base { stamp, put: Some(Put { config, set, restricted: None }) }
+    }
+
+    pub(super) fn set(&self) -> Option<&Arc<Group>> {
+        self.put.as_ref().map(|put| &put.set)
+    }
+
+    pub(super) fn contains(&self, nid: &Nid) -> bool {
+        self.set().is_some_and(|set| set.contains(nid))
+    }
+
+    pub(super) fn nodes(&self) -> impl Iterator<Item = Nid> {
+        self.set().into_iter().flat_map(|set| set.iter()).map(|(_, member)| member.nid)
+    }
+
+    fn rank(&self) -> (Stamp, Option<u64>) {
+        (self.stamp, self.set().map(|set| set.digest()))
+    }
+}
+
+impl Mark {
+    pub(super) const fn out(stamp: Stamp) -> Mark {
+        Mark { stamp, seat: None }
+    }
+
+    /// Members that had other keys for a node make different marks of one edit, so the keys break ties.
+    pub(super) fn rank(&self) -> (Stamp, Option<u64>) {
+        let hash = |seat: &Seat| {
+            let texts = seat.keys.iter().map(|key| key.as_str()).chain([seat.node.ip()]);
+            fold(texts.flat_map(|text| text.bytes().chain([0])).map(u64::from))
+        };
+        (self.stamp, self.seat.as_ref().map(hash))
+    }
+}
+
+/// Hashes a sequence of numbers, in the same way on every node.
+pub(super) fn fold(numbers: impl IntoIterator<Item = u64>) -> u64 {
+    numbers.into_iter().fold(1, |hash, number| mix(hash.rotate_left(17) ^ mix(number)))
+}
+
+impl Layer {
+    pub(super) fn of_base(base: Base) -> Layer {
+        Layer { base: Some(base), ..Layer::default() }
+    }
+
+    pub(super) fn of_mark(nid: Nid, mark: Mark) -> Layer {
+        Layer { marks: [(nid, mark)].into(), ..Layer::default() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.base.is_none() && self.marks.is_empty() && self.overruled.is_empty()
+    }
+
+    /// Returns how many nodes the layer names, as a measure of its size.
+    pub(super) fn len(&self) -> usize {
+        self.put().map_or(0, |put| put.set.len()) + self.marks.len() + self.overruled.len()
+    }
+
+    /// Returns the memory of the options and of the nodes' further keys, in bytes.
+    pub(super) fn option_bytes(&self) -> usize {
+        let seats = self.marks.values().filter_map(|mark| mark.seat.as_ref());
+        let of_put = self.put().map_or(0, |put| put.config.options.memory_bytes() + put.set.extra_bytes());
+        of_put + seats.map(|seat| seat.node.extra_bytes()).sum::<usize>()
+    }
+
+    pub(super) fn put(&self) -> Option<&Put> {
+        self.base.as_ref()?.put.as_ref()
+    }
+
+    pub(super) fn base_stamp(&self) -> Option<Stamp> {
+        self.base.as_ref().map(|base| base.stamp)
+    }
+
+    /// Returns whether this layer alone has the node in the group.
+    pub(super) fn seats(&self, nid: &Nid) -> bool {
+        match self.marks.get(nid) {
+            Some(mark) => mark.seat.is_some(),
+            None => self.base.as_ref().is_some_and(|base| base.contains(nid)),
+        }
+    }
+
+    /// Returns whether the node is in the group by this layer, or has been.
+    pub(super) fn mentions(&self, nid: &Nid) -> bool {
+        self.marks.contains_key(nid) || self.seats(nid) || self.last_overruled(nid).is_some()
+    }
+
+    pub(super) fn last_overruled(&self, nid: &Nid) -> Option<u64> {
+        self.overruled.range((*nid, 0)..=(*nid, u64::MAX)).next_back().map(|((_, life), _)| *life)
+    }
+
+    /// Iterates over the nodes that have a mark or an overruled life.
+    pub(super) fn marked(&self) -> impl Iterator<Item = Nid> {
+        self.marks.keys().copied().chain(self.overruled.keys().map(|(nid, _)| *nid))
+    }
+
+    /// Returns the stamp that an edit of one node has to exceed, or an edit of all for `None`.
+    pub(super) fn latest(&self, nid: Option<&Nid>) -> Stamp {
+        let mark = match nid {
+            Some(nid) => self.marks.get(nid).map(|mark| mark.stamp),
+            None => self.marks.values().map(|mark| mark.stamp).max(),
+        };
+        mark.max(self.base_stamp()).unwrap_or_default().max(Stamp::relayed(self.horizon))
+    }
+
+    /// Returns a hash that is equal for equal layers, and 0 for an empty one.
+    pub(super) fn hash(&self) -> u64 {
+        if self.is_empty() {
+            return 0;
+        }
+        let ranked =
+            |(stamp, content): (Stamp, Option<u64>)| fold([stamp.time, stamp.author].into_iter().chain(content));
+        let base = self.base.as_ref().map(|base| ranked(base.rank()));
+        let marks = self.marks.iter().map(|(nid, mark)| nid.bits() ^ ranked(mark.rank()));
+        let overruled = self.overruled.iter().map(|((nid, life), stamp)| nid.bits() ^ ranked((*stamp, Some(*life))));
+        let rest =
+            [self.horizon, self.is_public.into(), self.on_all.time].into_iter().chain(self.local_sets.iter().copied());
+        fold(rest.chain(base).chain(marks).chain(overruled))
+    }
+
+    /// Takes the maximum of each part. This costs as much as `other` is long, unless the base or the horizon moves.
+    pub(super) fn merge(&mut self, other: Layer) {
+        self.is_public |= other.is_public;
+        self.on_all = self.on_all.max(other.on_all);
+        self.local_sets.extend(other.local_sets);
+        while self.local_sets.len() > MAX_LOCAL_SETS {
+            self.local_sets.pop_last();
+        }
+        if other.horizon > self.horizon {
+            self.horizon = other.horizon;
+            self.marks.retain(|_, mark| mark.stamp.time >= other.horizon);
+            self.overruled.retain(|_, stamp| stamp.time >= other.horizon);
+        }
+        if let Some(base) = other.base {
+            self.merge_base(base);
+        }
+        for (nid, mark) in other.marks {
+            self.merge_mark(nid, mark);
+        }
+        for (life, stamp) in other.overruled {
+            if stamp.time >= self.horizon {
+                let held = self.overruled.entry(life).or_default();
+                *held = stamp.max(*held);
+            }
+        }
+    }
+
+    fn merge_base(&mut self, base: Base) {
+        let replaced = match &self.base {
+            Some(held) if held.rank() >= base.rank() => Some(base),
+            _ => {
+                let replaced = self.base.replace(base);
+                for (nid, mark) in std::mem::take(&mut self.marks) {
+                    self.merge_mark(nid, mark);
+                }
+                replaced
+            }
+        };
+        // its members have to hear that they are out
+        if let Some(replaced) = replaced {
+            for nid in replaced.nodes() {
+                self.merge_mark(nid, Mark::out(replaced.stamp));
+            }
+        }
+    }
+
+    fn merge_mark(&mut self, nid: Nid, mut mark: Mark) {
+        if let Some(base) = self.base.as_ref().filter(|base| mark.stamp <= base.stamp) {
+            if base.contains(&nid) {
+                return;
+            }
+            mark.seat = None;
+        }
+        if mark.stamp.time >= self.horizon && self.marks.get(&nid).is_none_or(|held| held.rank() < mark.rank()) {
+            self.marks.insert(nid, mark);
+        }
+    }
+
+    /// Returns the edit that drops the older half of the removals of nodes that do not matter any more, if there are too many.
+    ///
+    /// A horizon drops every mark before it, so a node that was away cannot bring an old one back. The edit therefore renews the marks
+    /// that have to stay.
+    pub(super) fn compaction(&self, matters: impl Fn(&Nid) -> bool) -> Option<Layer> {
+        if self.marks.len().max(self.overruled.len()) <= MAX_REMOVALS {
+            return None;
+        }
+        let stays =
+            |nid: &Nid| self.seats(nid) || self.base.as_ref().is_some_and(|base| base.contains(nid)) || matters(nid);
+        let life_stays = |nid: &Nid, life: u64| matters(nid) && self.last_overruled(nid) == Some(life);
+        let marks = self.marks.iter().filter(|(nid, _)| !stays(nid)).map(|(_, mark)| mark.stamp.time);
+        let lives =
+            self.overruled.iter().filter(|((nid, life), _)| !life_stays(nid, *life)).map(|(_, stamp)| stamp.time);
+        let mut times: Vec<u64> = marks.chain(lives).collect();
+        if times.len() <= MAX_REMOVALS {
+            return None;
+        }
+        let middle = times.len() / 2;
+        let horizon = times.select_nth_unstable(middle).1.saturating_add(1);
+        let renewed = |stamp: &Stamp| Stamp { time: stamp.time.max(horizon), ..*stamp };
+        let marks = self.marks.iter().filter(|(nid, _)| stays(nid));
+        let overruled = self.overruled.iter().filter(|((nid, life), _)| life_stays(nid, *life));
+        Some(Layer {
+            marks: marks.map(|(nid, mark)| (*nid, Mark { stamp: renewed(&mark.stamp), ..mark.clone() })).collect(),
+            overruled: overruled.map(|(life, stamp)| (*life, renewed(stamp))).collect(),
+            horizon,
+            ..Layer::default()
+        })
+    }
+}

@@ -1,0 +1,196 @@
+//! [`Roster`]: the two layers of one group, read together.
+
+use std::{cell::OnceCell, collections::BTreeSet};
+
+use super::{
+    declarations::{Declaration, Declarations},
+    layer::{Base, Layer, Mark},
+    stamp::Stamp,
+};
+use crate::{
+    group::Seat,
+    identity::{Gid, Nid},
+};
+
+/// Which layer an edit writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Side {
+    Shared,
+    Private,
+}
+
+/// What a node knows of the edits of one group. It may hold no view of the group.
+#[derive(Debug)]
+pub(super) struct Roster {
+    pub gid: Gid,
+    shared: Layer,
+    /// The hash of `shared`, once it was needed.
+    hash: OnceCell<u64>,
+    pub private: Layer,
+    /// Whether the shared layer counts here. It does not if the group was put locally, and the layer edits another set of that name.
+    pub follows: bool,
+    /// The base from which the view was made.
+    pub shown: Option<Stamp>,
+    /// Whether a former process has left the roster. The node then copies no other view.
+    pub is_stored: bool,
+    /// The nodes that a private edit has removed while they were away. They may think that they are still in the group.
+    pub barred: BTreeSet<Nid>,
+    /// The version of the machine at the last change.
+    pub version: u64,
+}
+
+impl Roster {
+    pub(super) fn new(gid: Gid) -> Roster {
+        Roster {
+            gid,
+            shared: Layer::default(),
+            hash: OnceCell::new(),
+            private: Layer::default(),
+            follows: true,
+            shown: None,
+            is_stored: false,
+            barred: BTreeSet::new(),
+            version: 0,
+        }
+    }
+
+    pub(super) fn shared(&self) -> &Layer {
+        &self.shared
+    }
+
+    pub(super) fn layer(&self, side: Side) -> &Layer {
+        match side {
+            Side::Shared => &self.shared,
+            Side::Private => &self.private,
+        }
+    }
+
+    pub(super) fn hash(&self) -> u64 {
+        *self.hash.get_or_init(|| self.shared.hash())
+    }
+
+    pub(super) fn merge(&mut self, side: Side, edits: Layer) {
+        match side {
+            Side::Shared => {
+                self.hash.take();
+                self.shared.merge(edits);
+            }
+            Side::Private => {
+                // nobody has to hear of a private put, so it needs no record of the former members
+                if let Some(stamp) = edits.base_stamp() {
+                    self.drop_private_before(stamp);
+                }
+                self.private.merge(edits);
+            }
+        }
+    }
+
+    fn drop_private_before(&mut self, stamp: Stamp) {
+        self.private.base.take_if(|base| base.stamp <= stamp);
+        self.private.marks.retain(|_, mark| mark.stamp > stamp);
+    }
+
+    /// Decides anew which layers count, after a change.
+    pub(super) fn settle(&mut self, me: &Nid, declarations: &Declarations) {
+        self.follows = self.private.put().is_none_or(|put| {
+            self.gid.is_all()
+                || self.shared.mentions(me)
+                || declarations.naming(&self.gid, me).is_some()
+                || self.shared.local_sets.contains(&put.set.digest())
+                || Some(self.shared.on_all) > self.private.base_stamp()
+        });
+        if let Some(stamp) = self.shared.base_stamp().filter(|_| self.follows && self.private.base.is_some()) {
+            self.drop_private_before(stamp);
+        }
+        // a node that comes back into a group that it has deleted for itself gets the whole group
+        if self.private.base.is_some() && self.private.put().is_none() && self.lists(me, declarations) {
+            self.private = Layer::default();
+        }
+    }
+
+    /// Iterates over the layers that count.
+    pub(super) fn layers(&self) -> impl Iterator<Item = &Layer> {
+        [&self.private].into_iter().chain(self.follows.then_some(&self.shared))
+    }
+
+    pub(super) fn base(&self) -> Option<&Base> {
+        self.layers().filter_map(|layer| layer.base.as_ref()).max_by_key(|base| base.stamp)
+    }
+
+    pub(super) fn mark(&self, nid: &Nid) -> Option<&Mark> {
+        self.layers().filter_map(|layer| layer.marks.get(nid)).max_by_key(|mark| mark.stamp)
+    }
+
+    /// Returns the stamp that an edit of one node has to exceed, or an edit of all for `None`.
+    pub(super) fn latest(&self, nid: Option<&Nid>) -> Stamp {
+        self.shared.latest(nid).max(self.private.latest(nid))
+    }
+
+    /// Returns the seat that an operator has given a node.
+    pub(super) fn assigned_seat(&self, nid: &Nid) -> Option<Seat> {
+        let base = self.base();
+        match self.mark(nid) {
+            Some(mark) if base.is_none_or(|base| base.stamp < mark.stamp) => mark.seat.clone(),
+            _ => base?.set()?.seat_of(nid),
+        }
+    }
+
+    pub(super) fn overrules(&self, declaration: &Declaration) -> bool {
+        let lives = [declaration.started, declaration.life];
+        self.layers().any(|layer| lives.iter().any(|life| layer.overruled.contains_key(&(declaration.nid, *life))))
+    }
+
+    /// Returns the seat of a node that is in the roster, dead or alive.
+    pub(super) fn seat(&self, nid: &Nid, declarations: &Declarations) -> Option<Seat> {
+        self.assigned_seat(nid).or_else(|| {
+            let declaration = declarations.naming(&self.gid, nid).filter(|declaration| !self.overrules(declaration))?;
+            Some(Seat::from(declaration.node.clone()))
+        })
+    }
+
+    pub(super) fn lists(&self, nid: &Nid, declarations: &Declarations) -> bool {
+        self.seat(nid, declarations).is_some()
+    }
+
+    /// Iterates over the nodes that may be in the roster. One can come several times.
+    pub(super) fn candidates<'a>(&'a self, declarations: &'a Declarations) -> impl Iterator<Item = Nid> {
+        let declarers = declarations.all_naming(&self.gid).map(|declaration| declaration.nid);
+        let marked = self.layers().flat_map(|layer| layer.marks.keys().copied());
+        self.base().into_iter().flat_map(Base::nodes).chain(marked).chain(declarers)
+    }
+
+    /// Returns whether an operator has removed a node from this roster, which is that of `all`, and it has not started since.
+    pub(super) fn expels(&self, nid: &Nid, declarations: &Declarations) -> bool {
+        let Some(mark) = self.mark(nid).filter(|_| self.assigned_seat(nid).is_none()) else { return false };
+        // if nobody had heard from the node, only the time of the edit tells a later start from that one
+        let removed_in =
+            self.layers().filter_map(|layer| layer.last_overruled(nid)).max().unwrap_or(mark.stamp.time / 1_000);
+        declarations.of(nid).is_none_or(|declaration| self.overrules(declaration) || declaration.life <= removed_in)
+    }
+
+    /// Returns whether the shared layer alone has a node in the group.
+    pub(super) fn shares(&self, nid: &Nid, declarations: &Declarations) -> bool {
+        let counts = |declaration: &Declaration| !self.shared.overruled.contains_key(&(*nid, declaration.started));
+        self.shared.seats(nid) || declarations.naming(&self.gid, nid).is_some_and(counts)
+    }
+
+    /// Returns whether a node has to have the shared layer.
+    pub(super) fn concerns(&self, nid: &Nid, declarations: &Declarations) -> bool {
+        self.shared.is_public
+            || self.shared.mentions(nid)
+            || declarations.naming(&self.gid, nid).is_some()
+            || self.follows && self.private.mentions(nid)
+    }
+
+    /// Returns the private edits that a node without a view copies: all of them if the group was only put locally, and otherwise those
+    /// that came through another node, such as one of the reference.
+    pub(super) fn inheritance(&self) -> Layer {
+        let mut edits = self.private.clone();
+        if edits.put().is_none() || self.follows && self.shared.put().is_some() {
+            edits.base.take_if(|base| !base.stamp.is_relayed());
+            edits.marks.retain(|_, mark| mark.stamp.is_relayed());
+            edits.overruled.retain(|_, stamp| stamp.is_relayed());
+        }
+        edits
+    }
+}

@@ -1,0 +1,200 @@
+//! [`Rosters`]: the state of the machine, and what others read of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::{
+    declarations::{Declaration, Declarations, MemberTable},
+    layer::{Base, Layer},
+    layers::Roster,
+    stamp::Stamp,
+};
+use crate::{
+    call::CallError,
+    group::{Group, Groups, Seat},
+    identity::{Gid, Nid, NodeAddr},
+    peer::{self, known::Known},
+};
+
+/// The rosters of one node. Each input is given the node's [`Groups`], and leaves the views there as the rosters say.
+#[derive(Debug)]
+pub struct Rosters {
+    pub(super) me: Nid,
+    /// Whether the node takes part in membership. If not, it compares with nobody, all edits are private, and nobody is ever gone.
+    pub(super) is_watching: bool,
+    pub(super) rosters: BTreeMap<Gid, Box<Roster>>,
+    pub(super) declarations: Declarations,
+    /// The nodes that have failed or left. One that is neither here, nor expelled, nor in the view of `all` counts as gone, too.
+    pub(super) absent: BTreeMap<Nid, Absence>,
+    /// The nodes that the roster of `all` expels. They stay in their other groups.
+    pub(super) expelled: BTreeSet<Nid>,
+    /// The time of the last stamp that this node has made.
+    pub(super) last_time: u64,
+    /// The view that was deleted last. A del may arrive twice, or after a comparison has brought it.
+    pub(super) last_deleted: Option<(Gid, Arc<Group>)>,
+    pub(super) version: u64,
+    pub(super) services: ServiceChanges,
+    pub(super) news: RosterNews,
+}
+
+/// A node that has failed or left.
+#[derive(Debug)]
+pub(super) struct Absence {
+    /// Its seat in `all`.
+    pub seat: Seat,
+    /// The groups in which an operator has named it since. They show it until it is judged again, because it may have just started.
+    pub named_in: BTreeSet<Gid>,
+}
+
+/// What the services of the node's groups have to follow.
+#[derive(Debug, Default)]
+pub struct ServiceChanges {
+    /// The groups that were created, put or deleted.
+    pub replaced: BTreeSet<Gid>,
+    /// The groups that this node has come into.
+    pub entered: BTreeSet<Gid>,
+    /// The groups for which the node has no room, and why.
+    pub refused: Vec<(Gid, CallError)>,
+}
+
+impl ServiceChanges {
+    /// Returns whether there is nothing to do.
+    pub fn is_empty(&self) -> bool {
+        self.replaced.is_empty() && self.entered.is_empty() && self.refused.is_empty()
+    }
+}
+
+/// What the membership has to follow.
+#[derive(Debug, Default)]
+pub struct RosterNews {
+    /// The groups whose views have changed.
+    pub changed: BTreeSet<Gid>,
+    /// The nodes that have become [expelled](Rosters::is_expelled), or have ceased to be, with their addresses if these are known.
+    pub expulsions: BTreeMap<Nid, Option<NodeAddr>>,
+    /// The peers that may lack an edit.
+    pub behind: BTreeSet<Nid>,
+}
+
+impl Rosters {
+    /// Creates the rosters of a node that starts with these groups.
+    pub fn new(me: Nid, is_watching: bool, groups: &Groups, table: &MemberTable) -> Rosters {
+        let given = groups.names().filter(|gid| !gid.is_all()).filter_map(|gid| {
+            let entry = groups.entry(gid).ok()?;
+            let mut roster = Box::new(Roster::new(gid.clone()));
+            roster.private = Layer::of_base(Base::of(Stamp::GIVEN, entry.config.clone(), entry.members.clone()));
+            roster.shown = Some(Stamp::GIVEN);
+            roster.follows = false;
+            Some((gid.clone(), roster))
+        });
+        Rosters {
+            me,
+            is_watching,
+            rosters: given.collect(),
+            declarations: Declarations::in_table(table),
+            absent: BTreeMap::new(),
+            expelled: BTreeSet::new(),
+            last_time: 0,
+            last_deleted: None,
+            version: 0,
+            services: ServiceChanges::default(),
+            news: RosterNews::default(),
+        }
+    }
+
+    /// Returns a number that rises with each change of a roster or a view.
+    pub const fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// Takes what has changed since the last call.
+    pub fn take_service_changes(&mut self) -> ServiceChanges {
+        std::mem::take(&mut self.services)
+    }
+
+    /// Takes what has changed since the last call.
+    pub fn take_news(&mut self) -> RosterNews {
+        std::mem::take(&mut self.news)
+    }
+
+    /// Returns whether an operator has removed a peer from `all`.
+    pub fn is_expelled(&self, nid: &Nid) -> bool {
+        self.expelled.contains(nid)
+    }
+
+    /// Returns whether a node gets no rumors of a group: a shared edit has removed it, or any edit while it was away, and nothing has
+    /// brought it back. Other nodes outside of the view get them, because views can differ on purpose.
+    pub fn has_removed(&self, gid: &Gid, nid: &Nid) -> bool {
+        let Some(roster) = self.rosters.get(gid) else { return false };
+        let shared = roster.shared();
+        let is_marked =
+            shared.marks.get(nid).is_some_and(|mark| mark.seat.is_none()) || shared.last_overruled(nid).is_some();
+        if !(is_marked && roster.follows && !roster.shares(nid, &self.declarations) || roster.barred.contains(nid)) {
+            return false;
+        }
+        if gid.is_all() { roster.expels(nid, &self.declarations) } else { !roster.lists(nid, &self.declarations) }
+    }
+
+    /// Returns the same for a peer that states a life. One that has started again may declare the group.
+    pub fn withholds(&self, gid: &Gid, peer: &Nid, life: u64) -> bool {
+        self.has_removed(gid, peer)
+            && self.declarations.naming(gid, peer).is_none_or(|declaration| declaration.life >= life)
+    }
+
+    /// Returns the members of a group that are not in its view, because they have failed or left.
+    pub fn away(&self, gid: &Gid, groups: &Groups) -> Group {
+        let mut away = Group::default();
+        let Ok(entry) = groups.entry(gid) else { return away };
+        let is_missing = |nid: &Nid| !entry.members.contains(nid);
+        if gid.is_all() {
+            for (_, absence) in self.absent.iter().filter(|(nid, _)| is_missing(nid) && !self.is_expelled(nid)) {
+                away.seat(&absence.seat);
+            }
+        } else if let Some(roster) = self.rosters.get(gid).filter(|_| self.is_watching) {
+            let missing = roster.candidates(&self.declarations).filter(is_missing);
+            for seat in missing.filter_map(|nid| roster.seat(&nid, &self.declarations)) {
+                away.seat(&seat);
+            }
+        }
+        away
+    }
+
+    /// Returns what the peer at an address has declared.
+    pub fn known(&self, node: NodeAddr) -> Known {
+        let known = Known::at(node);
+        let Some(said) = self.whole_declaration(&known.nid) else { return known };
+        Known { life: said.life, groups: Some(said.groups.clone()), remembered: said.remembered.clone(), ..known }
+    }
+
+    /// Returns whether a peer has said in this life which groups it was started in. A list that an earlier release may have shortened
+    /// does not count.
+    pub fn has_declared(&self, nid: &Nid, life: u64) -> bool {
+        self.whole_declaration(nid).is_some_and(|said| said.life == life && said.groups.len() != peer::MAX_GROUPS)
+    }
+
+    /// Returns whether a peer says that it continues an earlier life in this one.
+    pub fn continues(&self, nid: &Nid, life: u64) -> bool {
+        self.whole_declaration(nid).is_some_and(|said| said.life == life && said.remembered.is_some())
+    }
+
+    /// Returns whether what a peer declares could change a group.
+    pub fn is_news(&self, known: &Known) -> bool {
+        let Some(groups) = &known.groups else { return false };
+        match self.declarations.of(&known.nid) {
+            Some(held) if held.life == known.life => groups.iter().any(|gid| held.groups.binary_search(gid).is_err()),
+            Some(held) => !groups.is_empty() || !held.groups.is_empty(),
+            None => !groups.is_empty(),
+        }
+    }
+
+    pub(super) fn whole_declaration(&self, nid: &Nid) -> Option<&Declaration> {
+        self.declarations.of(nid).filter(|declaration| !declaration.is_partial)
+    }
+
+    /// Returns a roster that is about to change.
+    pub(super) fn roster_mut(&mut self, gid: &Gid) -> &mut Roster {
+        self.version += 1;
+        let roster = self.rosters.entry(gid.clone()).or_insert_with(|| Box::new(Roster::new(gid.clone())));
+        roster.version = self.version;
+        roster
+    }
+}

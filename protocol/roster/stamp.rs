@@ -1,0 +1,61 @@
+//! [`Stamp`]: the place of an edit among all others.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{identity::Nid, life, peer_id::PeerId as _};
+
+/// A reading of a hybrid clock: the time of day, or just after the latest stamp that its author knows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "(u64, u64)", into = "(u64, u64)")]
+pub struct Stamp {
+    /// Microseconds since 1970.
+    pub(super) time: u64,
+    /// The hash of the node that has made the edit, which breaks ties. It is 0 for a [relayed](Stamp::relayed) edit.
+    pub(super) author: u64,
+}
+
+impl Stamp {
+    /// The stamp of a group that a node is given at its start.
+    pub(super) const GIVEN: Stamp = Stamp { time: 0, author: 1 };
+
+    /// The stamp of a view that an earlier release has stored or listed. It ranks below every edit.
+    pub(super) const UNDATED: Stamp = Stamp::relayed(100);
+
+    pub(super) fn by(author: &Nid, time: u64) -> Stamp {
+        Stamp { time, author: author.bits() | 1 }
+    }
+
+    /// Creates the stamp of a private edit that came through another node, and so was probably made on all members.
+    pub(super) const fn relayed(time: u64) -> Stamp {
+        Stamp { time, author: 0 }
+    }
+
+    pub(super) const fn is_relayed(self) -> bool {
+        self.author == 0
+    }
+
+    /// Returns a stamp that is just later.
+    pub(super) const fn next(self) -> Stamp {
+        Stamp { time: self.time.saturating_add(1), ..self }
+    }
+
+    /// Returns whether a node accepts this stamp when its clock shows `clock`.
+    ///
+    /// A stamp from a fast clock does no lasting harm, because later edits exceed it. The bound only has to leave room for these, so it
+    /// is wide, and rises with the time. A narrow one would make newcomers refuse a group for as long as that clock was ahead.
+    pub(super) const fn is_possible(self, clock: u64) -> bool {
+        self.time <= clock.saturating_add(life::MOST * 1_000)
+    }
+}
+
+impl From<(u64, u64)> for Stamp {
+    fn from((time, author): (u64, u64)) -> Stamp {
+        Stamp { time, author }
+    }
+}
+
+impl From<Stamp> for (u64, u64) {
+    fn from(stamp: Stamp) -> (u64, u64) {
+        (stamp.time, stamp.author)
+    }
+}

@@ -1,0 +1,200 @@
+//! Computes the views: each is its roster without the nodes that are gone.
+
+use std::sync::Arc;
+
+use super::{
+    layer::{Base, Layer},
+    layers::Side,
+    machine::Rosters,
+};
+use crate::{
+    call::CallError,
+    group::{Entry, Group, GroupConfig, Groups, MAX_GROUPS},
+    identity::{Gid, Nid},
+};
+
+/// The most rosters, with those of deleted groups and of other nodes' groups. A guess: as many of these as a node has groups.
+pub(super) const MAX_ROSTERS: usize = 2 * MAX_GROUPS;
+
+impl Rosters {
+    /// Merges edits into a layer, and brings the view up to date.
+    pub(super) fn write(&mut self, gid: &Gid, side: Side, edits: Layer, groups: &mut Groups) {
+        let touched = self.merge(gid, side, edits, groups);
+        self.refresh(gid, touched, groups);
+    }
+
+    /// Merges edits into a layer, within the bounds. Returns the nodes whose seats may have changed although the base has not.
+    pub(super) fn merge(&mut self, gid: &Gid, side: Side, edits: Layer, groups: &Groups) -> Vec<Nid> {
+        if self.rosters.len() >= MAX_ROSTERS && !self.rosters.contains_key(gid) {
+            self.forget_oldest_roster(groups);
+        }
+        let mut touched: Vec<Nid> = edits.marked().collect();
+        let roster = self.roster_mut(gid);
+        if edits.horizon > roster.layer(side).horizon {
+            touched.extend(roster.layer(side).marked());
+        }
+        roster.merge(side, edits);
+        let layer = self.rosters[gid].layer(side);
+        if let Some(compaction) = layer.compaction(|nid| self.declarations.of(nid).is_some() || groups.has_met(nid)) {
+            touched.extend(layer.marked());
+            self.roster_mut(gid).merge(side, compaction);
+        }
+        touched
+    }
+
+    /// Forgets a group that has no view here: the one that was deleted first, or else the one that was put first.
+    fn forget_oldest_roster(&mut self, groups: &Groups) {
+        let unshown = self.rosters.values().filter(|roster| !groups.has(&roster.gid));
+        let oldest = unshown.min_by_key(|roster| (roster.base().is_none_or(|base| base.put.is_some()), roster.shown));
+        if let Some(gid) = oldest.map(|roster| roster.gid.clone()) {
+            self.rosters.remove(&gid);
+        }
+    }
+
+    /// Brings a view up to date after its roster has changed for some nodes. A node has a view from when it is in the group, or is
+    /// told to [`show`](Self::show) it, until the group is deleted.
+    pub(super) fn refresh(&mut self, gid: &Gid, mut touched: Vec<Nid>, groups: &mut Groups) {
+        let Some(roster) = self.rosters.get_mut(gid) else { return };
+        let followed = roster.follows;
+        roster.settle(&self.me, &self.declarations);
+        if roster.follows != followed {
+            touched.extend(roster.shared().marked());
+        }
+        let stamp = roster.base().map(|base| base.stamp);
+        let has_new_base = std::mem::replace(&mut roster.shown, stamp) != stamp;
+        let is_deleted = roster.base().is_some_and(|base| base.put.is_none());
+        let is_member = roster.lists(&self.me, &self.declarations);
+        match (groups.has(gid), has_new_base) {
+            (false, _) if !is_member => {}
+            (true, true) if is_deleted && !is_member => self.hide(gid, groups),
+            (false, _) | (true, true) => {
+                if let Err(why) = self.show(gid, groups) {
+                    self.services.refused.push((gid.clone(), why));
+                }
+            }
+            (true, false) => self.update_in_order(gid, touched, groups),
+        }
+    }
+
+    fn hide(&mut self, gid: &Gid, groups: &mut Groups) {
+        if let Ok(view) = groups.del(gid) {
+            self.last_deleted = Some((gid.clone(), view));
+            self.services.replaced.insert(gid.clone());
+            self.note_change(gid);
+        }
+    }
+
+    /// Makes a view anew. It shares the memory of the set that was put for as long as it equals that.
+    pub(super) fn show(&mut self, gid: &Gid, groups: &mut Groups) -> Result<(), CallError> {
+        self.roster_mut(gid);
+        let roster = &self.rosters[gid];
+        let mut entry = match roster.base().and_then(|base| base.put.as_ref()) {
+            Some(put) => {
+                Entry { config: put.restricted.as_ref().unwrap_or(&put.config).clone(), members: put.set.clone() }
+            }
+            None => Entry { config: Arc::new(GroupConfig::new(gid.clone())), members: Arc::default() },
+        };
+        let mut touched: Vec<Nid> = roster.layers().flat_map(Layer::marked).collect();
+        if gid.is_all() {
+            touched.extend(&self.expelled);
+            entry.members = Arc::new(under_keys_of(&entry.members, &groups.entry(gid)?.members));
+        } else if self.is_watching {
+            touched.extend(self.declarations.all_naming(gid).map(|declaration| declaration.nid));
+            touched
+                .extend(roster.base().into_iter().flat_map(Base::nodes).filter(|nid| !self.is_there(gid, nid, groups)));
+        }
+        groups.show(entry)?;
+        self.update_in_order(gid, touched, groups);
+        self.services.replaced.insert(gid.clone());
+        if groups.lists(gid, &self.me) {
+            self.services.entered.insert(gid.clone());
+        }
+        self.note_change(gid);
+        Ok(())
+    }
+
+    /// Updates the seats of nodes in the order in which they were added.
+    fn update_in_order(&mut self, gid: &Gid, mut nodes: Vec<Nid>, groups: &mut Groups) {
+        if let Some(roster) = self.rosters.get(gid) {
+            nodes.sort_by_cached_key(|nid| (roster.mark(nid).map(|mark| mark.stamp), *nid));
+        }
+        nodes.dedup();
+        for nid in nodes {
+            self.update(gid, &nid, groups);
+        }
+    }
+
+    /// Gives a node its seat in a view, or takes it out.
+    pub(super) fn update(&mut self, gid: &Gid, nid: &Nid, groups: &mut Groups) {
+        let Some(roster) = self.rosters.get(gid) else { return };
+        let seat = if gid.is_all() {
+            let is_expelled = *nid != self.me && roster.expels(nid, &self.declarations);
+            let is_new = if is_expelled { self.expelled.insert(*nid) } else { self.expelled.remove(nid) };
+            if is_new && self.is_watching {
+                let seat = groups
+                    .entry(gid)
+                    .ok()
+                    .and_then(|all| all.members.seat_of(nid))
+                    .or_else(|| roster.seat(nid, &self.declarations));
+                self.news.expulsions.insert(*nid, seat.map(|seat| seat.node));
+            }
+            let seat = roster.assigned_seat(nid).filter(|_| groups.has_met(nid));
+            if seat.is_none() && !is_expelled {
+                return;
+            }
+            seat
+        } else {
+            roster.seat(nid, &self.declarations).filter(|_| self.is_there(gid, nid, groups))
+        };
+        let has_changed = match &seat {
+            Some(seat) => groups.seat(gid, seat),
+            None => groups.unseat(gid, nid),
+        };
+        if has_changed {
+            self.note_change(gid);
+            if *nid == self.me && seat.is_some() {
+                self.services.entered.insert(gid.clone());
+            }
+        }
+    }
+
+    /// Returns whether a view shows a node of its roster.
+    pub(super) fn is_there(&self, gid: &Gid, nid: &Nid, groups: &Groups) -> bool {
+        match self.absent.get(nid) {
+            Some(absence) => absence.named_in.contains(gid),
+            None => !self.is_watching || groups.has_met(nid) || self.is_expelled(nid),
+        }
+    }
+
+    pub(super) fn note_change(&mut self, gid: &Gid) {
+        self.version += 1;
+        if self.is_watching {
+            self.news.changed.insert(gid.clone());
+        }
+    }
+
+    /// Notes that a node may lack edits of a group. Its two neighbours in the view compare with it, because the members of a small
+    /// group in a large cluster seldom probe each other.
+    pub(super) fn note_behind(&mut self, gid: &Gid, nid: &Nid, groups: &Groups) {
+        let Some(roster) =
+            self.rosters.get(gid).filter(|roster| !roster.shared().is_empty() && !roster.shared().is_public)
+        else {
+            return;
+        };
+        let neighbours = groups.entry(gid).ok().and_then(|entry| entry.members.around(nid));
+        if neighbours.is_some_and(|neighbours| neighbours.contains(&self.me))
+            && roster.concerns(nid, &self.declarations)
+        {
+            self.news.behind.insert(*nid);
+        }
+    }
+}
+
+/// Returns the members of a view, with the keys and the order of a set as far as that has them.
+fn under_keys_of(set: &Group, view: &Group) -> Group {
+    let mut members = set.only(|member| view.contains(&member.nid));
+    for (_, member) in view.iter().filter(|(_, member)| !set.contains(&member.nid)) {
+        members.add(member.node.clone());
+    }
+    members
+}
