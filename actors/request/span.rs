@@ -139,6 +139,8 @@ mod tests {
     /// Makes a call with a trace, on a node with a service `echo` and an actor `counter`. Returns the notes on its spans.
     async fn notes_on(service: &str, method: &str, arguments: Vec<Value>) -> Vec<String> {
         let notes = Notes::default();
+        // With a single subscriber, `tracing` asks only the thread that first reaches a span, which may be that of another test.
+        let _second = tracing::Dispatch::new(Notes::default());
         let _guard = tracing::subscriber::set_default(notes.clone());
         let node = node::start(Environment::isolated("127.0.0.1:8080".parse().unwrap()));
         let echo = Service::new("echo", |_| ()).async_method("say", |(), _, (text,): (String,)| async move {

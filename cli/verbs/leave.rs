@@ -23,7 +23,7 @@ use crate::{
 A node that has left answers calls, is not ready, and takes no further part in membership until `chinwag join` or a restart. To end it,
 use `chinwag drain`.")]
 pub(crate) struct LeaveArgs {
-    /// SID or HOST:PORT of another member, running or not, that is to leave the cluster and all of its groups
+    /// SID or HOST:PORT of another member, running or not, that is to leave the cluster, and its groups until it joins again
     member: Option<String>,
     /// Make all members forget those that have failed
     #[arg(long, conflicts_with = "member")]

@@ -66,6 +66,11 @@ impl Declaration {
         self.remembered.as_ref().is_some_and(|remembered| remembered.binary_search(gid).is_ok())
     }
 
+    /// Returns whether the node has certainly started without a group. An earlier release shortens a long list.
+    pub(super) fn lacks(&self, gid: &Gid) -> bool {
+        !self.is_partial && self.groups.len() != crate::peer::MAX_GROUPS && self.groups.binary_search(gid).is_err()
+    }
+
     /// Adds another report of the same life. A shortened list, or a false one, then takes the node out of no group.
     pub(super) fn unite(self, other: &Declaration) -> Declaration {
         let remembered = self.remembered.iter().chain(&other.remembered).flatten();

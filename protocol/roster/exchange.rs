@@ -8,14 +8,17 @@
 //! A node only takes layers from answers, so they come from the address that it has chosen. If the hashes show that A knows more, B
 //! asks in return.
 
-use std::{collections::BTreeMap, ops::Bound};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+};
 
 use serde::{Deserialize, Serialize};
 
 use super::{
     declarations::Declaration,
     layer::{Layer, fold},
-    layers::{Roster, Side},
+    layers::Roster,
     machine::Rosters,
     snapshot::Snapshot,
     stamp::Stamp,
@@ -53,6 +56,12 @@ pub struct RosterQuery {
     after: Option<Gid>,
     /// The hash of each layer, and the stamp of its base.
     held: BTreeMap<Gid, (u64, Option<Stamp>)>,
+    /// The groups that were only put locally, and that the receiver has entered later.
+    offered_sets: BTreeSet<Gid>,
+    /// The sender's groups of which it knows no put.
+    lacking_sets: BTreeSet<Gid>,
+    /// Whether the sender has its members from a disk, and so not from pages that carry their declarations.
+    is_restored: bool,
 }
 
 /// The answer to a [`RosterQuery`].
@@ -106,7 +115,12 @@ impl Rosters {
     /// Returns the hash of the shared layers that concern both this node and a peer, or 0 if there are none.
     pub fn hash_for(&self, peer: &Nid) -> u64 {
         let common = self.concerning(peer, None).filter(|roster| roster.concerns(&self.me, &self.declarations));
-        let named = |roster: &Roster| fold(roster.gid.as_str().bytes().map(u64::from).chain([roster.hash()]));
+        let named = |roster: &Roster| {
+            // this differs if one of two members has not copied the set yet
+            let has_set = roster.founding_put().is_some()
+                && [peer, &self.me].iter().all(|nid| roster.lists(nid, &self.declarations));
+            fold(roster.gid.as_str().bytes().map(u64::from).chain([roster.hash(), has_set.into()]))
+        };
         common.map(named).fold(0, u64::wrapping_add)
     }
 
@@ -124,13 +138,29 @@ impl Rosters {
     pub fn query(&self, peer: &Nid, purpose: Purpose, after: Option<Gid>) -> RosterQuery {
         let held = self.concerning(peer, after.as_ref());
         let held = held.map(|roster| (roster.gid.clone(), (roster.hash(), roster.shared().base_stamp()))).collect();
-        RosterQuery { purpose, after, held }
+        let names = |is_meant: &dyn Fn(&Roster) -> bool| {
+            self.rosters_after(after.as_ref())
+                .filter(|roster| is_meant(roster))
+                .map(|roster| roster.gid.clone())
+                .collect()
+        };
+        RosterQuery {
+            purpose,
+            held,
+            offered_sets: names(&|roster| self.offers_set(roster, peer)),
+            lacking_sets: names(&|roster| self.lacks_set(roster)),
+            is_restored: self.rosters.values().any(|roster| roster.is_stored),
+            after,
+        }
     }
 
     /// Returns whether this node has to ask the sender of a query in return.
     pub fn owes_query(&self, query: &RosterQuery) -> bool {
         let differs = |gid: &Gid, hash: u64| self.rosters.get(gid).is_none_or(|roster| roster.hash() != hash);
-        query.purpose != Purpose::Reply && query.held.iter().any(|(gid, (hash, _))| differs(gid, *hash))
+        let lacks_set = |gid: &Gid| self.rosters.get(gid).is_some_and(|roster| self.lacks_set(roster));
+        query.purpose != Purpose::Reply
+            && (query.held.iter().any(|(gid, (hash, _))| differs(gid, *hash))
+                || query.offered_sets.iter().any(lacks_set))
     }
 
     /// Answers the query of a peer.
@@ -159,7 +189,8 @@ impl Rosters {
         let differs = ![0, hash].contains(&roster.hash()) && (hash != 0 || roster.concerns(peer, &self.declarations));
         let is_listed = groups.has(gid) && roster.lists(peer, &self.declarations);
         let joins = query.purpose == Purpose::Join;
-        if !(differs || joins && is_listed) {
+        let needs_set = query.lacking_sets.contains(gid) && self.offers_set(roster, peer);
+        if !(differs || needs_set || joins && is_listed) {
             return None;
         }
         let mut snapshot = self.snapshot(roster, groups);
@@ -167,7 +198,7 @@ impl Rosters {
             snapshot.shared = Layer::default();
         }
         snapshot.shared.base.take_if(|held| Some(held.stamp) == base);
-        if joins || hash == 0 {
+        if joins || needs_set || hash == 0 {
             snapshot.private = roster.inheritance();
             if gid.is_all() {
                 // a put of `all` on one node says nothing about the cluster
@@ -176,7 +207,7 @@ impl Rosters {
             }
         }
         if is_listed && (joins || hash == 0) {
-            let is_wanted = |declaration: &Declaration| !(joins && self.is_on_pages(declaration));
+            let is_wanted = |declaration: &Declaration| !joins || query.is_restored || !self.is_on_pages(declaration);
             snapshot.declarers =
                 self.declarers(roster, |declaration| is_wanted(declaration) && groups.lists(gid, &declaration.nid));
         }
@@ -204,14 +235,19 @@ impl Rosters {
         for mut snapshot in page.rosters {
             let gid = snapshot.gid.clone();
             let hash = self.rosters.get(&gid).map_or(0, |roster| roster.hash());
-            if !self.inherits(&snapshot, purpose, groups) {
+            let joins = purpose == Purpose::Join;
+            let inherits = self.inherits(&snapshot, joins, groups);
+            if !inherits {
                 let relayed = std::mem::take(&mut snapshot.private);
                 if self.rosters.contains_key(&gid) {
                     self.date_view(&gid, &relayed);
                 }
+                if joins {
+                    snapshot.private = self.unrelated_members(&gid, &relayed).unwrap_or_default();
+                }
             }
             self.take_in(snapshot, watch, groups);
-            if purpose != Purpose::Join && self.rosters[&gid].hash() != hash {
+            if !joins && (inherits || self.rosters[&gid].hash() != hash) {
                 let neighbours = groups.entry(&gid).ok().and_then(|entry| entry.members.around(&self.me));
                 for neighbour in neighbours.into_iter().flatten() {
                     self.note_behind(&gid, &neighbour, groups);
@@ -219,26 +255,5 @@ impl Rosters {
             }
         }
         Ok(())
-    }
-
-    /// Returns whether this node copies the private edits in a snapshot: it is new in the group, and they keep it there.
-    fn inherits(&self, snapshot: &Snapshot, purpose: Purpose, groups: &Groups) -> bool {
-        let gid = &snapshot.gid;
-        let mut offered = Roster::new(gid.clone());
-        offered.private = snapshot.private.clone();
-        offered.merge(Side::Shared, snapshot.shared.clone());
-        let roster = self.rosters.get(gid);
-        if let Some(roster) = roster {
-            offered.merge(Side::Shared, roster.shared().clone());
-        }
-        let is_new = match roster {
-            // it has deleted the group for itself, so only a later edit brings it back
-            Some(roster) if roster.private.base.is_some() => {
-                !groups.has(gid) && offered.shared().latest(Some(&self.me)) > roster.private.latest(None)
-            }
-            Some(roster) => !groups.has(gid) || purpose == Purpose::Join && !roster.is_stored,
-            None => true,
-        };
-        is_new && offered.lists(&self.me, &self.declarations)
     }
 }

@@ -142,10 +142,17 @@ impl Roster {
 
     /// Returns the seat of a node that is in the roster, dead or alive.
     pub(super) fn seat(&self, nid: &Nid, declarations: &Declarations) -> Option<Seat> {
-        self.assigned_seat(nid).or_else(|| {
+        self.assigned_seat(nid).filter(|_| !self.has_lapsed(nid, declarations)).or_else(|| {
             let declaration = declarations.naming(&self.gid, nid).filter(|declaration| !self.overrules(declaration))?;
             Some(Seat::from(declaration.node.clone()))
         })
+    }
+
+    /// Returns whether a node was only in the group because it remembered that, and has started without the memory.
+    fn has_lapsed(&self, nid: &Nid, declarations: &Declarations) -> bool {
+        let decides = |mark: &Mark| self.base().is_none_or(|base| base.stamp < mark.stamp);
+        self.mark(nid).is_some_and(|mark| mark.stamp.is_remembered() && decides(mark))
+            && declarations.of(nid).is_some_and(|declaration| declaration.lacks(&self.gid))
     }
 
     pub(super) fn lists(&self, nid: &Nid, declarations: &Declarations) -> bool {
@@ -171,7 +178,8 @@ impl Roster {
     /// Returns whether the shared layer alone has a node in the group.
     pub(super) fn shares(&self, nid: &Nid, declarations: &Declarations) -> bool {
         let counts = |declaration: &Declaration| !self.shared.overruled.contains_key(&(*nid, declaration.started));
-        self.shared.seats(nid) || declarations.naming(&self.gid, nid).is_some_and(counts)
+        self.shared.seats(nid) && !self.has_lapsed(nid, declarations)
+            || declarations.naming(&self.gid, nid).is_some_and(counts)
     }
 
     /// Returns whether a node has to have the shared layer.
@@ -180,17 +188,5 @@ impl Roster {
             || self.shared.mentions(nid)
             || declarations.naming(&self.gid, nid).is_some()
             || self.follows && self.private.mentions(nid)
-    }
-
-    /// Returns the private edits that a node without a view copies: all of them if the group was only put locally, and otherwise those
-    /// that came through another node, such as one of the reference.
-    pub(super) fn inheritance(&self) -> Layer {
-        let mut edits = self.private.clone();
-        if edits.put().is_none() || self.follows && self.shared.put().is_some() {
-            edits.base.take_if(|base| !base.stamp.is_relayed());
-            edits.marks.retain(|_, mark| mark.stamp.is_relayed());
-            edits.overruled.retain(|_, stamp| stamp.is_relayed());
-        }
-        edits
     }
 }

@@ -54,6 +54,12 @@ impl Rosters {
         views
     }
 
+    /// Returns whether a peer was removed from `all` while it was away. The membership does not watch it, so only an answer to a
+    /// comparison shows that it is back in its other groups.
+    pub fn awaits_answer(&self, nid: &Nid) -> bool {
+        self.is_expelled(nid) && self.absent.contains_key(nid)
+    }
+
     /// Adopts the spelling that a peer uses for its own address.
     pub fn respell(&mut self, peer: &NodeAddr, groups: &mut Groups) {
         if groups.stated(peer) {
@@ -112,6 +118,9 @@ impl Rosters {
         }
         let mut named =
             Vec::from_iter(held.into_iter().flat_map(|held| &held.groups).chain(&declaration.groups).cloned());
+        let remembered =
+            self.rosters.values().filter(|roster| roster.mark(&nid).is_some_and(|mark| mark.stamp.is_remembered()));
+        named.extend(remembered.map(|roster| roster.gid.clone()));
         named.sort();
         named.dedup();
         named.retain(|gid| !gid.is_all() && !gid.is_local());
@@ -135,14 +144,14 @@ impl Rosters {
     }
 
     /// Turns a declaration into a mark, for a node that remembers the group and does not declare it again. The mark is as early as it
-    /// can be, so every edit that this node has missed wins.
+    /// can be, so every edit that this node has missed wins. It lapses when the node starts without that memory.
     fn keep_seat(&mut self, gid: &Gid, nid: &Nid, groups: &mut Groups) {
         for side in [Side::Shared, Side::Private] {
             let Some(roster) = self.rosters.get(gid).filter(|roster| roster.assigned_seat(nid).is_none()) else {
                 return;
             };
             let Some(seat) = roster.seat(nid, &self.declarations) else { return };
-            let mark = Mark { stamp: roster.layer(side).latest(Some(nid)).next(), seat: Some(seat) };
+            let mark = Mark { stamp: roster.layer(side).latest(Some(nid)).remembered(), seat: Some(seat) };
             self.write(gid, side, Layer::of_mark(*nid, mark), groups);
         }
     }

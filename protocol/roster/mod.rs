@@ -29,6 +29,7 @@ mod declarations;
 mod edit;
 mod editing;
 mod exchange;
+mod inheriting;
 mod layer;
 mod layers;
 mod listings;

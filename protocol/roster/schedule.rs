@@ -38,6 +38,11 @@ impl Comparisons {
         self.plan(peer, Purpose::Reply, 0);
     }
 
+    /// Notes a request of a peer whose answer this node [awaits](super::Rosters::awaits_answer).
+    pub fn note_request(&mut self, peer: Nid) {
+        self.plan(peer, Purpose::Repair, 0);
+    }
+
     /// Notes that a peer may lack an edit.
     pub fn note_behind(&mut self, peer: Nid) {
         if self.behind.len() < MAX_PEERS {

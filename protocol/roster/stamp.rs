@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{identity::Nid, life, peer_id::PeerId as _};
 
+/// The author of a [remembered](Stamp::remembered) mark. The hashes of nodes are odd.
+const REMEMBERED: u64 = 2;
+
 /// A reading of a hybrid clock: the time of day, or just after the latest stamp that its author knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "(u64, u64)", into = "(u64, u64)")]
@@ -32,6 +35,15 @@ impl Stamp {
 
     pub(super) const fn is_relayed(self) -> bool {
         self.author == 0
+    }
+
+    /// Returns the stamp, just after this one, of a mark that stands for a declaration which its node remembers.
+    pub(super) const fn remembered(self) -> Stamp {
+        Stamp { author: REMEMBERED, ..self.next() }
+    }
+
+    pub(super) const fn is_remembered(self) -> bool {
+        self.author == REMEMBERED
     }
 
     /// Returns a stamp that is just later.

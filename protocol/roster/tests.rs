@@ -1,1 +1,118 @@
+//! The laws of merging, and the bounds of a layer.
 
+use std::sync::Arc;
+
+use proptest::{collection::vec, prelude::*};
+
+use super::{
+    layer::{Base, Layer, MAX_REMOVALS, Mark},
+    snapshot::Snapshot,
+    stamp::Stamp,
+};
+use crate::{
+    group::GroupConfig,
+    identity::{Gid, NodeAddr},
+};
+
+fn town() -> Gid {
+    Gid::new("town").unwrap()
+}
+
+fn node(number: u16) -> NodeAddr {
+    NodeAddr::new("127.0.0.1", 1_000 + number)
+}
+
+fn put(stamp: Stamp, members: impl IntoIterator<Item = u16>) -> Layer {
+    let set = members.into_iter().map(node).collect();
+    Layer::of_base(Base::of(stamp, Arc::new(GroupConfig::new(town())), Arc::new(set)))
+}
+
+fn add(stamp: Stamp, number: u16) -> Layer {
+    Layer::of_mark(node(number).key(), Mark { stamp, seat: Some(node(number).into()) })
+}
+
+fn rem(stamp: Stamp, number: u16) -> Layer {
+    Layer::of_mark(node(number).key(), Mark::out(stamp))
+}
+
+fn merged<'a>(layers: impl IntoIterator<Item = &'a Layer>) -> Layer {
+    let mut all = Layer::default();
+    for layer in layers {
+        all.merge(layer.clone());
+    }
+    all
+}
+
+/// Few nodes and times, so that edits collide.
+fn edit() -> impl Strategy<Value = Layer> {
+    (0..7, 1..8_u64, 0..2_u64, 0..4_u16, 0..16_u16).prop_map(|(kind, time, author, number, bits)| {
+        let stamp = Stamp { time, author };
+        match kind {
+            0 => put(stamp, (0..4).filter(|member| (bits >> member) & 1 == 1)),
+            1 => Layer::of_base(Base { stamp, put: None }),
+            2 => add(stamp, number),
+            3 => rem(stamp, number),
+            4 => Layer { overruled: [((node(number).key(), u64::from(bits % 2)), stamp)].into(), ..rem(stamp, number) },
+            5 => Layer { horizon: time / 2, ..add(stamp, number) },
+            _ => Layer { is_public: true, on_all: stamp, local_sets: [bits.into()].into(), ..add(stamp, number) },
+        }
+    })
+}
+
+fn layer() -> impl Strategy<Value = Layer> {
+    vec(edit(), 0..6).prop_map(|edits| merged(&edits))
+}
+
+proptest! {
+    #[test]
+    fn merging_is_commutative(one in layer(), other in layer()) {
+        prop_assert_eq!(merged([&one, &other]), merged([&other, &one]));
+    }
+
+    #[test]
+    fn merging_is_associative(first in layer(), second in layer(), third in layer()) {
+        prop_assert_eq!(merged([&merged([&first, &second]), &third]), merged([&first, &merged([&second, &third])]));
+    }
+
+    #[test]
+    fn merging_is_idempotent(layer in layer()) {
+        prop_assert_eq!(merged([&layer, &layer]), layer);
+    }
+
+    #[test]
+    fn the_hash_shows_whether_an_edit_was_news(layer in layer(), edit in edit()) {
+        let edited = merged([&layer, &edit]);
+        prop_assert_eq!(edited.hash() == layer.hash(), edited == layer);
+    }
+
+    #[test]
+    fn a_snapshot_is_read_as_it_was_written(shared in layer(), private in layer()) {
+        let written = Snapshot { shared, private, ..Snapshot::new(town()) };
+        let read = Snapshot::from_value(&written.to_value().unwrap(), 0).unwrap();
+        prop_assert_eq!(read.shared.hash(), written.shared.hash());
+        prop_assert_eq!(read, written);
+    }
+}
+
+#[test]
+fn old_removals_are_forgotten_without_bringing_a_node_back_or_losing_one() {
+    let early = merged(&[put(Stamp::relayed(1), [0, 1]), add(Stamp::relayed(2), 2), add(Stamp::relayed(2), 3)]);
+    let mut layer = merged([&early, &rem(Stamp::relayed(3), 1)]);
+    for number in 3..MAX_REMOVALS as u16 + 10 {
+        layer.merge(rem(Stamp::relayed(number.into()), number));
+    }
+    layer.merge(layer.compaction(|_| false).unwrap());
+    assert!(layer.marks.len() < MAX_REMOVALS);
+    assert!(!layer.mentions(&node(3).key()));
+    layer.merge(early);
+    assert_eq!([0, 1, 2, 3].map(|number| layer.seats(&node(number).key())), [true, false, true, false]);
+}
+
+#[test]
+fn a_snapshot_that_no_edit_could_exceed_or_write_is_refused() {
+    let misplaced = Layer::of_mark(node(0).key(), Mark { stamp: Stamp::relayed(1), seat: Some(node(1).into()) });
+    for shared in [rem(Stamp::relayed(u64::MAX), 0), misplaced] {
+        let written = Snapshot { shared, ..Snapshot::new(town()) }.to_value().unwrap();
+        assert!(Snapshot::from_value(&written, 0).is_err());
+    }
+}

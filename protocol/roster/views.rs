@@ -137,6 +137,9 @@ impl Rosters {
                     .and_then(|all| all.members.seat_of(nid))
                     .or_else(|| roster.seat(nid, &self.declarations));
                 self.news.expulsions.insert(*nid, seat.map(|seat| seat.node));
+                if self.awaits_answer(nid) {
+                    self.news.behind.insert(*nid);
+                }
             }
             let seat = roster.assigned_seat(nid).filter(|_| groups.has_met(nid));
             if seat.is_none() && !is_expelled {
@@ -173,18 +176,15 @@ impl Rosters {
         }
     }
 
-    /// Notes that a node may lack edits of a group. Its two neighbours in the view compare with it, because the members of a small
-    /// group in a large cluster seldom probe each other.
     pub(super) fn note_behind(&mut self, gid: &Gid, nid: &Nid, groups: &Groups) {
-        let Some(roster) =
-            self.rosters.get(gid).filter(|roster| !roster.shared().is_empty() && !roster.shared().is_public)
-        else {
+        let Some(roster) = self.rosters.get(gid) else { return };
+        let shared = roster.shared();
+        let may_lack_edits = !shared.is_empty() && !shared.is_public && roster.concerns(nid, &self.declarations);
+        if !may_lack_edits && !self.offers_set(roster, nid) {
             return;
-        };
+        }
         let neighbours = groups.entry(gid).ok().and_then(|entry| entry.members.around(nid));
-        if neighbours.is_some_and(|neighbours| neighbours.contains(&self.me))
-            && roster.concerns(nid, &self.declarations)
-        {
+        if neighbours.is_some_and(|neighbours| neighbours.contains(&self.me)) {
             self.news.behind.insert(*nid);
         }
     }

@@ -9,7 +9,7 @@ pub(crate) enum Allowance {
     Unanswered,
     /// Each node that certainly had the edit has lost its state, or is down.
     Lost,
-    /// The node ended so soon after a local edit or a declaration that its disk may lack it.
+    /// The node ended so soon after a local edit or a declaration that its disk may lack it, or had dropped itself from its view.
     Unsaved,
     /// The caller and those that answered may not have heard of the member's start, so they could not overrule it.
     Unheard,
@@ -23,7 +23,7 @@ pub(crate) enum Allowance {
     Unrelated,
     /// A removal named an index while views could differ, so the index may stand for another node or none.
     StaleKey,
-    /// The node deleted the group locally. If it is brought in again, it may get the other members back.
+    /// The node deleted the group locally, or edited it from outside. If it is brought in, it may get the whole group.
     Recreated,
     /// A node that was removed from `all` has rejoined, or another group has named it, which not all nodes need to hear.
     Readmitted,

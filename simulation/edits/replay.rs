@@ -165,8 +165,12 @@ impl<'a> Replay<'a> {
                 Extent::Uniform | Extent::Shared => {}
             }
         }
+        // a disk only has the groups whose views list its node
+        let has_dropped_itself = self.intent.is_local(node, node) && self.intent.listing(node, node) != Listing::In;
         match &mut self.intent.declarations[node] {
-            Some(declaration) if has_state => declaration.may_be_unsaved |= ended < declaration.at + SAVING,
+            Some(declaration) if has_state => {
+                declaration.may_be_unsaved |= has_dropped_itself || ended < declaration.at + SAVING
+            }
             declaration => *declaration = None,
         }
         self.named_while_down.remove(&node);
@@ -346,6 +350,11 @@ impl<'a> Replay<'a> {
 
     /// Follows how an added node gets the group. Through a narrowed view, it may get any set.
     fn admit(&mut self, order: &Order, member: usize) {
+        if !self.intent.is_member(member) {
+            for local in self.intent.orders.iter_mut().filter(|local| local.extent == Extent::Local) {
+                local.doubt_on(member, Allowance::Recreated);
+            }
+        }
         self.enter(order.began, member);
         if order.extent == Extent::Narrowed {
             for members in [Vec::new(), self.nodes().collect()] {

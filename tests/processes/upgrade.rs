@@ -172,6 +172,65 @@ fn a_cluster_of_the_last_release_without_data_directories_keeps_its_values_throu
     }
 }
 
+fn wait_for_view<'a>(node: &NodeAddr, gid: &str, members: impl IntoIterator<Item = &'a NodeAddr>) {
+    let expected = BTreeSet::from_iter(members.into_iter().map(|member| member.sid().to_string()));
+    wait_for(|| {
+        let view: serde_json::Map<_, _> =
+            serde_json::from_str(&ask(node, &["call", "local", "groups", "get", gid])?).unwrap();
+        let listed = BTreeSet::from_iter(view.keys().cloned());
+        if listed == expected { Ok(()) } else { Err(format!("{node} has {listed:?} in {gid}, not {expected:?}")) }
+    });
+}
+
+#[test]
+fn removals_and_local_views_outlast_an_upgrade_during_which_a_group_is_edited() {
+    let Some(released) = released() else { return };
+    let folder = Folder::new("edited-upgrade");
+    let nodes = Vec::from_iter((0..NODES).map(|_| free()));
+    let start = |program: &str, index: usize, flags: &[&str]| {
+        let mut command = Command::new(program);
+        command.args(["--json", "--port", &nodes[index].port().to_string(), "--join", &nodes[0].to_string()]);
+        Process::up(command.args(flags).arg("--data-dir").arg(folder.0.join(index.to_string())))
+    };
+    let written = |node: &NodeAddr| json!({"ip": node.ip(), "port": node.port()});
+    let ring = |index: usize| [&nodes[index], &nodes[(index + 1) % NODES]];
+    let mut processes = Vec::from_iter((0..NODES).map(|index| start(&released, index, &["--group", "town"])));
+    for node in &nodes {
+        wait_for_group(node);
+        wait_until_ready(node);
+    }
+    for (index, node) in nodes.iter().enumerate() {
+        let set = serde_json::Value::from_iter(ring(index).map(|member| (member.sid().to_string(), written(member))));
+        ask(node, &["call", "local", "groups", "put", "ring", &set.to_string()]).unwrap();
+    }
+    let remove = |through: &NodeAddr, member: &NodeAddr| {
+        ask(through, &["call", "town", "groups", "rem", "town", &json!(member.sid().as_str()).to_string()]).unwrap();
+    };
+    let wait_for_town = |size: usize| {
+        for node in &nodes[..size] {
+            wait_for_view(node, "town", &nodes[..size]);
+        }
+    };
+    remove(&nodes[0], &nodes[4]);
+    for (index, process) in processes.iter_mut().enumerate() {
+        process.signal("-TERM");
+        process.ended();
+        *process = start(PROGRAM, index, &[]);
+        wait_until_ready(&nodes[index]);
+        wait_for_town(4);
+        // the first node has the new release, and the third one gets it later
+        for [removing, adding] in [[0, 2], [2, 0]] {
+            remove(&nodes[removing], &nodes[3]);
+            wait_for_town(3);
+            ask(&nodes[adding], &["call", "all", "groups", "add", "town", &written(&nodes[3]).to_string()]).unwrap();
+            wait_for_town(4);
+        }
+    }
+    for (index, node) in nodes.iter().enumerate() {
+        wait_for_view(node, "ring", ring(index));
+    }
+}
+
 fn wait_until_ready(node: &NodeAddr) {
     wait_for(|| {
         let lifecycle = ask(node, &["call", "local", "status", "get", "lifecycle"])?;

@@ -149,7 +149,8 @@ impl Cluster {
         for node in &self.nodes {
             for other in &self.nodes {
                 for gid in ["all", "web"] {
-                    until("all see each other", || sees(node, gid, other.nid())).await;
+                    until(&format!("{} sees {} in {gid}", node.addr(), other.addr()), || sees(node, gid, other.nid()))
+                        .await;
                 }
             }
         }

@@ -1,10 +1,14 @@
 //! Swarms that edit a group among joins, spawns, cuts and restarts.
 
+use std::collections::BTreeMap;
+
 use chinwag_simulation::{
     kinds::Kind,
     scenario::{Action, Scenario},
     swarm::Failure,
 };
+
+use crate::support::form::sized;
 
 fn drawn(seed: u64) -> Scenario {
     Scenario::drawn_with(seed, &[Kind::Edits].into())
@@ -12,7 +16,7 @@ fn drawn(seed: u64) -> Scenario {
 
 #[test]
 fn edited_groups_end_as_their_operator_has_said() {
-    for seed in 1..=8 {
+    for seed in 1..=sized(8, 300) {
         assert_eq!(drawn(seed).run(false).unwrap().violations, [], "seed {seed}");
     }
 }
@@ -45,4 +49,12 @@ fn a_deletion_that_cannot_reach_a_member_is_found_and_shrunk() {
     assert_eq!(violations.len(), 1);
     let shrunk = Failure::of(scenario, violations, String::new()).unwrap().shrunk;
     assert_eq!(shrunk.events.iter().filter(|event| matches!(event.what, Action::Groups { .. })).count(), 1);
+}
+
+#[test]
+fn rare_orders_of_edits_and_restarts_end_as_the_operator_has_said() {
+    let scenarios: BTreeMap<String, Scenario> = serde_json::from_str(include_str!("edits.json")).unwrap();
+    for (name, scenario) in scenarios {
+        assert_eq!(scenario.run(false).unwrap().violations, [], "{name}");
+    }
 }

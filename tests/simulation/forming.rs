@@ -140,8 +140,8 @@ fn the_cost_of_joining_through_one_seed_grows_with_the_logarithm() {
 
 #[test]
 fn the_cost_of_a_new_tag_on_every_member_grows_with_the_logarithm() {
-    assert_logarithmic(|nodes| {
-        let cost = strangers(nodes).run(|net| async move {
+    let cost = |nodes, seed| {
+        let cost = strangers_of_seed(nodes, seed).run(|net| async move {
             net.advance(Duration::from_millis(100)).await;
             put_on_all(&net).await;
             cost_until_rest(&net, 0, 0).await;
@@ -152,7 +152,10 @@ fn the_cost_of_a_new_tag_on_every_member_grows_with_the_logarithm() {
             cost_until_rest(&net, before, 1).await
         });
         cost.unwrap()
-    });
+    };
+    // between the small sizes, chance makes as much of a difference as the bound leaves
+    let seeds: u32 = sized(4, 1);
+    assert_logarithmic(|nodes| (1..=seeds).map(|seed| cost(nodes, seed.into())).sum::<f64>() / f64::from(seeds));
 }
 
 /// Stops all members within a second, so that the last ones hear the farewells of the first. Returns the requests of each, and those of them

@@ -85,7 +85,7 @@ fn a_hundred_newcomers_at_once_cost_few_requests() {
         // a rumor for each newcomer would take forty thousand pushes
         let pushes = network.receivers_of("recv").len();
         assert!(pushes < 3_000, "{pushes} pushes");
-        assert_eq!(network.receivers_of("differences").len(), 100, "one for each newcomer");
+        assert_eq!(network.receivers_of("rosters").len(), 100, "one for each newcomer");
         let comparisons = network.receivers_of("sync").len();
         assert!(comparisons < 500, "{comparisons} comparisons");
     });

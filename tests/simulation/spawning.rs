@@ -74,10 +74,18 @@ fn nodes_that_members_spawn_at_once_list_each_other() {
     });
 }
 
+/// Keeps edits from a member, and lets nobody compare rosters.
+fn lose_edits(network: &Testbed, member: &NodeHandle) {
+    network.lose(member.addr(), "edit");
+    for port in 1..=3 {
+        network.lose(&at(port), "rosters");
+    }
+}
+
 #[test]
 fn a_member_that_has_missed_a_spawn_lists_the_new_node() {
     with_team(async |nursery, [first, _, third]| {
-        nursery.0.lose(third.addr(), "add");
+        lose_edits(&nursery.0, &third);
         first.group("team").status().spawn(at(4)).await.unwrap();
         assert_eq!(third.groups().get("team").await.unwrap().len(), 3);
         nursery.0.heal();
@@ -89,7 +97,8 @@ fn a_member_that_has_missed_a_spawn_lists_the_new_node() {
 fn nodes_that_are_spawned_by_members_that_miss_each_other_list_each_other() {
     with_team(async |nursery, [first, _, third]| {
         for (parent, port) in [(&first, 4), (&third, 5)] {
-            [&first, &third].into_iter().for_each(|member| nursery.0.lose(member.addr(), "add"));
+            lose_edits(&nursery.0, &first);
+            lose_edits(&nursery.0, &third);
             parent.group("team").status().spawn(at(port)).await.unwrap();
         }
         let fourth = nursery.1.borrow()[3].clone();

@@ -19,6 +19,7 @@ use chinwag_protocol::{
     identity::Nid,
     packed::Packed,
     peer::{self, Answer, Body, Method, Stated},
+    roster::RosterPage,
     rumor,
     swim::{self, Incarnation, Statement, Swim, SwimConfig},
     values::Replica,
@@ -87,8 +88,11 @@ async fn serve(members: web::Data<Mutex<Members>>, method: web::Path<String>, bo
         let request = peer::Request::read(method, &arguments).unwrap();
         let gid = request.gid();
         members.answer(request).to_call_answer(&gid, &members.seed)
+    } else if *method == "rosters" {
+        // no group was edited
+        RosterPage::default().to_value().unwrap().into()
     } else {
-        // it has no differences to tell, and is asked for its listing
+        // it has no differences to tell an earlier release, which then asks for its listing
         Value::Null.into()
     };
     let (error, value) = reply_to_pair(Ok(answer));

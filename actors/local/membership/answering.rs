@@ -124,6 +124,8 @@ impl Membership {
             Body::Ping(ping) => {
                 let sender = match self.identify_sender(from, &stated, ping.merge, context) {
                     // The sender sees from the statement in the answer that it belongs to another cluster.
+                    // A statement without an id would not show that, and the prober would record this life as that of its member.
+                    Err(why) if self.membership.borrow().swim.cluster().is_none() => return Err(why),
                     Err(why) if wire::is_named(&why, wire::STRANGER) && stated.name == self.cluster_name() => None,
                     sender => sender?,
                 };

@@ -141,6 +141,9 @@ impl Handler<TakeRosters> for Membership {
         let joined = page.rosters.iter().filter(|_| joins).map(|roster| roster.gid.clone()).collect();
         let now = self.state.now();
         let taken = self.membership.borrow_mut().change_groups(|rosters, views, swim| {
+            if rosters.awaits_answer(&from.key()) {
+                rosters.arrive(&from, views);
+            }
             rosters.take_page(page, purpose, &mut |node| swim.expect(now, node.key(), joins), views)
         });
         if let Err(why) = taken {

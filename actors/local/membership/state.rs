@@ -378,10 +378,14 @@ impl MembershipState {
         for peer in news.behind {
             self.comparisons.note_behind(peer);
         }
-        if std::mem::take(&mut self.is_all_changed) | news.changed.remove("all") {
-            self.notify(Event::GroupChanged { gid: Gid::all() });
+        // a change of membership begins in `all`, and an edit in its own group
+        let all = (std::mem::take(&mut self.is_all_changed) | news.changed.contains("all")).then(Gid::all);
+        let is_first = news.changed.remove("all");
+        let mut changed = Vec::from_iter(news.changed);
+        if let Some(all) = all {
+            changed.insert(if is_first { 0 } else { changed.len() }, all);
         }
-        for gid in news.changed {
+        for gid in changed {
             self.notify(Event::GroupChanged { gid });
         }
         has_expulsions || !self.operator_inputs.is_empty()

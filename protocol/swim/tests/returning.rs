@@ -17,7 +17,7 @@ fn a_restart_within_the_restart_time_is_not_a_failure() {
     let mut node = Node::among(1..=1);
     node.run(seconds(1), |_| Outcome::Refused);
     assert_eq!(node.status(1), Some(Status::Suspect));
-    let again = Statement::of(Incarnation::of_life(LIFE + 1));
+    let again = Statement { cluster: node.swim.cluster(), ..Statement::of(Incarnation::of_life(LIFE + 1)) };
     let outputs = node.run(seconds(5), |_| Outcome::Answered(again));
     assert!(!node.events.iter().any(|event| matches!(event, MemberEvent::Failed { .. })));
     assert!(node.events.contains(&MemberEvent::Rejoined { peer: 1, incarnation: again.incarnation }));
@@ -36,9 +36,10 @@ fn every_member_welcomes_a_restarted_member_until_it_answers() {
     // another member reports the restart, so it is not urgent
     let said = Update { peer: 1, incarnation: again, claim: Claim::Alive, by: 2 };
     assert_eq!(welcomes(&node.tell(Input::Update(said))), 0);
+    let cluster = node.swim.cluster();
     let answer = |lives: bool| {
         move |peer: u32| match (peer, lives) {
-            (1, true) => Outcome::Answered(Statement::of(again)),
+            (1, true) => Outcome::Answered(Statement { cluster, ..Statement::of(again) }),
             (1, false) => Outcome::Lost,
             _ => well(peer),
         }
@@ -152,8 +153,9 @@ fn a_member_that_is_known_from_others_is_asked_once_what_it_says_of_itself() {
 
 #[test]
 fn a_restarted_member_that_is_about_to_join_is_welcomed_again_once_it_has_joined() {
-    let (again, id) = (Incarnation::of_life(LIFE + 1), ClusterId::new(7));
+    let again = Incarnation::of_life(LIFE + 1);
     let mut node = Node::among(1..=3);
+    let id = node.swim.cluster();
     let stated = |cluster| Statement { cluster, ..Statement::of(again) };
     assert_eq!(node.swim.relate(&Statement { cluster: id, ..Statement::of(at(0)) }, false), Relation::Member);
     node.tell(Input::Update(Update { peer: 1, incarnation: again, claim: Claim::Alive, by: 2 }));

@@ -60,7 +60,7 @@ pub(crate) fn go_through(incident: &str, n: u32, seed: u64, mut progress: impl F
         }
     };
     if incident != "start" {
-        // they agree on the id of their cluster
+        // they come to rest
         run(&mut world, MINUTE / 3, false);
     }
     match incident {

@@ -1,0 +1,96 @@
+//! How a later member gets a group that was only put locally: it copies the private layer of one member.
+
+use super::{
+    declarations::Declarations,
+    layer::{Base, Layer, Mark},
+    layers::{Roster, Side},
+    machine::Rosters,
+    snapshot::Snapshot,
+    stamp::Stamp,
+};
+use crate::{
+    group::Groups,
+    identity::{Gid, Nid},
+};
+
+impl Roster {
+    /// Returns the private edits that a node without a view copies: all of them if the group was only put locally, and otherwise those
+    /// that came through another node, such as one of the reference.
+    pub(super) fn inheritance(&self) -> Layer {
+        let mut edits = self.private.clone();
+        if edits.put().is_none() || self.follows && self.shared().put().is_some() {
+            edits.base.take_if(|base| !base.stamp.is_relayed());
+            edits.marks.retain(|_, mark| mark.stamp.is_relayed());
+            edits.overruled.retain(|_, stamp| stamp.is_relayed());
+        }
+        edits
+    }
+
+    /// Returns the local put that has made the group. One that narrows a shared or declared group is only a view of that.
+    pub(super) fn founding_put(&self) -> Option<&Base> {
+        let base = self.private.base.as_ref().filter(|base| base.put.is_some() && self.shared().base.is_none())?;
+        self.private.overruled.values().all(|stamp| *stamp != base.stamp).then_some(base)
+    }
+
+    /// Returns whether a node has come into the group after that put, and can learn of some members from nothing else.
+    fn has_set_for(&self, nid: &Nid, declarations: &Declarations) -> bool {
+        self.founding_put().is_some_and(|base| {
+            !self.private.mentions(nid)
+                && self.shares(nid, declarations)
+                && base.nodes().any(|member| !self.shares(&member, declarations))
+        })
+    }
+}
+
+impl Rosters {
+    /// Returns whether this member has a set that a peer needs, unless the peer has copied one.
+    pub(super) fn offers_set(&self, roster: &Roster, peer: &Nid) -> bool {
+        roster.has_set_for(peer, &self.declarations) && roster.lists(&self.me, &self.declarations)
+    }
+
+    /// Returns whether this node is in a group of which it knows no put.
+    pub(super) fn lacks_set(&self, roster: &Roster) -> bool {
+        !roster.gid.is_all() && roster.base().is_none() && roster.lists(&self.me, &self.declarations)
+    }
+
+    /// Returns whether this node copies the private edits in a snapshot: it is new in the group, and they keep it there.
+    pub(super) fn inherits(&self, snapshot: &Snapshot, joins: bool, groups: &Groups) -> bool {
+        let gid = &snapshot.gid;
+        let mut offered = Roster::new(gid.clone());
+        offered.private = snapshot.private.clone();
+        offered.merge(Side::Shared, snapshot.shared.clone());
+        let roster = self.rosters.get(gid);
+        if let Some(roster) = roster {
+            offered.merge(Side::Shared, roster.shared().clone());
+        }
+        let is_new = match roster {
+            // it has deleted the group for itself, so only a later edit brings it back
+            Some(roster) if roster.private.base.is_some() => {
+                !groups.has(gid) && offered.shared().latest(Some(&self.me)) > roster.private.latest(None)
+            }
+            Some(roster) => {
+                !groups.has(gid) || joins && !roster.is_stored || offered.has_set_for(&self.me, &self.declarations)
+            }
+            None => true,
+        };
+        // another node's private add brings no running node into the group
+        is_new && (joins || offered.shares(&self.me, &self.declarations)) && offered.lists(&self.me, &self.declarations)
+    }
+
+    /// Returns marks for the members of a set that has nobody in common with the one that this node has copied. A node that joins two
+    /// clusters, each with its own group of a name that it declares, is in both.
+    pub(super) fn unrelated_members(&self, gid: &Gid, offered: &Layer) -> Option<Layer> {
+        self.declarations.naming(gid, &self.me)?;
+        let roster = self.rosters.get(gid).filter(|roster| !roster.is_stored)?;
+        let copied = roster.founding_put().filter(|base| base.stamp != Stamp::by(&self.me, base.stamp.time))?;
+        let set = &offered.put()?.set;
+        let mut members = Layer::default();
+        for nid in set.iter().map(|(_, member)| member.nid).filter(|nid| *nid != self.me && offered.seats(nid)) {
+            if roster.private.mentions(&nid) {
+                return None;
+            }
+            members.marks.insert(nid, Mark { stamp: copied.stamp.next(), seat: set.seat_of(&nid) });
+        }
+        Some(members)
+    }
+}
