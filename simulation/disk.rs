@@ -136,6 +136,7 @@ impl Contents {
                 values: read_values(&entries).unwrap_or_default(),
                 rosters: read_rosters(&entries).unwrap_or_else(|why| panic!("{me} cannot use its rosters: {why}")),
                 first_life: read_first_life(&entries),
+                written_at: None,
                 epoch,
                 storage: Arc::new(self.clone()),
             },

@@ -44,7 +44,7 @@ pub(super) struct Restored {
 pub(super) fn restore(
     me: &NodeAddr,
     clock: Clock,
-    Durable { memory, values, rosters: mut stored, first_life, epoch, storage }: Durable,
+    Durable { memory, values, rosters: mut stored, first_life, written_at, epoch, storage }: Durable,
     known: &mut Groups,
     rosters: &mut Rosters,
 ) -> Restored {
@@ -62,7 +62,8 @@ pub(super) fn restore(
     for stored in stored.values_mut().filter(|stored| stored.roster.is_restricted) {
         stored.roster.restrict(|config| usable_options(config, false));
     }
-    let stored = StoredGroups { views: memory.groups, rosters: stored, left: &memory.left, lives: &memory.lives };
+    let stored =
+        StoredGroups { views: memory.groups, rosters: stored, left: &memory.left, lives: &memory.lives, written_at };
     for (gid, why) in rosters.restore(stored, epoch.max(0).cast_unsigned(), known) {
         log::error!(target: "chinwag::data", cause:% = why; "{me} continues without the group {gid}: {why}");
     }

@@ -39,6 +39,8 @@ pub struct Durable {
     pub rosters: BTreeMap<Gid, StoredRoster>,
     /// The life in which the storage began.
     pub first_life: Option<u64>,
+    /// When the former process last wrote to it, in microseconds since 1970.
+    pub written_at: Option<u64>,
     /// When the node starts, in microseconds since 1970.
     pub epoch: i64,
     /// Stores the changes from now on.

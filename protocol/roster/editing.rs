@@ -197,9 +197,10 @@ impl Rosters {
         let is_shared = order.audience != Audience::Called;
         // an add that this node has not heard of may have seated any node
         let outsider = || {
-            let nid =
-                self.seat_under(&Gid::all(), key, groups).filter(|seat| is_shared && seat.has_sid(key))?.node.key();
-            self.seat_of(gid, &nid, groups).is_none().then_some(nid)
+            let met = self.seat_under(&Gid::all(), key, groups).filter(|seat| seat.has_sid(key));
+            let expelled = || self.expelled.iter().copied().find(|nid| nid.sid().as_str() == key);
+            let nid = met.map(|seat| seat.node.key()).or_else(expelled)?;
+            (is_shared && self.seat_of(gid, &nid, groups).is_none()).then_some(nid)
         };
         let nid = order.subject.or_else(|| Some(self.seat_under(gid, key, groups)?.node.key())).or_else(outsider)?;
         let seat = self.seat_of(gid, &nid, groups).and_then(|seat| seat.without(key));

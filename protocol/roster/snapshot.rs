@@ -226,8 +226,10 @@ impl Rosters {
     /// would otherwise undo what the view has from those.
     pub(super) fn date_view(&mut self, gid: &Gid, relayed: &Layer) {
         let private = &mut self.roster_mut(gid).private;
-        let Some(base) = private.base.as_mut().filter(|base| base.stamp == Stamp::UNDATED) else { return };
-        base.stamp = relayed.base_stamp().filter(|stamp| stamp.is_relayed()).unwrap_or_default().max(base.stamp);
+        let Some(base) = private.base.as_mut().filter(|base| base.stamp.is_relayed()) else { return };
+        if base.stamp == Stamp::UNDATED {
+            base.stamp = relayed.base_stamp().filter(|stamp| stamp.is_relayed()).unwrap_or_default().max(base.stamp);
+        }
         let mut agreed = relayed.marks.clone();
         agreed.retain(|nid, mark| mark.stamp.is_relayed() && mark.seat.is_some() == private.seats(nid));
         private.merge(Layer { marks: agreed, ..Layer::default() });

@@ -1,7 +1,8 @@
 //! Rosters across a restart.
 //!
 //! The state file has each view as every release writes it, and the roster beside it. An earlier release changes only the view, so a
-//! view without a matching roster counts as a private put.
+//! view without a matching roster counts as a private put, at the time of the last write: the node had the earlier edits as plain
+//! calls, and has missed the later ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,6 +49,8 @@ pub struct StoredGroups<'a> {
     pub left: &'a BTreeMap<Gid, Group>,
     /// The lives of the members of the cluster.
     pub lives: &'a BTreeMap<Nid, u64>,
+    /// When the file was last written, in microseconds since 1970.
+    pub written_at: Option<u64>,
 }
 
 impl StoredRoster {
@@ -86,7 +89,8 @@ impl Rosters {
 
     /// Continues with what a former process has left, at a time of day in microseconds. Returns the groups for which there is no room.
     pub fn restore(&mut self, stored: StoredGroups<'_>, clock: u64, groups: &mut Groups) -> Vec<(Gid, CallError)> {
-        let StoredGroups { views, mut rosters, left, lives } = stored;
+        let StoredGroups { views, mut rosters, left, lives, written_at } = stored;
+        let written = Stamp::relayed(written_at.unwrap_or(0).min(clock)).max(Stamp::UNDATED);
         let mut names = BTreeSet::from_iter(rosters.keys().cloned());
         let mut refused = Vec::new();
         let mut all = Arc::default();
@@ -101,7 +105,14 @@ impl Rosters {
         }
         let is_of_earlier_release = rosters.is_empty();
         for gid in names {
-            self.restore_group(&gid, rosters.remove(&gid), left.get(&gid).unwrap_or(&Group::default()), lives, groups);
+            self.restore_group(
+                &gid,
+                rosters.remove(&gid),
+                left.get(&gid).unwrap_or(&Group::default()),
+                lives,
+                written,
+                groups,
+            );
         }
         self.restore_expulsions(&all, is_of_earlier_release, clock, groups);
         refused
@@ -113,13 +124,14 @@ impl Rosters {
         stored: Option<StoredRoster>,
         left: &Group,
         lives: &BTreeMap<Nid, u64>,
+        written: Stamp,
         groups: &mut Groups,
     ) {
         let is_current = stored.as_ref().is_some_and(|stored| !stored.is_outdated);
         let mut snapshot = stored.map_or_else(|| Snapshot::new(gid.clone()), |stored| stored.roster);
         if !is_current && !gid.is_all() {
             let latest = snapshot.shared.latest(None).max(snapshot.private.latest(None));
-            let stamp = Stamp::relayed(latest.next().time).max(Stamp::UNDATED);
+            let stamp = Stamp::relayed(latest.next().time).max(written);
             snapshot.private = private_put(gid, stamp, lives, groups);
             // a node that has left returns only if it remembers the group, as one does that has declared it
             snapshot.declarers = left.iter().map(|(_, member)| (WrittenNode(member.node.clone()), 0)).collect();

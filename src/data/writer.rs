@@ -98,11 +98,19 @@ pub(crate) fn open(folder: &Path, me: &NodeAddr) -> Result<(Durable, u64), DataE
     };
     let thread = std::thread::Builder::new().name("chinwag-data".to_owned()).stack_size(STACK);
     thread.spawn(run).map_err(failed)?;
-    let Found { memory, values, rumors, rosters, first_life, life } =
+    let Found { memory, values, rumors, rosters, first_life, written_at, life } =
         opened.recv().map_err(|_| failed(io::Error::other("the thread that reads it has ended")))??;
     let epoch = i64::try_from(now.as_micros()).unwrap_or(i64::MAX);
     Ok((
-        Durable { memory, values, rosters, first_life, epoch, storage: Arc::new(Writer(send, Mutex::new(rumors))) },
+        Durable {
+            memory,
+            values,
+            rosters,
+            first_life,
+            written_at,
+            epoch,
+            storage: Arc::new(Writer(send, Mutex::new(rumors))),
+        },
         life,
     ))
 }
@@ -125,6 +133,7 @@ struct Found {
     rumors: Vec<LeftRumor>,
     rosters: BTreeMap<Gid, StoredRoster>,
     first_life: Option<u64>,
+    written_at: Option<u64>,
     life: u64,
 }
 
@@ -140,6 +149,7 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
         let (owner, me) = (Box::new(owner.clone()), Box::new(me.bare()));
         return Err(DataError::OfAnother { file: folder.state(), owner, me });
     }
+    let written_at = modification_time(&folder.state());
     let (is_new, reserved) = (memory.node.is_none(), memory.life);
     let life = memory.begin(&mut entries, me, now);
     let first_life = read_first_life(&entries);
@@ -155,7 +165,13 @@ fn begin(path: &Path, me: &NodeAddr, now: u64) -> Result<(Folder, Found), DataEr
         // the first batch reserves the life
         memory.life = reserved;
     }
-    Ok((folder, Found { memory, values, rumors, rosters, first_life, life }))
+    Ok((folder, Found { memory, values, rumors, rosters, first_life, written_at, life }))
+}
+
+/// Returns when a file was last written, in microseconds since 1970.
+fn modification_time(file: &Path) -> Option<u64> {
+    let modified = file.metadata().ok()?.modified().ok()?;
+    modified.duration_since(UNIX_EPOCH).ok()?.as_micros().try_into().ok()
 }
 
 /// Writes until the node has ended. Returns the sender that is dropped once the folder is free.

@@ -218,6 +218,14 @@ fn removals_and_local_views_outlast_an_upgrade_during_which_a_group_is_edited() 
         *process = start(PROGRAM, index, &[]);
         wait_until_ready(&nodes[index]);
         wait_for_town(4);
+        if index == 0 {
+            // a local edit on a node of the last release, after a shared one
+            let set =
+                serde_json::Value::from_iter(nodes.iter().map(|member| (member.sid().to_string(), written(member))));
+            ask(&nodes[0], &["call", "all", "groups", "put", "crew", &set.to_string()]).unwrap();
+            ask(&nodes[1], &["call", "local", "groups", "rem", "crew", &json!(nodes[4].sid().as_str()).to_string()])
+                .unwrap();
+        }
         // the first node has the new release, and the third one gets it later
         for [removing, adding] in [[0, 2], [2, 0]] {
             remove(&nodes[removing], &nodes[3]);
@@ -228,6 +236,7 @@ fn removals_and_local_views_outlast_an_upgrade_during_which_a_group_is_edited() 
     }
     for (index, node) in nodes.iter().enumerate() {
         wait_for_view(node, "ring", ring(index));
+        wait_for_view(node, "crew", if index == 1 { &nodes[..4] } else { &nodes });
     }
 }
 

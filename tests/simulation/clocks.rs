@@ -82,7 +82,15 @@ impl Machine {
             life = memory.begin(&mut disk.0.lock().unwrap(), &at(self.port), life);
             let first_life = durable::read_first_life(&disk.0.lock().unwrap());
             let rosters = durable::read_rosters(&disk.0.lock().unwrap()).unwrap();
-            Durable { memory, first_life, rosters, values: BTreeMap::new(), epoch: clock() as i64, storage: disk }
+            Durable {
+                memory,
+                first_life,
+                written_at: None,
+                rosters,
+                values: BTreeMap::new(),
+                epoch: clock() as i64,
+                storage: disk,
+            }
         });
         let heard = self.heard.clone();
         let news = Service::new("news", move |_| heard.clone())

@@ -104,6 +104,7 @@ impl Machine {
         let durable = Durable {
             memory,
             first_life,
+            written_at: None,
             rosters,
             values: Default::default(),
             epoch: now as i64 * 1_000,
@@ -405,6 +406,8 @@ fn a_member_returns_to_its_groups_although_the_node_that_it_joins_through_ends()
         println!("stopped before: {stops}; the other ends {pause} ms after the start");
         in_virtual_time(async |network| {
             let mut cluster = Cluster::of(network, 5).await;
+            let has_saved = async || cluster.machines[4].0.lock().unwrap().entries.contains_key("group/web");
+            until("its disk has the group", has_saved).await;
             if stops {
                 cluster.stop(4).await;
             } else {
