@@ -157,7 +157,9 @@ fn leaving_is_not_a_failure_and_passive_peers_are_watched() {
 #[test]
 fn the_news_of_an_incident_grow_with_the_affected_nodes_alone() {
     for incident in INCIDENTS {
-        let [small, large] = sized([40, 120], [100, 300]).map(|n| go_through(incident, n, 1, |_| {}));
+        // Both churns need a second victim, which returns just when members look for the first one, and so is reported by several.
+        let sizes = if incident == "churn" { [120, 360] } else { sized([40, 120], [100, 300]) };
+        let [small, large] = sizes.map(|n| go_through(incident, n, 1, |_| {}));
         for recovery in [&small, &large] {
             assert!(recovery.time.is_some_and(|time| time <= seconds(15)), "{incident}: {recovery:?}");
             assert_eq!(recovery.false_removals, 0, "{incident}");
