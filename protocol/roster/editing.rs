@@ -221,8 +221,16 @@ impl Rosters {
         let is_put = draft.layer.put().is_some();
         let is_del = draft.layer.base.is_some() && !is_put;
         let deleted = is_del.then(|| self.deleted_view(&gid, order, groups));
-        // A node that the caller counts as a member keeps the edit in any case, because the group may be on its way there.
-        let applies = is_put || groups.has(&gid) || order.audience == Audience::Members && self.is_watching;
+        // A node that the caller counts as a member keeps the edit although it lacks the group, which may be on its way there. An add
+        // that a del has overtaken must not bring the group back.
+        let was_deleted = self
+            .rosters
+            .get(&gid)
+            .and_then(|roster| roster.shared().base.as_ref())
+            .is_some_and(|base| base.put.is_none());
+        let is_overtaken = was_deleted && draft.layer.marks.values().any(|mark| mark.seat.is_some());
+        let applies =
+            is_put || groups.has(&gid) || order.audience == Audience::Members && self.is_watching && !is_overtaken;
         if applies && !draft.layer.is_empty() {
             let side = self.choose_side(&mut draft, order, groups);
             let away = if side == Side::Private && !gid.is_all() { self.away(&gid, groups) } else { Group::default() };

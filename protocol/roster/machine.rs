@@ -121,6 +121,11 @@ impl Rosters {
         self.expelled.contains(nid)
     }
 
+    /// Iterates over these peers.
+    pub fn expelled(&self) -> impl Iterator<Item = Nid> {
+        self.expelled.iter().copied()
+    }
+
     /// Returns whether a node gets no rumors of a group: a shared edit has removed it, or any edit while it was away, and nothing has
     /// brought it back. Other nodes outside of the view get them, because views can differ on purpose.
     pub fn has_removed(&self, gid: &Gid, nid: &Nid) -> bool {

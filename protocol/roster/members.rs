@@ -26,6 +26,10 @@ impl Rosters {
         let nid = node.key();
         let absence = self.absent.remove(&nid);
         let has_returned = absence.is_some();
+        if has_returned {
+            // a partition may have healed
+            self.news.behind.extend(self.expelled.iter().filter(|nid| self.absent.contains_key(nid)));
+        }
         if self.is_expelled(&nid) {
             self.news.expulsions.insert(nid, Some(node.clone()));
         } else if !groups.has_met(&nid) {

@@ -38,8 +38,8 @@ impl Comparisons {
         self.plan(peer, Purpose::Reply, 0);
     }
 
-    /// Notes a request of a peer whose answer this node [awaits](super::Rosters::awaits_answer).
-    pub fn note_request(&mut self, peer: Nid) {
+    /// Plans a comparison with a peer that this node does not probe.
+    pub fn request(&mut self, peer: Nid) {
         self.plan(peer, Purpose::Repair, 0);
     }
 

@@ -74,6 +74,20 @@ fn nodes_that_members_spawn_at_once_list_each_other() {
     });
 }
 
+#[test]
+fn children_that_end_right_after_their_spawn_are_forgotten() {
+    in_virtual_time(async |network| {
+        let nursery = Nursery(network, Rc::default());
+        let parent = nursery.start(&at(1));
+        for port in 2..10 {
+            parent.status().spawn(at(port)).await.unwrap();
+            nursery.0.crash(&at(port));
+        }
+        let is_alone = async || parent.groups().get("all").await.unwrap().len() == 1;
+        until_within(Duration::from_secs(60), "the parent is alone", is_alone).await;
+    });
+}
+
 /// Keeps edits from a member, and lets nobody compare rosters.
 fn lose_edits(network: &Testbed, member: &NodeHandle) {
     network.lose(member.addr(), "edit");

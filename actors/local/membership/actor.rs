@@ -299,6 +299,8 @@ impl Membership {
                 membership.comparisons.note_probe();
                 let heard = self.gossip_hashes(&peer);
                 let welcome = welcome.then(|| self.listed_in(&peer));
+                // a disk has the lives of the members, but not all that they have declared
+                let inquire = inquire || self.state.returning.is_some() && merge.is_some_and(|life| life != 0);
                 // a welcomed node states its groups anyway
                 let inquire = inquire && welcome.is_none() && !membership.knows_groups(&peer);
                 let inquire = inquire.then(|| membership.address(&peer).map(wire::address)).flatten();

@@ -123,9 +123,11 @@ impl Membership {
         match body {
             Body::Ping(ping) => {
                 let sender = match self.identify_sender(from, &stated, ping.merge, context) {
+                    // A statement without an id would make a prober record this life as that of its member.
+                    Err(why) if ping.merge.is_some() && self.membership.borrow().swim.cluster().is_none() => {
+                        return Err(why);
+                    }
                     // The sender sees from the statement in the answer that it belongs to another cluster.
-                    // A statement without an id would not show that, and the prober would record this life as that of its member.
-                    Err(why) if self.membership.borrow().swim.cluster().is_none() => return Err(why),
                     Err(why) if wire::is_named(&why, wire::STRANGER) && stated.name == self.cluster_name() => None,
                     sender => sender?,
                 };
@@ -331,12 +333,17 @@ impl Membership {
     fn relay(&self, to: &NodeAddr, budget: Duration, permit: Permit) -> LocalBoxFuture<'static, peer::Reply> {
         let (membership, shared, nid) = (self.membership.clone(), self.membership.clone(), to.key());
         let ping = self.request(&membership.borrow(), Body::Ping(Ping::default()));
+        let has_cluster = membership.borrow().swim.cluster().is_some();
         let reply = self.state.ask(to, ping, budget);
         let (sender, receiver) = oneshot::channel();
         // This node uses the answer too, even if the peer has stopped waiting.
         self.spawn_reporting(async move {
             let _permit = permit;
             let outcome = match wire::ping_outcome(&reply.await) {
+                // A new process that has not taken this cluster's id is about to join through its seeds.
+                Outcome::Answered(stated) if !stated.is_passive() && stated.cluster.is_none() && has_cluster => {
+                    Outcome::Unreachable(Statement::default())
+                }
                 // A node of another cluster has this address now, so the member was not reached.
                 Outcome::Answered(stated) if shared.borrow_mut().swim.relate(&stated, false) == Relation::Stranger => {
                     Outcome::Unreachable(Statement::default())

@@ -55,7 +55,7 @@ impl Membership {
         }
         if self.state.rosters.borrow().awaits_answer(&peer) {
             let mut membership = self.membership.borrow_mut();
-            membership.comparisons.note_request(peer);
+            membership.comparisons.request(peer);
             self.compare_rosters(&mut membership);
         }
         if !hashes.is_empty() {

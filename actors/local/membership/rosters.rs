@@ -46,6 +46,15 @@ impl Membership {
         rosters.answer(&peer, &query, &self.state.groups.borrow()).to_value()
     }
 
+    /// Compares with the peers that were removed from `all`. No rumor tells them that this node is back in their other groups.
+    pub(super) fn compare_with_expelled(&self) {
+        let mut membership = self.membership.borrow_mut();
+        for peer in self.state.rosters.borrow().expelled() {
+            membership.comparisons.request(peer);
+        }
+        self.compare_rosters(&mut membership);
+    }
+
     /// Begins the comparisons that are due, each in a task of its own.
     pub(super) fn compare_rosters(&self, membership: &mut MembershipState) {
         while let Some((peer, purpose)) = membership.comparisons.begin() {

@@ -337,3 +337,17 @@ fn removed_peers_are_bounded_and_those_of_operators_are_kept_longest() {
     let kept: Vec<_> = node.swim.peers().map(|(peer, ..)| peer).collect();
     assert_eq!(kept, [1, 4, 5]);
 }
+
+#[test]
+fn a_node_that_nobody_reaches_refutes_its_removal_only_after_a_probe() {
+    let mut node = Node::among(1..=3);
+    assert!(node.swim.note_reached(node.now).is_empty());
+    node.run(seconds(10), well);
+    assert_eq!(broadcasts(&node.tell(Input::Update(says(2, ME, 0, Claim::Dead)))), []);
+    node.run(seconds(10), well);
+    assert_eq!(node.swim.incarnation(), at(0));
+    assert!(node.swim.is_out_of_reach(node.now));
+
+    assert_eq!(broadcasts(&node.swim.note_reached(node.now)), [says(ME, ME, 1, Claim::Alive)]);
+    assert!(!node.swim.is_out_of_reach(node.now));
+}
