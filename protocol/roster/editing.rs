@@ -115,19 +115,18 @@ impl Rosters {
         if is_relayed { Stamp::relayed(self.last_time) } else { Stamp::by(&self.me, self.last_time) }
     }
 
-    /// Returns whether a private edit hides a living member of a group from this node. A removal that was relayed does not count,
-    /// because the other members have made it, too.
     fn is_narrowed(&self, gid: &Gid, groups: &Groups) -> bool {
-        let Some(roster) = self.rosters.get(gid).filter(|roster| roster.follows && !roster.private.is_empty()) else {
-            return false;
-        };
+        let Some(roster) = self.rosters.get(gid).filter(|roster| !roster.private.is_empty()) else { return false };
         let shared = roster.shared();
         let declarers = self.declarations.all_naming(gid).map(|declaration| declaration.nid);
-        let mut members = shared.base.iter().flat_map(Base::nodes).chain(shared.marked()).chain(declarers);
-        members.any(|nid| {
+        let named = shared.base.iter().flat_map(Base::nodes).chain(shared.marked()).chain(declarers);
+        let members = named.filter(|nid| roster.follows && roster.shares(nid, &self.declarations));
+        let founders = roster.founding_put().into_iter().flat_map(Base::nodes);
+        let founders =
+            founders.filter(|nid| *nid != self.me && roster.private.marks.contains_key(nid) && !shared.mentions(nid));
+        members.chain(founders).any(|nid| {
             !groups.lists(gid, &nid)
                 && self.is_there(gid, &nid, groups)
-                && roster.shares(&nid, &self.declarations)
                 && roster.private.marks.get(&nid).is_none_or(|mark| !mark.stamp.is_relayed())
         })
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     declarations::Declaration,
     layer::{Layer, Mark},
-    layers::Side,
+    layers::{Roster, Side},
     machine::{Absence, Rosters},
     stamp::Stamp,
 };
@@ -189,7 +189,11 @@ impl Rosters {
         }
         for side in [Side::Shared, Side::Private] {
             let seats = |layer: &Layer| layer.seats(nid) && layer.latest(Some(nid)) != Stamp::GIVEN;
-            let seating = self.rosters.values().filter(|roster| !roster.gid.is_all() && seats(roster.layer(side)));
+            // members that compare a locally put group anyway also pass this on
+            let is_compared = |roster: &Roster| roster.follows && !roster.shared().is_empty();
+            let seating = self.rosters.values().filter(|roster| {
+                !roster.gid.is_all() && (seats(roster.layer(side)) || is_compared(roster) && seats(&roster.private))
+            });
             for gid in Vec::from_iter(seating.map(|roster| roster.gid.clone())) {
                 self.write(&gid, side, Layer::of_mark(*nid, Mark::out(stamp)), groups);
             }

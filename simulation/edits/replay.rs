@@ -332,6 +332,11 @@ impl<'a> Replay<'a> {
                 }
             }
             GroupChange::Add { member } if extent != Extent::Local => self.admit(&order, member),
+            GroupChange::Del if extent != Extent::Shared => {
+                for node in confirmed {
+                    self.doubt_local_edits(*node);
+                }
+            }
             GroupChange::Rem { member, .. } => self.resolve(&mut order, call, member),
             _ => {}
         }
@@ -348,12 +353,17 @@ impl<'a> Replay<'a> {
         self.intent.orders.push(order);
     }
 
+    /// Doubts the local edits of a node that may get the whole group anew.
+    fn doubt_local_edits(&mut self, node: usize) {
+        for local in self.intent.orders.iter_mut().filter(|local| local.extent == Extent::Local) {
+            local.doubt_on(node, Allowance::Recreated);
+        }
+    }
+
     /// Follows how an added node gets the group. Through a narrowed view, it may get any set.
     fn admit(&mut self, order: &Order, member: usize) {
         if !self.intent.is_member(member) {
-            for local in self.intent.orders.iter_mut().filter(|local| local.extent == Extent::Local) {
-                local.doubt_on(member, Allowance::Recreated);
-            }
+            self.doubt_local_edits(member);
         }
         self.enter(order.began, member);
         if order.extent == Extent::Narrowed {
