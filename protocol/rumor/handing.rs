@@ -17,6 +17,7 @@
 use super::{
     Context, Output, Token, View,
     arcs::{Handover, Part, RingView},
+    arriving::LONG_PUSH,
     choice::choose,
     gossip::Gossip,
     message::{Answer, Content, Id, Request, Size},
@@ -136,10 +137,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if parts.is_empty() {
             return self.serve_unfit(turn, &ring, (id, arc), &unfit, failed);
         }
+        // After two relays without a receipt, the members probably lack the rumor, and an offer would cost another round trip.
+        let is_short = self.store.get(id).is_some_and(|held| held.size.wire < LONG_PUSH);
+        let is_overdue = arc.repeats == 2 && failed.is_some() && is_short && ring.linked.is_some();
         for (peer, part) in parts {
             // this node is then the first one to try the zone
             let is_detour = arc.repeats == DETOUR && ring.members.separates(self.me, peer);
-            self.give(turn, &ring, id, (peer, part), arc.repeats > 0 && !is_detour);
+            self.give(turn, &ring, id, (peer, part), arc.repeats > 0 && !is_detour && !is_overdue);
         }
     }
 
