@@ -140,9 +140,7 @@ impl<P: PeerId> Swim<P> {
     /// contacted. If this node is about to join, it continues to try its own seeds.
     pub fn found_cluster(&mut self, chance: &mut Chance) {
         if self.cluster.id.is_none() {
-            // every release draws 64 bits here, so the later draws of a recorded seed are the same in each
-            let random = chance.random::<u64>() as u32;
-            self.take_cluster(ClusterId::drawn(self.lives.own_clock(self.probing.period_due), random));
+            self.take_cluster(ClusterId::drawn(self.lives.own_clock(self.probing.period_due), chance.random()));
         }
     }
 

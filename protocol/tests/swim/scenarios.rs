@@ -159,11 +159,15 @@ fn the_news_of_an_incident_grow_with_the_affected_nodes_alone() {
     for incident in INCIDENTS {
         // Both churns need a second victim, which returns just when members look for the first one, and so is reported by several.
         let sizes = if incident == "churn" { [120, 360] } else { sized([40, 120], [100, 300]) };
-        let [small, large] = sizes.map(|n| go_through(incident, n, 1, |_| {}));
-        for recovery in [&small, &large] {
+        // the news of a start differ threefold between seeds
+        let seeds = if incident == "start" { 6 } else { 1 };
+        let news = |nodes, seed| {
+            let recovery = go_through(incident, nodes, seed, |_| {});
             assert!(recovery.time.is_some_and(|time| time <= seconds(15)), "{incident}: {recovery:?}");
             assert_eq!(recovery.false_removals, 0, "{incident}");
-        }
-        assert!(large.news <= 2.0 * small.news, "{incident}: {small:?}, {large:?}");
+            recovery.news
+        };
+        let [small, large] = sizes.map(|nodes| (1..=seeds).map(|seed| news(nodes, seed)).sum::<f64>());
+        assert!(large <= 2.0 * small, "{incident}: {small:?}, {large:?}");
     }
 }
