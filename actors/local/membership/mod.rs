@@ -74,6 +74,7 @@ mod leaving;
 mod listing;
 mod member_events;
 mod news;
+mod outputs;
 mod part;
 mod passive;
 mod reaching;
