@@ -85,7 +85,7 @@ enum GroupsVerb {
     Rem {
         /// Group
         gid: Gid,
-        /// SID that the node has in the group
+        /// SID that the node has in the group, or its address
         sid: String,
         #[command(flatten)]
         connect: ConnectArgs,
@@ -122,8 +122,18 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
         }
         GroupsVerb::Add { gid, node, connect } => add(&gid, &node, connect).await,
         GroupsVerb::Rem { gid, sid, connect } => {
-            change(&gid, "rem", vec![gid.as_str().into(), sid.as_str().into()], &format!("have removed {sid}"), connect)
-                .await
+            let json = connect.json;
+            let client = Client::new(connect)?;
+            let sid = key_of(&client, &gid, sid).await?;
+            change(
+                &client,
+                &gid,
+                "rem",
+                vec![gid.as_str().into(), sid.as_str().into()],
+                &format!("have removed {sid}"),
+                json,
+            )
+            .await
         }
         GroupsVerb::Del { gid, dry_run: true, connect } => {
             let (json, client) = (connect.json, Client::new(connect)?);
@@ -132,7 +142,16 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
             if json { print_json(&BTreeMap::from(held)) } else { print(&text) }
         }
         GroupsVerb::Del { gid, dry_run: false, connect } => {
-            change(&gid, "del", vec![gid.as_str().into()], &format!("have deleted the group {gid}"), connect).await
+            let json = connect.json;
+            change(
+                &Client::new(connect)?,
+                &gid,
+                "del",
+                vec![gid.as_str().into()],
+                &format!("have deleted the group {gid}"),
+                json,
+            )
+            .await
         }
     }
 }
@@ -257,6 +276,20 @@ async fn add(gid: &Gid, node: &str, connect: ConnectArgs) -> Result<(), Failure>
     outcome.report(&what, json)
 }
 
+/// Returns the key of the member that a SID or an address names.
+async fn key_of(client: &Client, gid: &Gid, member: String) -> Result<String, Failure> {
+    let Some(node) = member.contains(':').then(|| cluster::find(&[], &member).ok()).flatten() else {
+        return Ok(member);
+    };
+    let targets = cluster::targets(client, gid).await?;
+    if targets.iter().any(|target| target.sids.contains(&member)) {
+        return Ok(member);
+    }
+    let listed = targets.into_iter().find(|target| target.node.is_same_node(&node));
+    // a member that is away is not listed
+    Ok(listed.and_then(|target| target.sids.into_iter().next()).unwrap_or_else(|| node.sid().to_string()))
+}
+
 /// Has the connected node make an edit. Returns each member's error, or null, by SID. Returns `None` if the node has no rosters, so that
 /// the command has to call each member itself.
 async fn edit(client: &Client, method: &str, arguments: &[Value]) -> Result<Option<BTreeMap<String, Value>>, Failure> {
@@ -322,29 +355,28 @@ fn described([(_, maps), (_, keys), (_, counters), (_, bytes), (_, topics)]: Hel
 
 /// Changes a group on all members, and on the connected node, which may be no member.
 async fn change(
+    client: &Client,
     gid: &Gid,
     method: &str,
     arguments: Vec<Value>,
     what: &str,
-    connect: ConnectArgs,
+    json: bool,
 ) -> Result<(), Failure> {
-    let json = connect.json;
-    let client = Client::new(connect)?;
     // nodes of earlier releases do not say what they hold
     if method == "del"
-        && let Ok(held) = held(&client, gid).await
+        && let Ok(held) = held(client, gid).await
         && held.iter().any(|(_, count)| *count > 0)
     {
         note(&format!("this drops {}", described(held)));
     }
-    if let Some(answers) = edit(&client, method, &arguments).await? {
+    if let Some(answers) = edit(client, method, &arguments).await? {
         return report(answers, what, json);
     }
-    defer(&client, gid, method, &arguments).await?;
-    let targets = cluster::targets(&client, gid).await?;
+    defer(client, gid, method, &arguments).await?;
+    let targets = cluster::targets(client, gid).await?;
     if !targets.iter().any(|target| target.node.is_same_node(&client.node)) {
         client.ask("groups", method, arguments.clone()).await?;
     }
     let remote = Remote::new("groups", method);
-    Outcome::of(cluster::ask_each(&client, targets, &remote, &arguments)).await.report(what, json)
+    Outcome::of(cluster::ask_each(client, targets, &remote, &arguments)).await.report(what, json)
 }

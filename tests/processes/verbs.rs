@@ -210,6 +210,9 @@ fn changes() {
     prints("groups get lunch", 60, one);
     says("groups add lunch d3272", "2 of 2 members know d3272 in the group lunch");
     prints("groups get lunch --connect 127.0.0.1:8081", 60, both);
+    says("groups rem lunch localhost:8081", "2 of 2 members have removed d3272");
+    prints("groups get lunch", 60, one);
+    says("groups add lunch d3272", "2 of 2 members know d3272 in the group lunch");
     says("groups del lunch", "2 of 2 members have deleted the group lunch");
     assert_eq!(typed("groups get lunch", 60).code, Some(1));
 
