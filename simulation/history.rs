@@ -55,8 +55,6 @@ pub(super) struct History {
     pub replaced: Vec<Put>,
     /// The latest join of each node.
     joins: BTreeMap<usize, Joined>,
-    /// When each node was paused last.
-    paused: BTreeMap<usize, Duration>,
     /// The cluster in which each node begins.
     clusters: Vec<usize>,
     /// The cluster that each cluster was merged into, or the cluster itself.
@@ -196,10 +194,7 @@ impl History {
         if let Some(after) = after
             && before != after
             && self.is_clique(node)
-            && (net.now() < self.settled
-                || !self.is_clique_of(after)
-                || self.any_without_cluster_id(net, before, after)
-                || (0..net.len()).any(has_never_heard))
+            && (net.now() < self.settled || !self.is_clique_of(after) || (0..net.len()).any(has_never_heard))
         {
             self.may_have_joined = true;
         }
@@ -303,23 +298,6 @@ impl History {
             *told_at =
                 if is_split { told_at.filter(|at| *at <= net.now()) } else { told_at.or(Some(net.now() + TELLING)) };
         }
-    }
-
-    /// Records that a node pauses.
-    pub(super) fn pause(&mut self, net: &Net, node: usize) {
-        if net.is_up(node) {
-            self.paused.insert(node, net.now());
-        }
-    }
-
-    /// Whether a node of one of two clusters has been paused since before its cluster had an id.
-    /// It may then take the id of either.
-    fn any_without_cluster_id(&self, net: &Net, one: usize, other: usize) -> bool {
-        let there = |node: usize| [one, other].contains(&self.cluster(net, node));
-        let early = |since: Duration| since < self.settled;
-        let mut paused =
-            self.paused.iter().filter(|(node, since)| early(**since) && net.lives(**node) && !net.is_up(**node));
-        paused.any(|(node, _)| there(*node))
     }
 
     /// Whether a node's address was in a clique of several nodes at the start.

@@ -437,7 +437,6 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         Action::Stop { node } => net.stop(*node),
         Action::Restart { node } => net.restart(*node),
         Action::Pause { node } => {
-            history.pause(net, *node);
             net.pause(*node);
         }
         Action::Resume { node } => net.resume(*node),

@@ -15,7 +15,15 @@ use crate::{Net, address, runtime};
 
 /// Calls `groups` through a node, if that is up.
 pub(crate) fn edit(net: &Net, node: usize, on: Audience, group: &str, change: GroupChange) {
-    let call = EditCall { group: group.to_owned(), node, on, change, ended: None, receipt: Receipt::default() };
+    let call = EditCall {
+        group: group.to_owned(),
+        node,
+        on,
+        change,
+        is_spawn: false,
+        ended: None,
+        receipt: Receipt::default(),
+    };
     record(net, call.clone(), call_groups(net.clone(), call));
 }
 
@@ -30,6 +38,7 @@ pub(crate) fn spawn(net: &Net, node: usize, group: &str, member: usize) {
         node,
         on: Audience::Group,
         change,
+        is_spawn: true,
         ended: None,
         receipt: Receipt::default(),
     };

@@ -49,6 +49,7 @@ pub(crate) struct EditCall {
     pub node: usize,
     pub on: Audience,
     pub change: GroupChange,
+    pub is_spawn: bool,
     /// When the call returned or its node ended. It is `None` while the call is under way.
     pub ended: Option<Duration>,
     pub receipt: Receipt,

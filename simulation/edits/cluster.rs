@@ -12,12 +12,14 @@ pub(super) const CALM: Duration = Duration::from_secs(15);
 pub(super) struct Host {
     pub runs: bool,
     pub has_seeds: bool,
-    /// When its last process ended.
+    /// When its last process last ran.
     pub ended: Duration,
     /// The nodes of whose latest start this process has heard.
     pub heard: BTreeSet<usize>,
     /// The nodes with seeds that know this one, and so keep it in the cluster.
     pub sponsors: BTreeSet<usize>,
+    /// When the edit ends that has brought it into the cluster. It need not know any member before.
+    pub introduced: Duration,
 }
 
 #[derive(Debug)]
@@ -54,8 +56,9 @@ impl Cluster {
     }
 
     /// Lets all present nodes hear of each other.
-    pub(super) fn acquaint(&mut self) {
-        let present = self.present();
+    pub(super) fn acquaint(&mut self, now: Duration) {
+        let mut present = self.present();
+        present.retain(|node| self.hosts[*node].introduced <= now);
         for node in &present {
             self.hosts[*node].heard.extend(&present);
             self.sponsor(*node, &present);
@@ -83,11 +86,21 @@ impl Cluster {
                     host.sponsors.remove(&node);
                 }
                 self.hosts[node].runs = false;
-                self.hosts[node].ended = at;
+                if !self.faults.contains(&Fault::Pause(node)) {
+                    self.hosts[node].ended = at;
+                }
                 self.faults.retain(|fault| ![Fault::Pause(node), Fault::Left(node)].contains(fault));
             }
             Occurrence::Fault { fault: Fault::Down(_), .. } => return,
-            Occurrence::Fault { fault, lasts: true } => self.faults.push(fault),
+            Occurrence::Fault { fault, lasts: true } => {
+                if let Fault::Pause(node) = fault
+                    && self.hosts[node].runs
+                    && !self.faults.contains(&fault)
+                {
+                    self.hosts[node].ended = at;
+                }
+                self.faults.push(fault);
+            }
             Occurrence::Fault { fault, .. } if self.faults.contains(&fault) => {
                 self.faults.retain(|other| *other != fault)
             }

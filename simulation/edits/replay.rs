@@ -28,6 +28,8 @@ pub(crate) struct Replay<'a> {
     cluster: Cluster,
     /// The nodes that may still copy a view, and since when.
     entering: Vec<Option<Duration>>,
+    /// When the last add has ended that gave a node the whole group.
+    added: Vec<Option<Duration>>,
     /// The nodes that an edit of any group has named since they went down.
     named_while_down: BTreeSet<usize>,
 }
@@ -42,6 +44,7 @@ impl<'a> Replay<'a> {
             intent: Intent { orders: Vec::new(), declarations },
             cluster: Cluster::new(founders.total, founders.formed, founders.seeds.clone()),
             entering: vec![None; founders.total],
+            added: vec![None; founders.total],
             named_while_down: BTreeSet::new(),
         };
         for (place, (at, occurrence)) in chronicle.iter().enumerate() {
@@ -102,7 +105,7 @@ impl<'a> Replay<'a> {
                 let during = at..call.ended.unwrap_or(at);
                 self.name(during.clone(), call.change.admitted(), &call.receipt.confirmed);
                 if call.group == self.group {
-                    self.edit(during, call);
+                    self.edit(during, call, later);
                 }
             }
             Occurrence::Puts { group, on, members } => {
@@ -117,7 +120,7 @@ impl<'a> Replay<'a> {
 
     /// Gives the running members the orders that have had time to reach them.
     fn spread(&mut self, now: Duration) {
-        self.cluster.acquaint();
+        self.cluster.acquaint(now);
         let present = self.present();
         let members = &self.members() & &present;
         for order in self.intent.orders.iter_mut().filter(|order| order.ended + CALM <= now) {
@@ -195,6 +198,9 @@ impl<'a> Replay<'a> {
             if !self.cluster.hosts[node].runs {
                 self.named_while_down.insert(node);
             } else if self.cluster.is_whole() {
+                if !self.present().contains(&node) {
+                    self.cluster.hosts[node].introduced = during.end;
+                }
                 self.cluster.sponsor(node, confirmed);
             }
             self.readmit(during.clone(), node);
@@ -297,11 +303,13 @@ impl<'a> Replay<'a> {
             && !call.change.named().contains(&member)
     }
 
-    fn edit(&mut self, during: Range<Duration>, call: &EditCall) {
+    fn edit(&mut self, during: Range<Duration>, call: &EditCall, later: &[(Duration, Occurrence)]) {
         let confirmed = &call.receipt.confirmed;
         let extent = match call.on {
             Audience::Local => Extent::Local,
-            Audience::Group if self.may_be_narrowed(call.node) => Extent::Narrowed,
+            Audience::Group if self.may_be_narrowed(call.node) || is_narrowed_during_spawn(call, later) => {
+                Extent::Narrowed
+            }
             Audience::Group | Audience::All => Extent::Shared,
         };
         let mut order = self.order(during.clone(), call.change.clone(), extent, confirmed);
@@ -312,6 +320,9 @@ impl<'a> Replay<'a> {
             if extent == Extent::Narrowed && self.is_left_out(during.start, call, member) {
                 order.binds[member] = Binds::No;
             }
+        }
+        if extent == Extent::Local && Some(during.start) <= self.added[call.node] {
+            order.doubt_on(call.node, Allowance::Overlap);
         }
         if confirmed.is_empty() {
             order.binds[call.node] = Binds::Yes;
@@ -364,6 +375,7 @@ impl<'a> Replay<'a> {
     fn admit(&mut self, order: &Order, member: usize) {
         if !self.intent.is_member(member) {
             self.doubt_local_edits(member);
+            self.added[member] = Some(order.ended);
         }
         self.enter(order.began, member);
         if order.extent == Extent::Narrowed {
@@ -401,4 +413,18 @@ impl<'a> Replay<'a> {
             self.intent.orders.push(Order { change: GroupChange::Rem { member, by_key: true }, ..order.clone() });
         }
     }
+}
+
+/// Whether a parent removes members from its view during a spawn, which reads that view only when the child runs.
+fn is_narrowed_during_spawn(spawn: &EditCall, later: &[(Duration, Occurrence)]) -> bool {
+    let mut meanwhile = later.iter().take_while(|(at, _)| spawn.is_spawn && Some(*at) <= spawn.ended);
+    meanwhile.any(|(_, occurrence)| match occurrence {
+        Occurrence::Edit(call) => {
+            call.group == spawn.group
+                && call.node == spawn.node
+                && call.on == Audience::Local
+                && !matches!(call.change, GroupChange::Add { .. })
+        }
+        _ => false,
+    })
 }
