@@ -141,9 +141,13 @@ impl Rosters {
         Some(&self.rosters.get(gid)?.private.put()?.set)
     }
 
-    /// Returns the lives in which some of the nodes have started that declare a group.
+    /// Returns the lives in which some of the nodes have started that declare a group, or remember that they did.
     fn lives_in(&self, gid: &Gid, is_meant: impl Fn(&Nid) -> bool) -> BTreeMap<Nid, u64> {
-        let meant = self.declarations.all_naming(gid).filter(|declaration| is_meant(&declaration.nid));
+        let marks = self.rosters.get(gid).into_iter().flat_map(|roster| &roster.shared().marks);
+        let remembering =
+            marks.filter(|(_, mark)| mark.stamp.is_remembered()).filter_map(|(nid, _)| self.declarations.of(nid));
+        let meant =
+            self.declarations.all_naming(gid).chain(remembering).filter(|declaration| is_meant(&declaration.nid));
         meant.map(|declaration| (declaration.nid, declaration.started)).collect()
     }
 

@@ -246,6 +246,11 @@ impl Rosters {
                     snapshot.private = self.unrelated_members(&gid, &relayed).unwrap_or_default();
                 }
             }
+            if let Some(stamp) = snapshot.shared.base_stamp().filter(|_| snapshot.shared.mentions(&self.me))
+                && let Some(roster) = self.rosters.get_mut(&gid)
+            {
+                roster.drop_copy_before(stamp, &self.me);
+            }
             self.take_in(snapshot, watch, groups);
             if !joins && (inherits || self.rosters[&gid].hash() != hash) {
                 let neighbours = groups.entry(&gid).ok().and_then(|entry| entry.members.around(&self.me));

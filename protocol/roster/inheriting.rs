@@ -1,7 +1,7 @@
 //! How a later member gets a group that was only put locally: it copies the private layer of one member.
 
 use super::{
-    declarations::Declarations,
+    declarations::{Declaration, Declarations},
     layer::{Base, Layer, Mark},
     layers::{Roster, Side},
     machine::Rosters,
@@ -30,6 +30,33 @@ impl Roster {
     pub(super) fn founding_put(&self) -> Option<&Base> {
         let base = self.private.base.as_ref().filter(|base| base.put.is_some() && self.shared().base.is_none())?;
         self.private.overruled.values().all(|stamp| *stamp != base.stamp).then_some(base)
+    }
+
+    /// Drops the edits that came with a copied put, once a shared put or del shows that the group was not only put locally.
+    pub(super) fn drop_copy_before(&mut self, shared: Stamp, me: &Nid) {
+        let Some(copied) = self.founding_put().map(|base| base.stamp).filter(|stamp| *stamp < shared) else { return };
+        if !copied.is_relayed() && copied != Stamp::by(me, copied.time) {
+            self.private.marks.retain(|_, mark| mark.stamp.author != copied.author);
+        }
+    }
+
+    /// Lets the shared edits of a declared group reach the members that have only put it, with the set that this node has.
+    pub(super) fn tie_to_founders(&mut self, me: &Nid, declarations: &Declarations) {
+        if self.shared().is_empty() || declarations.naming(&self.gid, me).is_none() {
+            return;
+        }
+        let Some(digest) = self.founding_put().and_then(Base::set).map(|set| set.digest()) else { return };
+        if !self.shared().local_sets.contains(&digest) {
+            self.merge(Side::Shared, Layer { local_sets: [digest].into(), ..Layer::default() });
+        }
+    }
+
+    /// Returns whether a member of the founding put has started without its state since, which only a former process of this node may have seen.
+    pub(super) fn was_lost_by(&self, declaration: &Declaration) -> bool {
+        self.is_stored
+            && declaration.remembered.is_none()
+            && self.founding_put().is_some_and(|base| declaration.started > base.stamp.time / 1_000)
+            && self.private.seats(&declaration.nid)
     }
 
     /// Returns whether a node has come into the group after that put, and can learn of some members from nothing else.

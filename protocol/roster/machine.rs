@@ -73,6 +73,8 @@ pub struct RosterNews {
     pub expulsions: BTreeMap<Nid, Option<NodeAddr>>,
     /// The peers that may lack an edit.
     pub behind: BTreeSet<Nid>,
+    /// The peers that need a welcome, although the membership has not seen them restart.
+    pub unwelcomed: BTreeSet<Nid>,
 }
 
 impl Rosters {

@@ -64,6 +64,12 @@ impl Rosters {
         self.is_expelled(nid) && self.absent.contains_key(nid)
     }
 
+    /// Returns whether a view lacks a member until that answer comes.
+    pub fn misses(&self, nid: &Nid) -> bool {
+        self.awaits_answer(nid)
+            && self.rosters.values().any(|roster| !roster.gid.is_all() && roster.lists(nid, &self.declarations))
+    }
+
     /// Adopts the spelling that a peer uses for its own address.
     pub fn respell(&mut self, peer: &NodeAddr, groups: &mut Groups) {
         if groups.stated(peer) {
@@ -130,7 +136,16 @@ impl Rosters {
         named.retain(|gid| !gid.is_all() && !gid.is_local());
         named.retain(|gid| self.rosters.contains_key(gid) || nid == self.me);
         for gid in named.iter().filter(|gid| declaration.remembers(gid)) {
-            self.keep_seat(gid, &nid, groups);
+            if self
+                .rosters
+                .get(gid)
+                .is_some_and(|roster| !roster.shared().overruled.contains_key(&(nid, declaration.started)))
+            {
+                self.keep_seat(gid, &nid, groups);
+            }
+        }
+        if self.rosters.values().any(|roster| roster.was_lost_by(&declaration)) {
+            self.news.unwelcomed.insert(nid);
         }
         self.declarations.replace(declaration);
         if self.rosters.get("all").is_some_and(|all| all.mark(&nid).is_some()) {

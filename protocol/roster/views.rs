@@ -57,6 +57,7 @@ impl Rosters {
         let Some(roster) = self.rosters.get_mut(gid) else { return };
         let followed = roster.follows;
         roster.settle(&self.me, &self.declarations);
+        roster.tie_to_founders(&self.me, &self.declarations);
         if roster.follows != followed {
             touched.extend(roster.shared().marked());
         }

@@ -62,6 +62,7 @@ impl Membership {
             let may_run = !matches!(swim.status(&peer), Some(Status::Failed | Status::Left | Status::Unreachable));
             let Some(node) = membership.address(&peer).filter(|_| may_run && !swim.has_left()).cloned() else {
                 membership.comparisons.end(peer, None);
+                membership.comparisons.note_silence(peer, false);
                 continue;
             };
             let state = self.state.clone();
@@ -71,9 +72,11 @@ impl Membership {
                 let outcome = fetch_rosters(&state, &handle, &node, purpose).await;
                 let mut membership = shared.borrow_mut();
                 membership.comparisons.end(peer, outcome.is_ok().then(|| state.rosters.borrow().hash_for(&peer)));
+                let is_silent = outcome.as_ref().is_err_and(|why| !why.is_answer());
+                membership.comparisons.note_silence(peer, is_silent && state.rosters.borrow().misses(&peer));
                 if let Err(why) = outcome {
                     log::debug!(target: "chinwag::groups", peer:% = node, cause:% = why; "cannot compare groups with {node}: {why}");
-                    if !why.is_answer() && membership.swim.status(&peer).is_some_and(Status::is_known) {
+                    if is_silent && membership.swim.status(&peer).is_some_and(Status::is_known) {
                         membership.comparisons.note_behind(peer);
                     }
                 }

@@ -309,15 +309,20 @@ impl MembershipState {
 
     /// Returns the changes that operators have made to `all` since the last call, as inputs of the state machine.
     pub(super) fn operator_changes(&mut self, state: &NodeState) -> Vec<Input<Nid>> {
-        let (me, Ok(all)) = (&state.nid, state.groups.borrow().get(&Gid::all())) else { return Vec::new() };
-        if let (false, Some(life)) = (self.addresses.has_begun(), state.acquainted) {
+        let me = &state.nid;
+        let Ok(all) = state.groups.borrow().get(&Gid::all()) else { return Vec::new() };
+        if !self.addresses.has_begun()
+            && let Some(life) = state.acquainted
+        {
             let mut peers: Vec<Nid> = all.iter().map(|(_, member)| member.nid).filter(|nid| nid != me).collect();
             peers.sort_unstable();
             self.swim.acquaint(peers.into_iter(), swim::Incarnation::of_life(life));
             self.addresses.begin_with(all);
             return Vec::new();
         }
-        if let (false, Some(Returning { lives, .. })) = (self.addresses.has_begun(), &state.returning) {
+        if !self.addresses.has_begun()
+            && let Some(Returning { lives, .. }) = &state.returning
+        {
             let known = |nid: Nid| match lives.get(&nid) {
                 Some(life) => Input::Know(nid, swim::Incarnation::of_life(*life)),
                 None => Input::Add(nid),
@@ -377,6 +382,9 @@ impl MembershipState {
         }
         for peer in news.behind {
             self.comparisons.note_behind(peer);
+        }
+        for peer in news.unwelcomed {
+            self.swim.welcome_again(&peer);
         }
         // a change of membership begins in `all`, and an edit in its own group
         let all = (std::mem::take(&mut self.is_all_changed) | news.changed.contains("all")).then(Gid::all);
