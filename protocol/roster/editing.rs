@@ -48,15 +48,15 @@ impl Rosters {
         };
         let mut subject = None;
         let lives = match edit {
-            Edit::Put(_, NodeSet::Nodes(set)) => self.lives_in(gid, |nid| !set.contains(nid)),
+            Edit::Put(_, NodeSet::Nodes(set)) => self.lives_in(gid, audience, |nid| !set.contains(nid)),
             Edit::Put(_, NodeSet::Text(_)) | Edit::Add(..) => BTreeMap::new(),
-            Edit::Del(_) => self.lives_in(gid, |_| true),
+            Edit::Del(_) => self.lives_in(gid, audience, |_| true),
             Edit::Rem(_, key) => {
                 // a key that a caller chose means what the members say, and each view has its own in a private edit
                 let is_member = groups.lists(gid, &self.me) && audience != Audience::Called;
                 let seat = self.seat_under(gid, key, groups).filter(|seat| is_member || seat.has_sid(key));
                 subject = seat.map(|seat| seat.node.key());
-                self.lives_in(gid, |nid| Some(*nid) == subject)
+                self.lives_in(gid, audience, |nid| Some(*nid) == subject)
             }
         };
         let stamp = self.stamp(gid, is_on_other_group, clock);
@@ -141,13 +141,13 @@ impl Rosters {
         Some(&self.rosters.get(gid)?.private.put()?.set)
     }
 
-    /// Returns the lives in which some of the nodes have started that declare a group, or remember that they did.
-    fn lives_in(&self, gid: &Gid, is_meant: impl Fn(&Nid) -> bool) -> BTreeMap<Nid, u64> {
-        let marks = self.rosters.get(gid).into_iter().flat_map(|roster| &roster.shared().marks);
-        let remembering =
-            marks.filter(|(_, mark)| mark.stamp.is_remembered()).filter_map(|(nid, _)| self.declarations.of(nid));
-        let meant =
-            self.declarations.all_naming(gid).chain(remembering).filter(|declaration| is_meant(&declaration.nid));
+    /// Returns the lives in which some of the nodes have started that declare a group. A shared edit also overrules the members that
+    /// remember the group, because a node that was away may still hold the declarations of their former lives.
+    fn lives_in(&self, gid: &Gid, audience: Audience, is_meant: impl Fn(&Nid) -> bool) -> BTreeMap<Nid, u64> {
+        let roster = self.rosters.get(gid).filter(|_| audience != Audience::Called);
+        let members = roster.into_iter().flat_map(|roster| roster.candidates(&self.declarations));
+        let remembering = members.filter_map(|nid| self.declarations.of(&nid)).filter(|said| said.remembers(gid));
+        let meant = self.declarations.all_naming(gid).chain(remembering).filter(|said| is_meant(&said.nid));
         meant.map(|declaration| (declaration.nid, declaration.started)).collect()
     }
 
@@ -189,7 +189,7 @@ impl Rosters {
             Edit::Rem(_, key) => self.removal(&gid, &key, order, groups).unwrap_or_default(),
         };
         let omits = |nid: &Nid| (layer.base.is_some() || layer.marks.contains_key(nid)) && !layer.seats(nid);
-        let known = self.lives_in(&gid, |nid| !order.is_late && omits(nid));
+        let known = self.lives_in(&gid, order.audience, |nid| !order.is_late && omits(nid));
         let ordered = order.lives.iter().filter(|(nid, _)| omits(nid));
         layer.overruled = ordered.chain(&known).map(|(nid, life)| ((*nid, *life), stamp)).collect();
         Ok(Draft { gid, layer, text })

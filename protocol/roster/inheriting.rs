@@ -93,6 +93,10 @@ impl Rosters {
         if let Some(roster) = roster {
             offered.merge(Side::Shared, roster.shared().clone());
         }
+        let is_replaced = |put: &Base| !put.stamp.is_relayed() && Some(put.stamp) < offered.shared().base_stamp();
+        if offered.private.base.as_ref().is_some_and(is_replaced) && offered.shared().mentions(&self.me) {
+            return false;
+        }
         let is_new = match roster {
             // it has deleted the group for itself, so only a later edit brings it back
             Some(roster) if roster.private.base.is_some() => {
