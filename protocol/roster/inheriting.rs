@@ -62,9 +62,8 @@ impl Roster {
     /// Returns whether a node has come into the group after that put, and can learn of some members from nothing else.
     fn has_set_for(&self, nid: &Nid, declarations: &Declarations) -> bool {
         self.founding_put().is_some_and(|base| {
-            let has_restarted = declarations
-                .naming(&self.gid, nid)
-                .is_some_and(|declaration| declaration.started > base.stamp.time / 1_000);
+            let has_restarted =
+                declarations.of(nid).is_some_and(|declaration| declaration.started > base.stamp.time / 1_000);
             (!self.private.mentions(nid) || has_restarted && self.private.seats(nid))
                 && self.shares(nid, declarations)
                 && base.nodes().any(|member| !self.shares(&member, declarations))

@@ -64,9 +64,15 @@ impl Rosters {
         self.is_expelled(nid) && self.absent.contains_key(nid)
     }
 
-    /// Returns whether a view lacks a member until that answer comes.
+    /// Returns whether a peer was removed from `all` in a life whose groups this node has not heard. No member passes them on.
+    pub fn lacks_declaration(&self, nid: &Nid) -> bool {
+        let removed_in = || self.rosters.get("all")?.shared().last_overruled(nid);
+        self.is_expelled(nid) && self.declarations.of(nid).is_some_and(|held| Some(held.life) < removed_in())
+    }
+
+    /// Returns whether a view may be wrong until such a peer answers.
     pub fn misses(&self, nid: &Nid) -> bool {
-        self.awaits_answer(nid)
+        (self.awaits_answer(nid) || self.lacks_declaration(nid))
             && self.rosters.values().any(|roster| !roster.gid.is_all() && roster.lists(nid, &self.declarations))
     }
 

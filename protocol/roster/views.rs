@@ -142,6 +142,9 @@ impl Rosters {
                     self.news.behind.insert(*nid);
                 }
             }
+            if self.lacks_declaration(nid) {
+                self.news.behind.insert(*nid);
+            }
             let seat = roster.assigned_seat(nid).filter(|_| groups.has_met(nid));
             if seat.is_none() && !is_expelled {
                 return;

@@ -19,7 +19,8 @@ pub(crate) enum Allowance {
     Narrowed,
     /// The node entered a group that was put locally, and may have copied the view of any member.
     Copied,
-    /// A put reached no certain member, so nothing may lead from the new members to the former ones.
+    /// A put reached no certain member, so nothing may lead from the new members to the former ones. Nor does anything lead to an
+    /// outsider that has put a group of the same name locally.
     Unrelated,
     /// A removal named an index while views could differ, so the index may stand for another node or none.
     StaleKey,

@@ -324,6 +324,13 @@ impl<'a> Replay<'a> {
         if extent == Extent::Local && Some(during.start) <= self.added[call.node] {
             order.doubt_on(call.node, Allowance::Overlap);
         }
+        if call.on == Audience::Group {
+            for node in self.nodes().filter(|node| !confirmed.contains(node) && !call.change.named().contains(node)) {
+                if self.is_outsider_with_view(node) {
+                    order.doubt_on(node, Allowance::Unrelated);
+                }
+            }
+        }
         if confirmed.is_empty() {
             order.binds[call.node] = Binds::Yes;
             order.doubt(Allowance::Unanswered);
@@ -362,6 +369,15 @@ impl<'a> Replay<'a> {
             }
         }
         self.intent.orders.push(order);
+    }
+
+    /// Whether a node is only in a set that was put locally, beside a group of that name which was put without it.
+    fn is_outsider_with_view(&self, node: usize) -> bool {
+        let naming = |order: &&Order| order.change.named().contains(&node);
+        self.intent.declarations[node].is_none()
+            && self.intent.orders.iter().any(|order| order.extent == Extent::Shared && order.change.is_put())
+            && self.intent.orders.iter().filter(naming).all(|order| order.extent == Extent::Local)
+            && self.intent.listing(node, node) != Listing::Out
     }
 
     /// Doubts the local edits of a node that may get the whole group anew.

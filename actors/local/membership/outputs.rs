@@ -99,7 +99,7 @@ impl Membership {
     }
 
     /// Sends a ping, and reports the incarnation that the answer states.
-    fn ping_with(&self, membership: &MembershipState, peer: Nid, ping: Ping, timeout: Duration) {
+    pub(super) fn ping_with(&self, membership: &MembershipState, peer: Nid, ping: Ping, timeout: Duration) {
         let Some(to) = membership.address(&peer) else { return };
         let ping = Ping { merge: membership.swim.asks_to_merge(&peer), ..ping };
         let reply = self.state.ask(to, self.request(membership, Body::Ping(ping)), timeout);

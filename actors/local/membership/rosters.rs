@@ -8,7 +8,7 @@ use actix::{Context, Handler, Message, ResponseFuture};
 use chinwag_protocol::{
     call::{Call, CallError, Rights},
     identity::{Gid, Nid, NodeAddr},
-    peer::{self, Stated},
+    peer::{self, Ping, Stated},
     roster::{Purpose, RosterPage, RosterQuery},
     swim::Status,
     value::{Object, Value},
@@ -65,6 +65,10 @@ impl Membership {
                 membership.comparisons.note_silence(peer, false);
                 continue;
             };
+            if self.state.rosters.borrow().lacks_declaration(&peer) {
+                let ping = Ping { inquire: Some(node.bare()), ..Ping::default() };
+                self.ping_with(membership, peer, ping, self.state.patience(&node).long_timeout());
+            }
             let state = self.state.clone();
             let handle = self.handle.clone();
             let shared = self.membership.clone();

@@ -21,7 +21,15 @@ fn put(members: &[usize], array: bool, subset: Option<u32>) -> GroupChange {
 
 fn confirmed(at: Duration, change: GroupChange, by: &[usize]) -> Occurrence {
     let receipt = Receipt { confirmed: by.iter().copied().collect(), ..Receipt::default() };
-    Occurrence::Edit(EditCall { group: GROUP.to_owned(), node: 0, on: Audience::All, change, ended: Some(at), receipt })
+    Occurrence::Edit(EditCall {
+        group: GROUP.to_owned(),
+        node: 0,
+        on: Audience::All,
+        change,
+        is_spawn: false,
+        ended: Some(at),
+        receipt,
+    })
 }
 
 /// Returns what the check finds if one edit is made on three nodes, and the chronicle has another, which some nodes have confirmed.
