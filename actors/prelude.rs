@@ -9,7 +9,7 @@ pub use crate::{
     local::membership::{self, Event, Events},
     offer::{
         AllMembers, AnyOffer, GroupActor, Idempotent, Incoming, Named, Offer, OfferChanges, OneMember, Provider,
-        Reducible, RemoteMessage, RemoteRecipient, Scoped, Singleton, Term,
+        Reducible, RemoteAddr, RemoteMessage, RemoteRecipient, Scoped, Singleton, Term, TextError, WithTextError,
     },
     script::Script,
     service::{Scope, Service},
@@ -18,4 +18,5 @@ pub use crate::{
         Counter, Gap, Map, MapChange, MapChanges, Messages, PresenceChange, PresenceChanges, Present, Subscription,
         Topic, Tracked, WhenSlow,
     },
+    takes,
 };

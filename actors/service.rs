@@ -542,15 +542,9 @@ impl<S: 'static> Invoke for Instance<S> {
             Ok(response) => return response,
             Err(panic) => panic,
         };
-        let failed = self.crashed(&method);
-        // The actor panics, too, so that it is replaced as after any other panic. The second message is never handled: the caller
-        // waits until the mailbox has ended with the actor, so that its next call reaches the replacement.
+        // The actor panics, too, so that it is replaced as after any other panic. Later calls wait for that in the mailbox.
         self.actor.tell(Panicked(panic));
-        let ended = self.actor.deliver(Panicked(Box::new(())));
-        Response::Later(Box::pin(async move {
-            let _ = ended.await;
-            Err(failed)
-        }))
+        Response::Now(Err(self.crashed(&method)))
     }
 }
 

@@ -302,7 +302,9 @@ impl HostPart {
         };
         setup.status.clear("start");
         setup.state(Some(store));
-        let actor = Offer::supervised(host_name(kind), move |_| HostActor::new(setup.clone())).only_in(gid.clone());
+        let actor = Offer::supervised(host_name(kind), move |_| HostActor::new(setup.clone()))
+            .only_in(gid.clone())
+            .ending_at_once();
         let actor = if self.own_thread { actor.on_own_thread() } else { actor };
         // only a scope has the rights of the caller, and it costs each call a little
         let actor = match self.setup.internal.is_empty() {

@@ -93,7 +93,7 @@ impl Sender {
 
     /// Makes a call unless the node is stopping, and returns its answer as JSON.
     pub(crate) async fn call(self: Arc<Sender>, call: Envelope, time: Duration) -> Result<String, CallError> {
-        if self.node.is_stopping() {
+        if self.node.refuses_sends() {
             return Err(CallError::stopping("this node is stopping"));
         }
         if Handle::try_current().is_ok() {

@@ -1,12 +1,36 @@
 //! [`Outliers`]: the members that a call for any member passes over, because they fail or are slow where others are not.
 //!
-//! A caller prefers its own [zone](crate::zone), and would otherwise send every call to a near member that fails at once, or that is slow
-//! without being busy. As in Envoy's detection of outliers, such a member is *ejected* for some calls, and then gets one as a trial. Each
-//! trial that it fails doubles that number. Calls go into another zone for comparison only while the near ones take longer than the way there.
+//! A member that fails at once always has the least load, and a near one is preferred, so either would attract the calls. The rules follow
+//! Envoy's detection of outliers:
+//!
+//! | | here | Envoy's default |
+//! |---|---|---|
+//! | what counts | errors that are the [member's fault](is_fault_of_member) | 5xx, and errors of the connection |
+//! | a member is *ejected* after | 3 in a row, or if it is near and slower than far ones | 5 in a row |
+//! | the greatest share | half of the members, because groups are small | a tenth |
+//! | an ejection ends | with a good answer to a *trial*, or after 30 s for each ejection, up to 300 s | after that time |
+//!
+//! A trial comes after some calls, and each one that fails doubles their number. Calls go into another [zone](crate::zone) for comparison
+//! only while the near ones take longer than the way there.
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::identity::Nid;
+use crate::{
+    call::{CallError, ErrorKind},
+    identity::Nid,
+    path::Outcome,
+};
+
+/// How many calls in a row a member has to fail. A guess: fewer happen to healthy members when some messages are bad.
+const FAILURES: u32 = 3;
+
+/// How long each ejection of a member lasts without a trial, and how many add up.
+const EJECTION_TIME: Duration = Duration::from_secs(30);
+const MAX_EJECTIONS: u32 = 10;
+
+/// What stands before the status of HTTP in the error of an offered program. An error has no other place for the status, and every
+/// release writes it so.
+pub const BEFORE_STATUS: &str = "has answered ";
 
 /// For how many calls a member is ejected at least, and how often that doubles. Both are guesses.
 const EJECTION: u64 = 16;
@@ -33,6 +57,7 @@ pub struct Outliers {
     /// The number of the last call.
     call: u64,
     members: BTreeMap<Nid, Record>,
+    ejected: BTreeMap<Nid, Ejection>,
     far: Mean,
     /// The last call that went far for comparison, and the time of the near member then.
     explored: Option<(u64, Duration)>,
@@ -41,10 +66,35 @@ pub struct Outliers {
 #[derive(Debug, Default)]
 struct Record {
     time: Mean,
-    /// Unless it has passed its trial, the call at which it was last ejected, and the one from which on it gets a trial.
-    ejected: Option<(u64, u64)>,
+    /// The calls that it has failed in a row.
+    failures: u32,
     ejections: u32,
     good_answers: u32,
+}
+
+#[derive(Debug)]
+struct Ejection {
+    /// The last call before it, and the one from which on the member gets a trial.
+    since: u64,
+    trial: u64,
+    ends: Duration,
+}
+
+/// A call on one of several members.
+#[derive(Clone, Copy, Debug)]
+pub struct NumberedCall {
+    number: u64,
+    member: Nid,
+    members: usize,
+}
+
+/// The members that may get the next message.
+#[derive(Debug)]
+pub struct Eligible {
+    /// Their indices.
+    pub members: Vec<usize>,
+    /// Whether more members fail than may be ejected. Their load then misleads, so the message should go to a random one.
+    pub has_failing: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,21 +124,39 @@ impl Record {
 }
 
 impl Outliers {
-    /// Notes that a message goes to one of so many members, and returns its number.
-    pub fn begin(&mut self, member: &Nid, members: usize) -> u64 {
+    /// Notes that a message goes to one of so many members.
+    pub fn begin(&mut self, member: Nid, members: usize) -> NumberedCall {
         self.call += 1;
-        if let Some(record) = self.members.get_mut(member)
-            && let Some((since, _)) = record.ejected
-        {
+        if let Some(ejection) = self.ejected.get_mut(&member) {
             // one trial at a time
-            record.ejected = Some((since, self.call + record.pause(members)));
+            ejection.trial = self.call + self.members.get(&member).map_or(EJECTION, |record| record.pause(members));
         }
-        self.call
+        NumberedCall { number: self.call, member, members }
     }
 
-    /// Returns whether the next message should go to another member.
-    pub fn is_ejected(&self, member: &Nid) -> bool {
-        self.members.get(member).and_then(|record| record.ejected).is_some_and(|(_, until)| self.call < until)
+    /// Returns false if every member is eligible.
+    pub fn has_ejected(&self) -> bool {
+        !self.ejected.is_empty()
+    }
+
+    /// Iterates over the members that are ejected.
+    pub fn ejected(&self, now: Duration) -> impl Iterator<Item = &Nid> {
+        self.ejected.iter().filter(move |(_, ejection)| now < ejection.ends).map(|(member, _)| member)
+    }
+
+    /// Returns which of so many members may get the next message.
+    pub fn eligible(&mut self, now: Duration, count: usize, key: impl Fn(usize) -> Nid) -> Eligible {
+        self.ejected.retain(|_, ejection| now < ejection.ends);
+        let is_ejected =
+            |index: &usize| self.ejected.get(&key(*index)).is_some_and(|ejection| self.call < ejection.trial);
+        let (mut ejected, mut members): (Vec<usize>, Vec<usize>) = (0..count).partition(is_ejected);
+        let has_failing = ejected.len() > count / 2;
+        if has_failing {
+            // the members take turns, so that each can show that it has recovered
+            ejected.sort_by_key(|index| std::cmp::Reverse(self.ejected[&key(*index)].since));
+            members.extend(&ejected[count / 2..]);
+        }
+        Eligible { members, has_failing }
     }
 
     /// Returns whether the next call should go to a far member with this round trip in place of a near one, to measure its time.
@@ -103,46 +171,101 @@ impl Outliers {
         explores
     }
 
-    /// Notes that a member has answered a call. `took` is without the wait in a near member's queue.
-    pub fn note_answer(&mut self, (call, members): (u64, usize), member: Nid, is_near: bool, took: Duration) {
-        let far = (self.far.count > 0).then_some(self.far.mean);
-        if !is_near {
-            self.far.add(took);
+    /// Notes that a member has answered a call.
+    pub fn note_answer(&mut self, call: NumberedCall) {
+        if self.is_outdated(call) {
+            return;
         }
-        let Some(record) = self.record(call, member) else { return };
-        if record.ejected.is_some() {
-            // a trial is judged by itself
-            record.time = Mean { mean: took, count: 1, last: took };
-        }
-        record.time.add(took);
-        if is_near && far.is_some_and(|far| record.time.lasting() > far.mul_f64(SLOWER)) {
-            return self.note_failure((call, members), member);
-        }
-        record.ejected = None;
+        self.ejected.remove(&call.member);
+        let Some(record) = self.members.get_mut(&call.member) else { return };
+        record.failures = 0;
         record.good_answers = record.good_answers.saturating_add(1);
         if record.good_answers >= FORGIVING {
             record.ejections = 0;
         }
     }
 
-    /// Notes that a call has failed because of its member.
-    pub fn note_failure(&mut self, (call, members): (u64, usize), member: Nid) {
-        let now = self.call;
-        if let Some(record) = self.record(call, member) {
-            record.ejections = record.ejections.saturating_add(1);
-            record.good_answers = 0;
-            record.ejected = Some((now, now + record.pause(members)));
+    /// Does the same for a member of another zone.
+    pub fn note_far_answer(&mut self, call: NumberedCall, took: Duration) {
+        self.far.add(took);
+        self.note_answer(call);
+    }
+
+    /// Does the same for a member of the caller's zone. `took` is without the wait in its queue.
+    pub fn note_near_answer(&mut self, now: Duration, call: NumberedCall, took: Duration) {
+        let far = (self.far.count > 0).then_some(self.far.mean);
+        let is_trial = self.ejected.contains_key(&call.member);
+        let Some(record) = self.record(call) else { return };
+        if is_trial {
+            // a trial is judged by itself
+            record.time = Mean { mean: took, count: 1, last: took };
+        }
+        record.time.add(took);
+        if far.is_some_and(|far| record.time.lasting() > far.mul_f64(SLOWER)) {
+            self.eject(now, call);
+        } else {
+            self.note_answer(call);
         }
     }
 
-    /// Returns the record of a member, unless the call began before it was ejected.
-    fn record(&mut self, call: u64, member: Nid) -> Option<&mut Record> {
-        if self.members.len() >= MAX_MEMBERS && !self.members.contains_key(&member) {
-            self.members.pop_first();
+    /// Notes that a call has failed because of its member.
+    pub fn note_failure(&mut self, now: Duration, call: NumberedCall) {
+        let Some(record) = self.record(call) else { return };
+        record.failures = record.failures.saturating_add(1);
+        if record.failures >= FAILURES {
+            self.eject(now, call);
         }
-        Some(self.members.entry(member).or_default())
-            .filter(|record| record.ejected.is_none_or(|(since, _)| call > since))
     }
+
+    fn eject(&mut self, now: Duration, call: NumberedCall) {
+        let since = self.call;
+        let Some(record) = self.record(call) else { return };
+        record.ejections = MAX_EJECTIONS.min(record.ejections + 1);
+        record.good_answers = 0;
+        let ejection =
+            Ejection { since, trial: since + record.pause(call.members), ends: now + EJECTION_TIME * record.ejections };
+        self.ejected.insert(call.member, ejection);
+    }
+
+    /// Returns whether a call began before its member was ejected.
+    fn is_outdated(&self, call: NumberedCall) -> bool {
+        self.ejected.get(&call.member).is_some_and(|ejection| call.number <= ejection.since)
+    }
+
+    /// Returns the record of a member, unless the call is outdated.
+    fn record(&mut self, call: NumberedCall) -> Option<&mut Record> {
+        if self.members.len() >= MAX_MEMBERS
+            && !self.members.contains_key(&call.member)
+            && let Some((forgotten, _)) = self.members.pop_first()
+        {
+            self.ejected.remove(&forgotten);
+        }
+        (!self.is_outdated(call)).then(|| self.members.entry(call.member).or_default())
+    }
+}
+
+/// Returns whether another member would probably not have failed. One that is full or stopping is passed over for those reasons. The
+/// error of a handler is its result, unless the handler is a program.
+pub fn is_fault_of_member(why: &CallError, is_program: bool) -> bool {
+    match Outcome::of_error(why) {
+        _ if is_fault_of_message(why) => false,
+        // the two say that the program is overloaded
+        Outcome::Answered => is_program && status_in(why).is_none_or(|status| matches!(status, 408 | 429 | 500..)),
+        Outcome::Busy | Outcome::Ending => false,
+        _ => true,
+    }
+}
+
+/// Returns whether every member would refuse a message in this way.
+pub fn is_fault_of_message(why: &CallError) -> bool {
+    use ErrorKind::{BadAnswer, BadArgument, BadCall, TooDeep, Unsupported};
+    matches!(why.kind, BadArgument | BadCall | TooDeep | Unsupported | BadAnswer)
+}
+
+/// Returns the status with which a program has answered over HTTP. Its error begins with its URL.
+fn status_in(why: &CallError) -> Option<u16> {
+    let (_, said) = why.message.split_once(' ')?;
+    said.strip_prefix(BEFORE_STATUS)?.get(..3)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -155,12 +278,14 @@ mod tests {
         let (ms, mut outliers) = (Duration::from_millis, Outliers::default());
         let [here, there] = [1, 2].map(|byte| Nid::from_bytes([byte; 32]));
         let mut stays = |number: u64| {
-            let is_near = !outliers.is_ejected(&here) && !outliers.explores(&here, || Some(ms(10)));
+            let is_near = outliers.eligible(ms(0), 2, |index| [here, there][index]).members.contains(&0)
+                && !outliers.explores(&here, || Some(ms(10)));
             let (member, took) = if is_near { (here, near(number)) } else { (there, Some(20)) };
-            let call = (outliers.begin(&member, 2), 2);
+            let call = outliers.begin(member, 2);
             match took {
-                Some(took) => outliers.note_answer(call, member, is_near, ms(took)),
-                None => outliers.note_failure(call, member),
+                Some(took) if is_near => outliers.note_near_answer(ms(0), call, ms(took)),
+                Some(took) => outliers.note_far_answer(call, ms(took)),
+                None => outliers.note_failure(ms(0), call),
             }
             is_near
         };
@@ -180,6 +305,41 @@ mod tests {
             let near = near_calls(2_000, |number| if (100..1_000).contains(&number) { bad } else { Some(1) });
             let count = |numbers: std::ops::Range<u64>| near.iter().filter(|number| numbers.contains(number)).count();
             assert!(count(100..1_000) <= 10 && count(1_300..2_000) == 700, "{bad:?}: {near:?}");
+        }
+    }
+
+    #[test]
+    fn scattered_failures_eject_nobody() {
+        assert_eq!(near_calls(1_000, |number| (number % 5 > 1).then_some(1)).len(), 1_000);
+    }
+
+    #[test]
+    fn at_most_half_of_the_members_are_ejected_and_only_for_a_time() {
+        let mut outliers = Outliers::default();
+        let key = |index: usize| Nid::from_bytes([index as u8; 32]);
+        for failing in 0..5 {
+            for _ in 0..FAILURES {
+                let call = outliers.begin(key(failing), 5);
+                outliers.note_failure(Duration::ZERO, call);
+            }
+            let eligible = outliers.eligible(Duration::ZERO, 5, key);
+            assert_eq!(eligible.members.len(), (4 - failing).max(3));
+            assert_eq!(eligible.has_failing, failing >= 2);
+        }
+        assert_eq!(outliers.eligible(EJECTION_TIME, 5, key).members.len(), 5);
+        assert!(!outliers.has_ejected());
+    }
+
+    #[test]
+    fn the_status_of_a_program_says_whose_fault_an_error_is() {
+        for (said, counts) in [
+            ("http://127.0.0.1/ has answered 404 Not Found: has answered 503", false),
+            ("http://127.0.0.1/ has answered 429 Too Many Requests: ", true),
+            ("http://127.0.0.1/ has answered 503 Service Unavailable: has answered 404", true),
+            ("sh has ended with 1: has answered 404", true),
+        ] {
+            assert_eq!(is_fault_of_member(&CallError::other(said), true), counts, "{said}");
+            assert!(!is_fault_of_member(&CallError::other(said), false));
         }
     }
 }

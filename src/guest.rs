@@ -136,6 +136,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let (gone, going) = watch::channel(false);
     let durable = config.data_dir.as_deref().map(|folder| data::open(folder, &me)).transpose()?;
     let plan = Plan {
+        system: actix_web::rt::System::try_current(),
         me: me.clone(),
         limits: config.limits.clone(),
         tls: tls.clone(),

@@ -2,6 +2,7 @@
 
 use std::{rc::Rc, sync::Arc};
 
+use actix_web::rt::System;
 use chinwag_actors::{
     durable::Durable,
     environment::{Environment, GroupServices, NewPart},
@@ -40,6 +41,8 @@ pub(crate) struct Plan {
     pub parts: Vec<NewPart>,
     pub children: Children,
     pub seed: [u8; 32],
+    /// The program's system, in which the actors that the node creates find their services.
+    pub system: Option<System>,
     /// The keys with which the node signs its requests, if it has any.
     pub keys: Option<Arc<Keys>>,
     /// The folder for the node's state, and the life that was reserved there.
@@ -64,6 +67,10 @@ impl Plan {
         let Plan { me, limits, tls, settings, services, distributed, children, seed, durable, stop, .. } = self;
         let (reachable, lost, keys, server, faults) = (self.reachable, self.lost, self.keys, self.server, self.faults);
 
+        // This does not make the thread an arbiter, which would end with the system.
+        if let Some(system) = self.system.filter(|_| !System::is_registered()) {
+            System::set_current(system);
+        }
         let (watched, certified) = (tls.clone(), tls.clone());
         let (peers, resolver) = (server.peers.clone(), crate::http::resolve::Resolver::default());
         let transport = move || -> Rc<dyn Transport> {

@@ -217,6 +217,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let (closed, all_closed) = oneshot::channel();
     let durable = config.data_dir.as_deref().map(|folder| data::open(folder, &me)).transpose()?;
     let plan = Plan {
+        system: actix_web::rt::System::try_current(),
         me,
         limits: config.limits.clone(),
         tls: tls.clone(),

@@ -78,6 +78,22 @@ impl Calls {
         members.entry((member, drains)).or_default().clone()
     }
 
+    /// Returns the members that calls for any member pass over, by actor and method. `name` gives `None` for a member that is gone.
+    pub(crate) fn ejected(
+        &self,
+        now: Duration,
+        name: impl Fn(&Nid) -> Option<String>,
+    ) -> BTreeMap<String, Vec<String>> {
+        let mut ejected = BTreeMap::new();
+        for ([actor, method], times) in &*locked(&self.methods) {
+            let members = Vec::from_iter(locked(times).outliers.ejected(now).filter_map(&name));
+            if !members.is_empty() {
+                ejected.insert(format!("{actor}.{method}"), members);
+            }
+        }
+        ejected
+    }
+
     /// Returns what is known of the times of an actor's method.
     pub(crate) fn of_method(&self, names: [Text; 2]) -> Arc<Mutex<MethodTimes>> {
         let mut methods = locked(&self.methods);

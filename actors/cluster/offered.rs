@@ -7,7 +7,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc, Mutex, OnceLock, PoisonError, RwLock,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
@@ -18,6 +18,7 @@ use chinwag_protocol::{
     value::{Object, Text, Value},
 };
 
+use super::calls::locked;
 use crate::{
     request::{
         Invoke, Request, Response,
@@ -36,14 +37,19 @@ pub(crate) const MAX_ABANDONED: usize = 4_096;
 #[derive(Default)]
 pub(crate) struct Offers {
     offered: RwLock<BTreeMap<Text, Arc<Offered>>>,
+    /// The services of the actors without names, by their identities.
+    unnamed: Mutex<BTreeMap<u64, Text>>,
 }
 
 impl Owner<Offers> {
     /// Adds an actor, in place of one that had its name.
     pub(crate) fn add(&self, offered: Arc<Offered>) {
+        if let Some(identity) = offered.identity {
+            locked(&self.unnamed).insert(identity, offered.name.clone());
+        }
         let replaced =
-            self.offered.write().unwrap_or_else(PoisonError::into_inner).insert(offered.name.clone(), offered);
-        if let Some(replaced) = replaced {
+            self.offered.write().unwrap_or_else(PoisonError::into_inner).insert(offered.name.clone(), offered.clone());
+        if let Some(replaced) = replaced.filter(|replaced| !Arc::ptr_eq(replaced, &offered)) {
             replaced.withdraw();
         }
     }
@@ -52,6 +58,9 @@ impl Owner<Offers> {
     pub(crate) fn remove(&self, name: &str) {
         let removed = self.offered.write().unwrap_or_else(PoisonError::into_inner).remove(name);
         if let Some(removed) = removed {
+            if let Some(identity) = removed.identity {
+                locked(&self.unnamed).remove(&identity);
+            }
             removed.withdraw();
         }
     }
@@ -67,6 +76,11 @@ impl Offers {
     /// Returns the actor that is offered under a name.
     pub(crate) fn find(&self, name: &str) -> Option<Arc<Offered>> {
         self.offered.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+    }
+
+    /// Returns the actor without a name that has an identity.
+    pub(crate) fn find_unnamed(&self, identity: u64) -> Option<Arc<Offered>> {
+        self.find(locked(&self.unnamed).get(&identity)?)
     }
 
     /// Returns the names of all actors.
@@ -90,7 +104,11 @@ impl Offers {
 pub(crate) struct Offered {
     /// The name under which the actor is one of the node's own services.
     pub name: Text,
-    pub methods: Vec<Method>,
+    methods: MethodList,
+    /// What all addresses of an actor without a name have in common.
+    pub identity: Option<u64>,
+    /// Keeps such an actor alive, once the node was given an address that is not weak.
+    pub strong_address: OnceLock<Box<dyn Any + Send + Sync>>,
     is_connected: Box<dyn Fn() -> bool + Send + Sync>,
     is_withdrawn: AtomicBool,
     withdrawn: watch::Sender<bool>,
@@ -101,6 +119,12 @@ pub(crate) struct Offered {
     restarts: AtomicUsize,
     under_way: AtomicUsize,
     abandoned: AtomicUsize,
+}
+
+/// Methods, to which the node's thread can add while others read them.
+struct MethodList {
+    first: Vec<Method>,
+    rest: OnceLock<Box<MethodList>>,
 }
 
 /// A type of message that an offered actor handles.
@@ -134,7 +158,7 @@ impl Invoke for Arc<Offered> {
     }
 
     fn invoke_letters(&self, letters: Letters<'_>) -> Outcomes {
-        let method = self.methods.iter().find(|method| method.name == letters.call.method);
+        let method = self.method(&letters.call.method);
         // a span needs the context of each letter
         let together = method.and_then(|method| method.perform_letters.as_ref()).filter(|_| !Span::is_enabled());
         together
@@ -147,7 +171,9 @@ impl Offered {
     pub(crate) fn new(name: Text, methods: Vec<Method>, is_connected: Box<dyn Fn() -> bool + Send + Sync>) -> Offered {
         Offered {
             name,
-            methods,
+            methods: MethodList { first: methods, rest: OnceLock::new() },
+            identity: None,
+            strong_address: OnceLock::new(),
             is_connected,
             is_withdrawn: AtomicBool::new(false),
             withdrawn: watch::Sender::new(false),
@@ -159,6 +185,25 @@ impl Offered {
         }
     }
 
+    fn method_lists(&self) -> impl Iterator<Item = &MethodList> {
+        std::iter::successors(Some(&self.methods), |list| list.rest.get().map(Box::as_ref))
+    }
+
+    pub(crate) fn methods(&self) -> impl Iterator<Item = &Method> {
+        self.method_lists().flat_map(|list| &list.first)
+    }
+
+    pub(crate) fn method(&self, name: &str) -> Option<&Method> {
+        self.methods().find(|method| method.name == name)
+    }
+
+    /// Adds a method to an actor without a name. Only the node's thread may call this.
+    pub(crate) fn add_method(&self, method: Method) {
+        if let Some(last) = self.method_lists().last() {
+            last.rest.get_or_init(|| Box::new(MethodList { first: vec![method], rest: OnceLock::new() }));
+        }
+    }
+
     /// Performs a call on the thread of the node.
     fn perform<F: Form>(
         self: &Arc<Offered>,
@@ -166,7 +211,7 @@ impl Offered {
         form: F,
         of: fn(&Method) -> &Perform<F>,
     ) -> Response<F::Answer> {
-        let Some(method) = self.methods.iter().find(|method| method.name == request.call.method) else {
+        let Some(method) = self.method(&request.call.method) else {
             return Response::Now(Err(unknown_method(&request.call.service, &request.call.method)));
         };
         match self.enter(request.is_one_way) {
@@ -181,7 +226,7 @@ impl Offered {
     /// Returns the schemas of the methods, by their names.
     pub(crate) fn schemas(&self) -> Value {
         let schema = |method: &Method| (method.name.clone(), method.schema.clone().unwrap_or(Value::Null));
-        Value::Object(self.methods.iter().map(schema).collect::<Object>())
+        Value::Object(self.methods().map(schema).collect::<Object>())
     }
 
     /// Whether the actor runs.

@@ -46,10 +46,10 @@ use super::{
     rights::{check_rights, may_ship_code},
 };
 use crate::{
-    cluster::providers::{is_offered, name_in},
+    cluster::providers::{is_offered, is_unlisted, name_in},
     limits::limiter::{Permit, client_of},
     persistence::backlog::Receipt,
-    runtime::task::spawn,
+    runtime::{errors::has_stopped, pace::Pace, task::spawn},
     settings::defaults::TASK_BYTES,
     telemetry::{
         metrics::WaitingLine,
@@ -231,6 +231,12 @@ impl Inbox {
     /// The refusals of the pipeline that are known now. What is missing is [`ErrorKind::NoOffer`], which tells it from `comm.post`.
     pub(crate) fn check(&self, call: &Call, letters: &[Letter]) -> Result<(), CallError> {
         check_rights(call)?;
+        if is_unlisted(&call.service) {
+            // The sender closes its address after this error, so a missing method is only counted here.
+            let offered = self.pipeline.caller.doors().offers.find(&call.service);
+            let runs = offered.is_some_and(|offered| offered.is_connected());
+            return if runs { Ok(()) } else { Err(has_stopped(&call.service)) };
+        }
         self.lacks_all(call.clone(), letters).map_or(Ok(()), |why| Err(CallError::new(ErrorKind::NoOffer, why.message)))
     }
 
@@ -294,7 +300,7 @@ impl Inbox {
     fn park(&self, queued: &mut Queued, why: CallError) {
         let (state, message) = (&self.pipeline.state, queued.message.clone());
         let mut wait = Duration::ZERO;
-        if message.rumor_of.is_some() && !self.is_for_others(&message) {
+        if message.rumor_of.is_some() && !self.is_for_others(&message) && !is_unlisted(&message.call.service) {
             match state
                 .budgets
                 .unrouted
@@ -318,7 +324,9 @@ impl Inbox {
 
     /// Hands the messages of a line to their service, in order.
     async fn empty(self: Rc<Inbox>, line: Line, absence: Absence) {
-        let (state, mut batch, mut at_once) = (&self.pipeline.state, FIRST_BATCH, 1);
+        let state = &self.pipeline.state;
+        let mut batch = FIRST_BATCH;
+        let mut pace = Pace::new();
         let (turns, added) = (&state.budgets.performing, self.pipeline.table.borrow().added.clone());
         let mut change = pin!(added.notified());
         loop {
@@ -346,7 +354,7 @@ impl Inbox {
             let client = client_of(origin, &first.message.call.service);
             first.permits.push(turns.turn(client).await);
             if first.receipt.is_none() {
-                self.hand_over(first, &mut at_once, &absence).await;
+                self.hand_over(first, &mut pace, &absence).await;
                 continue;
             }
             // all that have their turn are stored by one write
@@ -365,7 +373,7 @@ impl Inbox {
             join_all(ready.iter().filter_map(|queued| queued.receipt.as_deref()).map(Receipt::store)).await;
             let began = Instant::now();
             for queued in ready {
-                self.hand_over(queued, &mut at_once, &absence).await;
+                self.hand_over(queued, &mut pace, &absence).await;
             }
             batch = if state.clock.since(began) < BRISK { batch.saturating_mul(4) } else { FIRST_BATCH };
         }

@@ -194,6 +194,8 @@ impl Pipeline {
         let is_at_limit = context.outside && context.time_left >= self.state.settings.longest_deadline;
         // the members' own requests take an unknown group for what it is
         let is_early = context.outside && self.caller.doors().stage.is_being_built() && request.call.service != "comm";
+        let is_of_program = matches!(&routed, Ok(Routed::Here(route, _)) if !matches!(route.kind, Kind::BuiltIn));
+        let work = (is_of_program && !request.is_one_way).then(|| self.caller.doors().stage.work.begin());
         // the code that reads a message or answers it is the application's, and may panic
         let response = catch_unwind(AssertUnwindSafe(|| match routed {
             Ok(Routed::Here(route, _)) => form.invoke(&*route.service, request),
@@ -221,6 +223,7 @@ impl Pipeline {
                 self.caller.doors().reports.ran_without_pause(name, now - invoked);
             }
             answered();
+            drop(work);
             reply
         };
         match response.unwrap_or_else(|_| Response::Now(Err(crashed(&name)))) {

@@ -183,6 +183,10 @@ impl Table {
     /// [`MAX_ADDRESSES`].
     pub(crate) fn offer(&mut self, offered: Arc<Offered>) -> Result<(), CallError> {
         let name = offered.name.clone();
+        if is_unlisted(&name) {
+            // such an actor comes again when it takes further messages
+            self.withdraw(&name);
+        }
         // an actor that is offered in one group, as `inventory@shop`, is called by its plain name, too
         let plain = name.split_once('@').map_or(&*name, |(plain, _)| plain);
         self.check_not_built_in(&Gid::local(), plain)?;
@@ -199,7 +203,7 @@ impl Table {
             return Err(CallError::new(ErrorKind::Busy, format!("a node keeps at most {most} {what}")));
         }
         self.addresses += usize::from(matches!(kind, Kind::Address));
-        let methods = offered.methods.iter().map(|method| method.name.clone()).collect();
+        let methods = offered.methods().map(|method| method.name.clone()).collect();
         self.insert(&Gid::local(), &name, kind, methods, Rc::new(offered));
         Ok(())
     }

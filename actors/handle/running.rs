@@ -110,6 +110,12 @@ impl NodeHandle {
         self.doors().is_stopping()
     }
 
+    /// Returns whether the node also refuses the calls of its own program. One that drains takes them while its handlers have work.
+    #[doc(hidden)]
+    pub fn refuses_sends(&self) -> bool {
+        self.doors().stage.refuses_sends()
+    }
+
     /// Makes the node refuse every further call, as [`is_stopping`](NodeHandle::is_stopping) describes. This does not end
     /// the node. A second call has no effect.
     ///
@@ -125,6 +131,12 @@ impl NodeHandle {
     /// ```
     pub fn refuse_calls(&self) {
         self.doors().stage.refuse_calls();
+    }
+
+    /// Returns how many messages have failed since the node started. Unlike `status.get`, this still answers after its end.
+    #[doc(hidden)]
+    pub fn message_failures(&self) -> Vec<crate::telemetry::metrics::MessageFailures> {
+        self.doors().reports.failures()
     }
 
     /// Checks whether a call that arrives now is admitted.

@@ -62,8 +62,12 @@ impl Budgets {
 
     /// Whether accepted messages wait for their handlers or for other nodes.
     pub(crate) fn has_messages(&self) -> bool {
-        let limiters = [&self.messages, &self.message_bytes, &self.performing, &self.posted, &self.held_back];
-        limiters.into_iter().any(|limiter| limiter.held() > 0)
+        self.has_messages_in_inbox() || self.posted.held() > 0 || self.held_back.held() > 0
+    }
+
+    /// Whether messages of the inbox wait for their handlers, or are with them.
+    pub(crate) fn has_messages_in_inbox(&self) -> bool {
+        [&self.messages, &self.message_bytes, &self.performing].into_iter().any(|limiter| limiter.held() > 0)
     }
 
     /// Returns how full the limiters are.

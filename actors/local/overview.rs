@@ -65,6 +65,10 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         slow_subscribers: slow_subscribers(&sources.doors.hubs),
         waiting_lines: waiting_lines(state, sources),
         refusing: sources.doors.reports.refusing(),
+        ejected: sources.doors.calls.ejected(state.now(), |member| {
+            let node = sources.doors.facts.known().members.get(member)?.node.clone();
+            Some(format!("{} at {node}", node.sid()))
+        }),
         part_counts,
         part_calls,
         troubles,

@@ -9,6 +9,9 @@
 //! ```
 //!
 //! A refused call goes to another member, but a call on a connection that has closed cannot. So the node stays until the second answer.
+//!
+//! A handler may pass its work on, and nothing tells its sends from others of the program. So the node takes all of them while handlers
+//! have work. A message to an actor of this node is such work, too, and one that leaves the node is not.
 
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -16,15 +19,17 @@ use chinwag_protocol::{
     call::{Call, CallError},
     envelope,
     identity::{Gid, NodeAddr},
-    lifecycle::Acknowledgement,
+    lifecycle::{Acknowledgement, DELIVERY_TIME},
     packed::Packed,
     path::Outcome,
     routing::DRAINING,
 };
-use futures_util::{StreamExt as _, stream};
+use futures_util::{StreamExt as _, future::join, stream};
+use tokio::time::timeout_at;
 
 use crate::{
     lifecycle::Progress,
+    persistence::saving::WORKING_OFF,
     wiring::{caller::Caller, doors::Doors, state::NodeState},
 };
 
@@ -37,6 +42,13 @@ const AGAIN: Duration = Duration::from_millis(50);
 
 /// How long a member of an earlier release gets, which acknowledges nothing. A guess: facts take less than half a second.
 const NOTICE: Duration = Duration::from_millis(500);
+
+/// How often the node looks at its inbox.
+const LOOK: Duration = Duration::from_millis(5);
+
+/// How long the node still takes sends after the last answer of a handler, which may have left work to a future or to a plain address of
+/// actix. The node sees neither. A guess.
+const LINGERING: Duration = Duration::from_millis(100);
 
 /// The members that have acknowledged the announcement. The others are silent, and have had their part of the time.
 #[derive(Default)]
@@ -62,12 +74,48 @@ pub(super) async fn announce(state: &NodeState, doors: &Arc<Doors>, acknowledged
 
 /// Refuses further calls, and waits for those under way and for the one-way messages that have yet to leave.
 pub(super) async fn finish_calls(state: &NodeState, doors: &Doors, acknowledged: &Acknowledged, progress: &Progress) {
-    doors.stage.refuse_calls();
-    ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, progress, |_| {}).await;
+    doors.stage.refuse_calls_from_outside();
+    let answered = ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, progress, |_| {});
+    join(answered, finish_work(state, doors, progress)).await;
     progress.waits_for("calls under way, and one-way messages to other nodes");
     let limiters = || state.admission.limiters().into_iter().chain([&state.budgets.posted]);
     while let Some(busy) = limiters().find(|limiter| limiter.held() > 0) {
         busy.until(|limiter| limiter.held() == 0).await;
+    }
+}
+
+/// Waits for the handlers while there is time, and then refuses the program's sends.
+async fn finish_work(state: &NodeState, doors: &Doors, progress: &Progress) {
+    let has_work = || doors.stage.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
+    if has_work() {
+        progress.waits_for("handlers to finish their work");
+        let time = doors.stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME);
+        let finished = async {
+            if let Some(saving) = &state.saving {
+                let _ = timeout_at(state.clock.after(WORKING_OFF), until_idle(state, doors)).await;
+                saving.begin_no_more();
+            }
+            until_idle(state, doors).await;
+            state.clock.sleep(LINGERING).await;
+            until_idle(state, doors).await;
+        };
+        if timeout_at(state.clock.after(time), finished).await.is_err() {
+            doors.stage.note_cut_short();
+        }
+    }
+    doors.stage.refuse_calls();
+}
+
+/// Waits for a moment in which no handler has work.
+async fn until_idle(state: &NodeState, doors: &Doors) {
+    loop {
+        if !state.budgets.has_messages_in_inbox() {
+            doors.stage.work.until_idle().await;
+            if !state.budgets.has_messages_in_inbox() {
+                return;
+            }
+        }
+        state.clock.sleep(LOOK).await;
     }
 }
 

@@ -60,7 +60,7 @@ use crate::{
     },
     offer::SingletonsPart,
     outbound::{
-        choice::call_one_member,
+        attempts::call_one_member,
         hubs::{
             self,
             parts::{TopicsPart, ValuesPart},
@@ -173,6 +173,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         outboxes: Outboxes::new((&state.settings).into()),
         started: state.started,
         groups: Arc::new(groups.clone()),
+        views: state.groups.clone(),
         gossip: Arc::new(gossip.clone()),
         gossip_here: Default::default(),
 

@@ -15,7 +15,7 @@ use futures_util::{
 };
 
 use super::{
-    address::RemoteRecipient,
+    endpoint::Endpoint,
     group::{GroupActor, pack},
     receiver::RemoteMessage,
 };
@@ -83,7 +83,7 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn send(&self, message: M) -> Result<GroupReply<M::Result>, CallError> {
-        let offering = self.0.0.offering().await?;
+        let offering = self.0.0.offering()?;
         offering.check_for_all(self.0.0.caller.doors(), &message)?;
         let message = pack(&message)?;
         let is_large = offering.members.len() > self.0.0.caller.doors().most_direct && offering.unknown.is_empty();
@@ -95,19 +95,19 @@ impl<M: RemoteMessage> AllMembers<M> {
 
     async fn send_down_a_tree(
         &self,
-        offering: &Offering<RemoteRecipient<M>>,
+        offering: &Offering<Endpoint>,
         message: Packed,
     ) -> Result<GroupReply<M::Result>, CallError> {
-        let GroupActor(actor) = &self.0;
+        let actor = &self.0.0;
         let (gid, doors, end) = (actor.gid()?, actor.caller.doors(), actor.caller.time_limit().instant());
         let addresses: BTreeMap<&Sid, _> =
             offering.members.iter().map(|member| (&member.provider.sid, &member.address)).collect();
         // a relay could overtake what is under way to a member, so such a member is called directly
         let (busy, idle): (Vec<_>, Vec<_>) =
             addresses.iter().partition(|(_, to)| doors.outboxes.is_busy(&to.to.target.key));
-        let send = |(sid, to): (&&Sid, &&RemoteRecipient<M>)| {
+        let send = |(sid, to): (&&Sid, &&Endpoint)| {
             let sid = Sid::clone(sid);
-            to.send_packed(message.clone()).map(move |result| (sid, result))
+            to.call_packed::<M>(message.clone()).map(move |result| (sid, result))
         };
         let behind: FuturesUnordered<_> = busy.into_iter().map(send).collect();
         let caller = actor.caller.with_deadline(doors.clock.until(end));
@@ -119,14 +119,15 @@ impl<M: RemoteMessage> AllMembers<M> {
         let read = |reply: Reply| {
             reading(&caller, || read_result(reply.and_then(|answer| Packed::from_text(&answer.into_value()))))
         };
-        let directly =
-            |member: Member| self.0.on(&member.node).with_deadline(doors.clock.until(end)).send_packed(message.clone());
+        let directly = |member: Member| {
+            self.0.on(&member.node).0.with_deadline(doors.clock.until(end)).call_packed::<M>(message.clone())
+        };
         let lacks = |why: &CallError| why.is_refused_as(&ErrorKind::UnknownMethod);
         let (mut replies, mut results) =
             (stream::select(behind, or_else_directly(replies, &members, lacks, read, directly)), GroupReply::default());
         while let Some((sid, result)) = replies.next().await {
             let to = addresses.get(&sid).map(|address| &address.to);
-            results.insert(sid, result.map_err(|why| to.into_iter().fold(why, |why, to| to.explain(why))));
+            results.insert(sid, result.map_err(|why| to.into_iter().fold(why, |why, to| to.explain(doors, why))));
         }
         Ok(results)
     }
@@ -147,22 +148,22 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// # Ok(()) });
     /// ```
     pub async fn ask(&self, message: M) -> Result<Answers<M::Result>, CallError> {
-        let offering = self.0.0.offering().await?;
+        let offering = self.0.0.offering()?;
         offering.check_for_all(self.0.0.caller.doors(), &message)?;
         Self::ask_each(&offering, &pack(&message)?)
     }
 
-    fn ask_each(offering: &Offering<RemoteRecipient<M>>, message: &Packed) -> Result<Answers<M::Result>, CallError> {
+    fn ask_each(offering: &Offering<Endpoint>, message: &Packed) -> Result<Answers<M::Result>, CallError> {
         if offering.members.is_empty() {
             return Err(offering.no_offer());
         }
 
-        let send_to = |member: &Offerer<RemoteRecipient<M>>| {
+        let send_to = |member: &Offerer<Endpoint>| {
             let (sid, address, message) = (member.provider.sid.clone(), member.address.clone(), message.clone());
             let under_way = member.count_call();
             async move {
                 let _under_way = under_way;
-                (sid, address.send_packed(message).await)
+                (sid, address.call_packed::<M>(message).await)
             }
         };
         let sending: Vec<_> = offering.members.iter().map(send_to).collect();

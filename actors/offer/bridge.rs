@@ -1,88 +1,219 @@
-//! Turns a remote address into a [`Recipient`] of actix, by a small actor on the node's thread.
+//! Turns a remote address into a [`Recipient`] of actix.
+//!
+//! A `Recipient` can only lead to a mailbox. No task reads this one: its waker forwards each message at once, on the sender's thread. So
+//! the message keeps its place among all others of that thread, whatever their types and addresses, and the mailbox never grows.
 
-use std::{rc::Rc, sync::Arc};
+use std::{
+    any::type_name,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    task::{self, Poll, Wake, Waker},
+};
 
 use actix::{
-    Actor, Addr, Context, Handler, Recipient,
-    dev::{MessageResponse, OneshotSender, channel},
+    Actor, ActorContext, ActorState, Addr, Handler, Message, Recipient,
+    dev::{
+        Envelope, EnvelopeProxy, MessageResponse, OneshotSender, ToEnvelope,
+        channel::{AddressReceiver, channel},
+    },
 };
 use chinwag_protocol::call::CallError;
-use futures_util::{FutureExt as _, future::LocalBoxFuture};
+use futures_util::{FutureExt as _, StreamExt as _};
 
 use super::{address::RemoteRecipient, receiver::RemoteMessage};
-use crate::{runtime::task::spawn, telemetry::reports::MessageKind, wiring::doors::Doors};
+use crate::{
+    cluster::calls::locked,
+    runtime::{errors::crashed, forwarding::Unforwarded, supervise::Delivery},
+    telemetry::reports::MessageKind,
+    wiring::{
+        closing::{Closing, OnClose},
+        doors::Doors,
+    },
+};
 
-type Calling<M> = Box<dyn Fn(M) -> LocalBoxFuture<'static, Result<<M as actix::Message>::Result, CallError>> + Send>;
+/// An address that a bridge can lead to.
+pub(super) trait FarEnd<M: Message>: Send + 'static {
+    fn call(&self, message: M) -> Delivery<M::Result>;
 
-/// It stops when its last address is dropped.
-struct Bridge<M: RemoteMessage>(Rc<Ways<M>>);
+    fn tell(&self, message: M) -> Result<(), CallError>;
+}
 
-struct Ways<M: RemoteMessage> {
+/// The actor that actix requires behind a mailbox. It is never started.
+struct Bridge<M: RemoteMessage>(std::marker::PhantomData<fn(M)>);
+
+struct BridgeContext<M: RemoteMessage> {
     doors: Arc<Doors>,
-    call: Calling<M>,
-    tell: Box<dyn Fn(M) -> Result<(), CallError> + Send>,
+    to: Box<dyn FarEnd<M>>,
 }
 
 impl<M: RemoteMessage> Actor for Bridge<M> {
-    type Context = Context<Bridge<M>>;
+    type Context = BridgeContext<M>;
+}
+
+impl<M: RemoteMessage> ActorContext for BridgeContext<M> {
+    fn stop(&mut self) {}
+
+    fn terminate(&mut self) {}
+
+    fn state(&self) -> ActorState {
+        ActorState::Running
+    }
 }
 
 /// A message that has yet to be sent. Only its response learns whether the sender waits for a result.
-struct Unsent<M: RemoteMessage>(Rc<Ways<M>>, M);
+struct Unsent<M>(M);
 
 impl<M: RemoteMessage> Handler<M> for Bridge<M> {
     type Result = Unsent<M>;
 
-    fn handle(&mut self, message: M, _: &mut Context<Bridge<M>>) -> Unsent<M> {
-        Unsent(self.0.clone(), message)
+    fn handle(&mut self, message: M, _: &mut BridgeContext<M>) -> Unsent<M> {
+        Unsent(message)
     }
 }
 
 impl<M: RemoteMessage> MessageResponse<Bridge<M>, M> for Unsent<M> {
-    fn handle(self, _: &mut Context<Bridge<M>>, caller: Option<OneshotSender<M::Result>>) {
-        let Unsent(ways, message) = self;
-        let report = |ways: &Ways<M>, why| {
-            ways.doors.reports.message_failed(MessageKind::OneWay, &std::any::type_name::<M>(), &why)
+    fn handle(self, context: &mut BridgeContext<M>, caller: Option<OneshotSender<M::Result>>) {
+        let Some(caller) = caller else {
+            return context.to.tell(self.0).unwrap_or_else(|why| report::<M>(&context.doors, &why));
         };
-        let Some(caller) = caller else { return (ways.tell)(message).unwrap_or_else(|why| report(&ways, why)) };
+        let doors = context.doors.clone();
+        let mut answering = context.to.call(self.0).map(move |result| match result {
+            Ok(result) => drop(caller.send(result)),
+            Err(why) => report::<M>(&doors, &why),
+        });
         // the first poll sends the message, so that the next one does not overtake it
-        let mut calling = (ways.call)(message);
-        let at_once = (&mut calling).now_or_never();
-        spawn(async move {
-            match if let Some(result) = at_once { result } else { calling.await } {
-                Ok(result) => drop(caller.send(result)),
-                Err(why) => report(&ways, why),
+        if (&mut answering).now_or_never().is_none() {
+            // If the node has ended, the caller gets `Closed`.
+            let _ = context.doors.post(Box::pin(answering));
+        }
+    }
+}
+
+fn report<M>(doors: &Doors, why: &CallError) {
+    doors.reports.message_failed(MessageKind::OneWay, &type_name::<M>(), why);
+}
+
+/// A message in the mailbox of a bridge.
+struct Passenger<M: RemoteMessage> {
+    message: Option<(M, Unforwarded)>,
+    caller: Option<OneshotSender<M::Result>>,
+}
+
+impl<M: RemoteMessage> ToEnvelope<Bridge<M>, M> for BridgeContext<M> {
+    fn pack(message: M, caller: Option<OneshotSender<M::Result>>) -> Envelope<Bridge<M>> {
+        Envelope::with_proxy(Box::new(Passenger { message: Some((message, Unforwarded::new())), caller }))
+    }
+}
+
+impl<M: RemoteMessage> EnvelopeProxy<Bridge<M>> for Passenger<M> {
+    fn handle(&mut self, bridge: &mut Bridge<M>, context: &mut BridgeContext<M>) {
+        let Some((message, unforwarded)) = self.message.take() else { return };
+        unforwarded.forward(|| {
+            // the code that writes a message is the application's, and may panic
+            let forward = || bridge.handle(message, context).handle(context, self.caller.take());
+            if catch_unwind(AssertUnwindSafe(forward)).is_err() {
+                report::<M>(&context.doors, &crashed(&type_name::<M>()));
             }
         });
     }
 }
 
-/// Returns an address whose `send` is `call` and whose `do_send` is `tell`. Without a node that runs, it is closed.
-pub(super) fn bridge<M: RemoteMessage, F: Future<Output = Result<M::Result, CallError>> + 'static>(
+/// Empties the mailbox of a bridge. The mailbox holds it as its waker, until the last address is dropped.
+struct BridgeWaker<M: RemoteMessage> {
+    /// `None` once the bridge is closed.
+    open: Mutex<Option<OpenBridge<M>>>,
+    /// How often it was woken since the mailbox was last empty. The first thread to wake it empties the mailbox for all.
+    wakes: AtomicUsize,
+    is_closing: AtomicBool,
+}
+
+struct OpenBridge<M: RemoteMessage> {
+    mailbox: AddressReceiver<Bridge<M>>,
+    context: BridgeContext<M>,
+}
+
+impl<M: RemoteMessage> Wake for BridgeWaker<M> {
+    fn wake(self: Arc<Self>) {
+        if self.wakes.fetch_add(1, Ordering::AcqRel) > 0 {
+            return;
+        }
+        let waker = Waker::from(self.clone());
+        let mut wakes = 1;
+        while wakes > 0 {
+            self.empty(&mut task::Context::from_waker(&waker));
+            wakes = self.wakes.fetch_sub(wakes, Ordering::AcqRel) - wakes;
+        }
+    }
+}
+
+impl<M: RemoteMessage> BridgeWaker<M> {
+    fn empty(&self, task: &mut task::Context<'_>) {
+        let mut open = locked(&self.open);
+        let Some(OpenBridge { mailbox, context }) = &mut *open else { return };
+        loop {
+            // read first, because a message can come just before its address is dropped
+            let has_addresses = mailbox.connected();
+            while let Poll::Ready(Some(mut envelope)) = mailbox.poll_next_unpin(task) {
+                envelope.handle(&mut Bridge(std::marker::PhantomData), context);
+            }
+            if !has_addresses || self.is_closing.load(Ordering::Relaxed) || context.doors.has_ended() {
+                *open = None;
+                return;
+            }
+            if mailbox.connected() {
+                return;
+            }
+        }
+    }
+}
+
+impl<M: RemoteMessage> OnClose for BridgeWaker<M> {
+    fn close(self: Arc<Self>) {
+        self.is_closing.store(true, Ordering::Relaxed);
+        self.wake();
+    }
+}
+
+/// Returns an address of actix that leads to `to`. Without a node that runs, it is closed.
+pub(super) fn bridge<M: RemoteMessage>(
     doors: Option<&Arc<Doors>>,
-    call: impl Fn(M) -> F + Send + 'static,
-    tell: impl Fn(M) -> Result<(), CallError> + Send + 'static,
+    to: impl FarEnd<M>,
+    closing: Option<&Closing>,
 ) -> Recipient<M> {
-    let (sender, mailbox) = channel::channel::<Bridge<M>>(0);
+    let (sender, mailbox) = channel::<Bridge<M>>(0);
     if let Some(doors) = doors {
-        let ways = Ways {
-            doors: doors.clone(),
-            call: Box::new(move |message| call(message).boxed_local()),
-            tell: Box::new(tell),
-        };
-        let _ = doors.post(Box::pin(async move { drop(Context::with_receiver(mailbox).run(Bridge(ways.into()))) }));
+        let open = OpenBridge { mailbox, context: BridgeContext { doors: doors.clone(), to: Box::new(to) } };
+        let waker = Arc::new(BridgeWaker { open: Mutex::new(Some(open)), wakes: 0.into(), is_closing: false.into() });
+        if let Some(closing) = closing {
+            closing.observe(Arc::<BridgeWaker<M>>::downgrade(&waker));
+        }
+        waker.wake();
     }
     Addr::new(sender).recipient()
 }
 
+impl<M: RemoteMessage> FarEnd<M> for RemoteRecipient<M> {
+    fn call(&self, message: M) -> Delivery<M::Result> {
+        Box::pin(self.send(message))
+    }
+
+    fn tell(&self, message: M) -> Result<(), CallError> {
+        self.do_send(message)
+    }
+}
+
 impl<M: RemoteMessage> RemoteRecipient<M> {
-    /// Returns the address as one of actix, for code that knows nothing of nodes. Keep it: each one is a small actor.
+    /// Returns the address as one of actix, for code that knows nothing of nodes. It closes once this node knows that an actor without a
+    /// name has ended.
     ///
     /// Such an address has no place for a [`CallError`]. A message that fails is logged and counted, and its sender gets
     /// [`MailboxError::Closed`](actix::MailboxError::Closed).
     pub fn recipient(&self) -> Recipient<M> {
-        let (calling, telling, doors) = (self.clone(), self.clone(), self.caller().ok().map(|caller| caller.doors()));
-        bridge(doors, move |message| calling.send(message), move |message| telling.do_send(message))
+        let doors = self.0.caller().ok().map(|caller| caller.doors());
+        bridge(doors, self.clone(), doors.and_then(|doors| self.0.to.closing(doors)))
     }
 }
 

@@ -12,6 +12,7 @@ use chinwag_protocol::{
 use super::{
     method::{self, Incoming},
     receiver::{Accepts, Created, Instance, Named, RemoteMessage, Scoped},
+    supervision::{End, Supervision},
 };
 use crate::{
     cluster::{
@@ -19,7 +20,6 @@ use crate::{
         providers::{BUNDLES, keyed_key, name_in, offer_key, program_key},
     },
     handle::NodeHandle,
-    runtime::supervise::Supervised,
     service::Scope,
     wiring::{
         doors::Doors,
@@ -63,17 +63,13 @@ pub struct Offer<I> {
     name: Text,
     gid: Gid,
     each_group: bool,
-    own_thread: bool,
+    supervision: Supervision,
     start: Start<I>,
     methods: Vec<(Text, MakeMethod<I>)>,
 }
 
-/// Returns the address of the actor, which it starts if the node creates it, and a closure that ends it. The flag asks
-/// for a thread of its own.
-type Start<I> = Arc<dyn Fn(&Scope, &str, bool) -> (I, End) + Send + Sync>;
-
-/// Ends an actor.
-pub(super) type End = Box<dyn Fn()>;
+/// Returns the address of the actor, which it starts if the node creates it, and a closure that ends it.
+type Start<I> = Arc<dyn Fn(&Scope, &str, Supervision) -> (I, End) + Send + Sync>;
 
 type MakeMethod<I> = Arc<dyn Fn(&I, &Scope, &Text, &Text) -> Method + Send + Sync>;
 
@@ -83,7 +79,7 @@ impl<I> Clone for Offer<I> {
             name: self.name.clone(),
             gid: self.gid.clone(),
             each_group: self.each_group,
-            own_thread: self.own_thread,
+            supervision: self.supervision,
             start: self.start.clone(),
             methods: self.methods.clone(),
         }
@@ -121,10 +117,10 @@ impl<I: Instance> Offer<I> {
 
     fn started_by(
         name: impl Into<Text>,
-        start: impl Fn(&Scope, &str, bool) -> (I, End) + Send + Sync + 'static,
+        start: impl Fn(&Scope, &str, Supervision) -> (I, End) + Send + Sync + 'static,
     ) -> Offer<I> {
         let (name, gid, start) = (name.into(), Gid::local(), Arc::new(start));
-        Offer { name, gid, each_group: false, own_thread: false, start, methods: Vec::new() }
+        Offer { name, gid, each_group: false, supervision: Supervision::default(), start, methods: Vec::new() }
     }
 
     /// Offers the actor in this group only.
@@ -260,6 +256,11 @@ impl<I: Instance> Offer<I> {
         })
     }
 
+    /// Creates the methods of an actor that runs under the name `service`.
+    pub(super) fn methods_of(&self, instance: &I, scope: &Scope, service: &Text) -> Vec<Method> {
+        self.methods.iter().map(|(name, make)| make(instance, scope, service, name)).collect()
+    }
+
     pub(super) fn add(
         mut self,
         method: impl Into<Text>,
@@ -273,6 +274,9 @@ impl<I: Instance> Offer<I> {
 impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// Offers an actor that the node creates, and creates anew when it panics. It runs on the node's thread, unless it is
     /// [on its own](Offer::on_own_thread).
+    ///
+    /// A panic costs the messages whose handlers have begun. The mailbox and the actor's address pass to the next instance. The actor sees
+    /// the `System` in which the node was started, and so the program's `SystemService`s.
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
@@ -300,22 +304,8 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// ```
     pub fn supervised(name: impl Into<Text>, make: impl Fn(&Scope) -> A + Send + Sync + 'static) -> Offer<Created<A>> {
         let make = Arc::new(make);
-        let start = move |scope: &Scope, name: &str, own_thread: bool| -> (Created<A>, End) {
-            let doors = scope.caller().doors();
-            let (actor, has_threads) =
-                (Supervised::observed(name, super::keeper::observer(doors, name.into())), doors.has_threads);
-            let (make, scope) = (make.clone(), scope.clone());
-            let make = move || make(&scope);
-            if own_thread
-                && has_threads
-                && let Err(why) = actor.start_on_own_thread(make.clone())
-            {
-                log::error!(target: "chinwag::offers", cause:% = why; "{name} runs on the node's thread, because it gets none of its own: {why}");
-            }
-            actor.start(make);
-            let closed = actor.clone();
-            (Created(actor), Box::new(move || closed.close()))
-        };
+        let start =
+            move |scope: &Scope, name: &str, supervision: Supervision| supervision.start(scope, name, make.clone());
         Offer::started_by(name, start)
     }
 
@@ -367,7 +357,14 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     /// # Ok(()) });
     /// ```
     pub fn on_own_thread(mut self) -> Offer<Created<A>> {
-        self.own_thread = true;
+        self.supervision.has_own_thread = true;
+        self
+    }
+
+    /// Makes a withdrawal end the actor at once, because another one may take over its work.
+    #[doc(hidden)]
+    pub fn ending_at_once(mut self) -> Offer<Created<A>> {
+        self.supervision.ends_at_once = true;
         self
     }
 }
@@ -412,10 +409,10 @@ impl fmt::Debug for AnyOffer {
 
 impl<I: Instance> From<Offer<I>> for AnyOffer {
     fn from(offer: Offer<I>) -> AnyOffer {
-        let Offer { name, gid, each_group, own_thread, start, methods } = offer;
+        let Offer { name, gid, each_group, supervision, start, methods } = offer;
         let names = methods.iter().map(|(name, _)| name.clone()).collect();
         let start = move |scope: &Scope, service: &Text| {
-            let (instance, close) = start(scope, service, own_thread);
+            let (instance, close) = start(scope, service, supervision);
             let made = methods.iter().map(|(name, make)| make(&instance, scope, service, name)).collect();
             (Arc::new(Offered::new(service.clone(), made, Box::new(move || instance.is_connected()))), close)
         };
@@ -481,7 +478,7 @@ impl AnyOffer {
         AnyOffer { trait_key: Some(keyed_key), ..self }
     }
 
-    /// States that a program performs the messages. Callers in its zone then take an error for a failure of this member.
+    /// States that a program performs the messages. Callers then take its errors for failures of this member.
     #[doc(hidden)]
     pub fn of_program(self) -> AnyOffer {
         AnyOffer { trait_key: Some(program_key), ..self }

@@ -2,6 +2,7 @@
 
 use std::{
     fmt,
+    marker::PhantomData,
     sync::{Arc, Mutex, OnceLock, PoisonError},
 };
 
@@ -17,17 +18,13 @@ use chinwag_protocol::{
 use serde::Serialize;
 use tokio::{task::unconstrained, time::timeout_at};
 
-use futures_util::future::Shared as SharedFuture;
-
 use super::{
     address::RemoteRecipient,
+    endpoint::Endpoint,
     receiver::{Named, RemoteMessage},
 };
 use crate::{
-    cluster::{
-        facts::KnownFacts,
-        providers::{OwnNames, Provider},
-    },
+    cluster::{facts::KnownFacts, providers::Provider},
     handle::Group,
     outbound::{
         bundling::{self, check_first_peers},
@@ -86,34 +83,32 @@ enum RumorForm {
 /// total.gossip(Total).await?;
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
-pub struct GroupActor<M: RemoteMessage>(pub(super) Arc<ActorInGroup<M>>);
+pub struct GroupActor<M: RemoteMessage>(pub(super) Arc<ActorInGroup>, PhantomData<fn(M) -> M>);
 
-pub(super) struct ActorInGroup<M: RemoteMessage> {
+pub(super) struct ActorInGroup {
     pub(super) caller: Caller,
     gid: Result<Gid, CallError>,
     pub(super) name: Text,
     pub(super) method: Text,
     /// The tags that a member must have.
     pub(super) with: Vec<(Text, Value)>,
-    known: Mutex<Option<Known<M>>>,
+    known: Mutex<Option<Known>>,
     /// Found with the first message of `spread`.
     outbox: OnceLock<Arc<Outbox>>,
-    /// Held until a rumor is in its outbox, so that none overtakes one that waits for the members to be read.
+    /// Held until a rumor is in its outbox, so that none overtakes one that waits for room.
     turn: tokio::sync::Mutex<()>,
-    /// Passes once the last one-way message has its member, if it had to wait for the members to be read.
-    pub(super) undecided: Mutex<Option<Undecided>>,
 }
 
 /// The members that offer the actor, and how to notice that there may be others.
-struct Known<M: RemoteMessage> {
+struct Known {
     facts: watch::Receiver<Arc<KnownFacts>>,
     groups: watch::Receiver<()>,
-    offering: Arc<Offering<RemoteRecipient<M>>>,
+    offering: Arc<Offering<Endpoint>>,
 }
 
 impl<M: RemoteMessage> Clone for GroupActor<M> {
     fn clone(&self) -> GroupActor<M> {
-        GroupActor(self.0.clone())
+        GroupActor(self.0.clone(), PhantomData)
     }
 }
 
@@ -129,27 +124,22 @@ impl<M: RemoteMessage> fmt::Debug for GroupActor<M> {
     }
 }
 
-impl<M: RemoteMessage> ActorInGroup<M> {
+impl ActorInGroup {
     pub(super) fn gid(&self) -> Result<&Gid, CallError> {
         self.gid.as_ref().map_err(Clone::clone)
     }
 
     /// The members that offer the actor, unless something may have changed since they were read.
-    pub(super) fn known_offering(&self) -> Option<Arc<Offering<RemoteRecipient<M>>>> {
+    fn known_offering(&self) -> Option<Arc<Offering<Endpoint>>> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_current = |known: &&Known<M>| {
-            matches!((known.facts.has_changed(), known.groups.has_changed()), (Ok(false), Ok(false)))
-        };
+        let is_current =
+            |known: &&Known| matches!((known.facts.has_changed(), known.groups.has_changed()), (Ok(false), Ok(false)));
         known.as_ref().filter(is_current).map(|known| known.offering.clone())
     }
 
-    /// The members that offer the actor. This asks the node only if something has changed.
-    pub(super) async fn offering(&self) -> Result<Arc<Offering<RemoteRecipient<M>>>, CallError> {
-        match self.known_offering() {
-            Some(offering) => Ok(offering),
-            // the box keeps the future of each message small
-            None => Box::pin(self.find_offering()).await,
-        }
+    /// The members that offer the actor. They are read anew only if something has changed.
+    pub(super) fn offering(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
+        self.known_offering().map_or_else(|| self.find_offering(), Ok)
     }
 
     /// Waits until earlier rumors are in their outbox.
@@ -160,20 +150,15 @@ impl<M: RemoteMessage> ActorInGroup<M> {
         }
     }
 
-    async fn find_offering(&self) -> Result<Arc<Offering<RemoteRecipient<M>>>, CallError> {
+    fn find_offering(&self) -> Result<Arc<Offering<Endpoint>>, CallError> {
         let gid = self.gid()?;
         // a change after this is a reason to ask again
         let (groups, facts) = (self.caller.doors().group_changes.subscribe(), self.caller.doors().facts.changes());
         let address = |provider: &Provider| {
-            RemoteRecipient::new(
-                self.caller.clone(),
-                provider.node.clone(),
-                provider.service.clone(),
-                self.method.clone(),
-            )
+            Endpoint::new(Some(self.caller.clone()), &provider.node, provider.service.clone(), self.method.clone())
         };
         let remote = Remote::new(self.name.clone(), self.method.clone()).of(gid.clone());
-        let offering = Arc::new(Offering::find(&self.caller, remote, &self.with, address).await?);
+        let offering = Arc::new(Offering::find(&self.caller, remote, &self.with, address)?);
         *self.known.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(Known { facts, groups, offering: offering.clone() });
         Ok(offering)
@@ -197,17 +182,19 @@ impl<M: RemoteMessage> GroupActor<M> {
         let ActorInGroup { caller, gid, name: actor, method, with, .. } = &*self.0;
         let mut with = with.clone();
         with.push((name.into(), value.into()));
-        GroupActor(Arc::new(ActorInGroup {
-            caller: caller.clone(),
-            gid: gid.clone(),
-            name: actor.clone(),
-            method: method.clone(),
-            with,
-            known: Mutex::default(),
-            outbox: OnceLock::new(),
-            turn: tokio::sync::Mutex::default(),
-            undecided: Mutex::default(),
-        }))
+        GroupActor(
+            Arc::new(ActorInGroup {
+                caller: caller.clone(),
+                gid: gid.clone(),
+                name: actor.clone(),
+                method: method.clone(),
+                with,
+                known: Mutex::default(),
+                outbox: OnceLock::new(),
+                turn: tokio::sync::Mutex::default(),
+            }),
+            PhantomData,
+        )
     }
 
     /// The actor of a certain member.
@@ -224,12 +211,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     #[must_use]
     pub fn on(&self, member: &NodeAddr) -> RemoteRecipient<M> {
         let ActorInGroup { caller, gid, name, method, .. } = &*self.0;
-        let known = caller.doors().facts.known();
-        let service = match gid {
-            Ok(gid) => OwnNames::new(&known, gid, name).on(&member.key()).clone(),
-            Err(_) => name.clone(),
-        };
-        RemoteRecipient::new(caller.clone(), member.clone(), service, method.clone())
+        RemoteRecipient::new(Endpoint::of_member(caller, gid.as_ref().ok(), member, name, method.clone()))
     }
 
     /// Spreads a message by gossip. Every living member that offers the actor performs it exactly once, however long the actor is
@@ -255,7 +237,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     pub async fn gossip(&self, message: M) -> Result<(), CallError> {
         let turn = self.0.take_turn().await;
         let doors = self.0.caller.doors();
-        let offering = self.0.offering().await?;
+        let offering = self.0.offering()?;
         let to = (self.0.gid()?, &self.0.name);
         let message = match self.form_of(&offering, message)? {
             RumorForm::Letter(message) => {
@@ -307,7 +289,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     pub async fn spread(&self, message: M) -> Result<(), CallError> {
         let turn = self.0.take_turn().await;
         let caller = &self.0.caller;
-        let offering = self.0.offering().await?;
+        let offering = self.0.offering()?;
         let to = (self.0.gid()?, &self.0.name);
         let message = match self.form_of(&offering, message)? {
             RumorForm::Letter(message) => message,
@@ -330,7 +312,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     }
 
     /// Checks that a message may go to all members, and returns it in the form that they take.
-    fn form_of(&self, offering: &Offering<RemoteRecipient<M>>, message: M) -> Result<RumorForm, CallError> {
+    fn form_of(&self, offering: &Offering<Endpoint>, message: M) -> Result<RumorForm, CallError> {
         let doors = self.0.caller.doors();
         offering.check_method()?;
         offering.check_for_all(doors, &message)?;
@@ -379,7 +361,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// # Ok(()) });
     /// ```
     pub async fn providers(&self) -> Result<Vec<Provider>, CallError> {
-        Ok(self.0.offering().await?.members.iter().map(|member| member.provider.clone()).collect())
+        Ok(self.0.offering()?.members.iter().map(|member| member.provider.clone()).collect())
     }
 
     /// Waits until a member offers the actor, for as long as calls of this address may take.
@@ -401,7 +383,7 @@ impl<M: RemoteMessage> GroupActor<M> {
         let doors = self.0.caller.doors();
         let (mut facts, mut groups) = (doors.facts.changes(), doors.group_changes.subscribe());
         loop {
-            let offering = self.0.offering().await?;
+            let offering = self.0.offering()?;
             if !offering.members.is_empty() {
                 return Ok(());
             }
@@ -443,19 +425,18 @@ impl Group {
     /// # Ok(()) });
     /// ```
     pub fn actor<M: RemoteMessage>(&self, name: impl Into<Text>, method: impl Into<Text>) -> GroupActor<M> {
-        GroupActor(Arc::new(ActorInGroup {
-            caller: self.caller().clone(),
-            gid: self.gid().cloned(),
-            name: name.into(),
-            method: method.into(),
-            with: Vec::new(),
-            known: Mutex::default(),
-            outbox: OnceLock::new(),
-            turn: tokio::sync::Mutex::default(),
-            undecided: Mutex::default(),
-        }))
+        GroupActor(
+            Arc::new(ActorInGroup {
+                caller: self.caller().clone(),
+                gid: self.gid().cloned(),
+                name: name.into(),
+                method: method.into(),
+                with: Vec::new(),
+                known: Mutex::default(),
+                outbox: OnceLock::new(),
+                turn: tokio::sync::Mutex::default(),
+            }),
+            PhantomData,
+        )
     }
 }
-
-/// Ends once a one-way message has been given to a member.
-pub(super) type Undecided = SharedFuture<tokio::sync::oneshot::Receiver<()>>;

@@ -1,11 +1,14 @@
 //! [`Idempotent`]: messages that several members may perform.
 
-use std::time::Duration;
-
 use chinwag_protocol::call::CallError;
+use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
+use tokio::{
+    runtime::Handle,
+    time::{Instant, timeout_at},
+};
 
-use super::{address::RemoteRecipient, one_member::OneMember, receiver::RemoteMessage};
-use crate::outbound::choice::{Offerer, Retry};
+use super::{calling::Payload, one_member::OneMember, receiver::RemoteMessage};
+use crate::outbound::attempts::Retry;
 
 /// One member for each message, or another one if that fails. Returned by [`OneMember::idempotent`].
 ///
@@ -57,10 +60,35 @@ impl<M: RemoteMessage + Clone> Idempotent<M> {
     /// # Ok(()) });
     /// ```
     pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
-        let send = move |member: &Offerer<RemoteRecipient<M>>, left: Option<Duration>| {
-            let address = left.map(|left| member.address.with_deadline(left));
-            Some(address.as_ref().unwrap_or(&member.address).send(message.clone()))
-        };
-        self.0.clone().send_by(Retry::Idempotent, send)
+        let OneMember { actor, chooser } = self.0.clone();
+        async move {
+            let offering = actor.0.offering()?;
+            let mut attempts = chooser.attempts(&actor.0, &offering, Retry::Idempotent)?;
+            let mut under_way = FuturesUnordered::new();
+            loop {
+                let ended = match attempts.next() {
+                    Ok(attempt) => {
+                        let calling = chooser.call(&attempt, &mut Payload::once(message.clone()));
+                        under_way.push(calling.map(move |result| (attempt, result)));
+                        until(attempts.next_hedge(), under_way.next()).await.flatten()
+                    }
+                    // the members that have the message can still answer
+                    Err(why) => Some(under_way.next().await.ok_or(why)?),
+                };
+                if let Some((attempt, result)) = ended
+                    && !attempts.end(attempt, result.as_ref().err())
+                {
+                    return result;
+                }
+            }
+        }
+    }
+}
+
+/// Waits until an instant for a result. A thread without a runtime has no timers, and waits for the result alone.
+async fn until<T>(instant: Instant, result: impl Future<Output = T>) -> Option<T> {
+    match Handle::try_current() {
+        Ok(_) => timeout_at(instant, result).await.ok(),
+        Err(_) => Some(result.await),
     }
 }

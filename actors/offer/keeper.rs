@@ -19,6 +19,7 @@ use crate::{
     wiring::{
         doors::Doors,
         messages::{Posted, RemoveOffer},
+        outboxes::Key,
     },
 };
 
@@ -40,6 +41,7 @@ pub(super) async fn withdraw(doors: &Arc<Doors>, service: Text) -> Result<(), Ca
     offered.iter().for_each(|offered| offered.has_stopped.store(has_stopped, Ordering::Relaxed));
     let why = if has_stopped { Down::Stopped } else { Down::Withdrawn };
     if is_unlisted(&service) {
+        doors.outboxes.close(&Key::of_node(&doors.me, service.clone()));
         doors.routes.deliver(RemoveOffer(service.clone())).await?;
         // not before, because a monitor can ask for the actor until it is removed
         if offered.is_some_and(|offered| offered.is_monitored.load(Ordering::Relaxed)) {

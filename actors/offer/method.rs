@@ -1,28 +1,41 @@
 //! A method of an offered actor: reads the message that a call holds, sends it to the actor, and turns the result into a reply.
 
-use std::sync::{
-    Arc, Weak,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    any::Any,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
-use actix::{Message, ResponseFuture};
+use actix::ResponseFuture;
 use chinwag_protocol::{
     call::{Answer, Call, CallContext, CallError, ErrorKind},
     identity::Gid,
+    packed::Packed,
     value::{Text, Value},
 };
-use serde::{Serialize, de::DeserializeOwned};
+use futures_util::FutureExt as _;
 
-use super::delivering::Delivering;
-use super::receiver::{LocalAddress, Name, Receiver, RemoteMessage, Scoped, Sent};
+use super::{
+    delivering::{Delivering, LetterSink},
+    receiver::{LocalAddress, Name, RemoteMessage, Scoped},
+};
 use crate::{
     cluster::{
         numbers::Attempt,
-        offered::{MailboxSeat, Method, Perform, PerformLetters},
+        offered::{MailboxSeat, Method, Perform},
     },
     handle::NodeHandle,
-    request::{Request, Response, form::Form, letters::Letters},
-    runtime::errors::stopping,
+    request::{
+        Request, Response,
+        form::{Form, Values},
+        letters::Letters,
+    },
+    runtime::{
+        errors::{crashed, has_stopped, stopping},
+        mailbox::{Receiver, Unanswered},
+    },
     service::Scope,
     wiring::{caller::Caller, doors::Doors, reading::reading_as, tags::check_tags},
 };
@@ -34,7 +47,7 @@ pub(crate) fn plain<M: RemoteMessage>(
     receiver: Receiver<M>,
     node: Weak<Doors>,
 ) -> Method {
-    create(service, method, LocalAddress::Plain(receiver), node)
+    create(service, method, Arc::new(LocalAddress::Plain(receiver)), node)
 }
 
 /// Creates a method whose handler takes the message with a scope in this group.
@@ -45,7 +58,12 @@ pub(crate) fn scoped<M: RemoteMessage>(
     gid: &Gid,
     node: Weak<Doors>,
 ) -> Method {
-    create(service, method, LocalAddress::Scoped(receiver, gid.clone()), node)
+    let gid = gid.clone();
+    let send = move |message, node| {
+        let sent = receiver.send(Scoped { scope: Scope::new(node, gid.clone()), message })?;
+        Some(sent.for_inner())
+    };
+    create(service, method, Arc::new(LocalAddress::<M>::Scoped(Box::new(send))), node)
 }
 
 /// A message for a function that is offered with [`AnyOffer::from_fn`](super::AnyOffer::from_fn).
@@ -126,66 +144,82 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
     }
 }
 
-fn create<M: RemoteMessage>(service: &Text, method: &Text, address: LocalAddress<M>, node: Weak<Doors>) -> Method {
-    let (address, name) = (Arc::new(address), Name { service: service.clone(), method: method.clone() });
-    Method {
-        name: method.clone(),
-        perform: perform(address.clone(), name.clone(), node.clone()),
-        perform_packed: perform(address.clone(), name.clone(), node.clone()),
-        perform_letters: Some(perform_letters(address.clone(), name, node)),
-        schema: None,
-        local: address,
+/// A call that has reached its method.
+struct Invocation<'a> {
+    doors: Arc<Doors>,
+    name: &'a Arc<Name>,
+    request: &'a Request,
+    /// Taken once the message is in the mailbox.
+    seat: Option<MailboxSeat>,
+}
+
+/// The part of a method that knows the type of its message, for calls of one form. All else is compiled once.
+trait Performs<F: Form>: Send + Sync {
+    fn perform(&self, form: F, call: &mut Invocation<'_>) -> Result<Response<F::Answer>, CallError>;
+}
+
+/// The same for all kinds of messages.
+trait TypedMethod: Performs<Values> + Performs<Packed> + Any {
+    /// Returns `None` if each letter needs a request of its own.
+    fn sink(&self, letters: usize) -> Option<Box<dyn LetterSink>>;
+}
+
+impl<M: RemoteMessage, F: Form> Performs<F> for LocalAddress<M> {
+    fn perform(&self, form: F, call: &mut Invocation<'_>) -> Result<Response<F::Answer>, CallError> {
+        let message = form.read(&call.request.call).map_err(|why| call.name.malformed(why))?;
+        let sent = match self {
+            LocalAddress::Plain(receiver) => receiver.send(message),
+            LocalAddress::Scoped(send) => send(message, call.handle()),
+        };
+        let sent = sent.ok_or_else(|| has_stopped(call.name))?;
+        let name = call.name.clone();
+        let seat = call.seat.take();
+        Ok(Response::Later(Box::pin(sent.map(move |result| {
+            if let Some(seat) = seat {
+                seat.answered();
+            }
+            F::answer(&result.ok_or_else(|| crashed(&name))?)
+        }))))
     }
 }
 
-fn perform<M: RemoteMessage, F: Form>(address: Arc<LocalAddress<M>>, name: Name, node: Weak<Doors>) -> Perform<F> {
-    Box::new(move |request: Request, form: F, place: MailboxSeat| {
+impl<M: RemoteMessage> TypedMethod for LocalAddress<M> {
+    fn sink(&self, letters: usize) -> Option<Box<dyn LetterSink>> {
+        let LocalAddress::Plain(receiver) = self else { return None };
+        Some(Box::new(Unanswered::new(receiver.clone(), letters)))
+    }
+}
+
+impl Invocation<'_> {
+    fn handle(&self) -> NodeHandle {
+        NodeHandle::new(self.doors.clone()).on_behalf_of(self.request.origin())
+    }
+}
+
+fn create(service: &Text, method: &Text, typed: Arc<dyn TypedMethod>, node: Weak<Doors>) -> Method {
+    let name = Arc::new(Name { service: service.clone(), method: method.clone() });
+    Method {
+        name: method.clone(),
+        perform: perform::<Values>(typed.clone(), name.clone(), node.clone()),
+        perform_packed: perform::<Packed>(typed.clone(), name.clone(), node.clone()),
+        schema: None,
+        local: typed.clone(),
+        perform_letters: Some(Box::new(move |letters: &Letters<'_>| {
+            check_tags(&*node.upgrade()?, &name, letters.call.arguments.get(1)).ok()?;
+            Some(Delivering::begin(typed.sink(letters.indices.len())?, &name, &node, letters))
+        })),
+    }
+}
+
+fn perform<F: Form>(typed: Arc<dyn Performs<F>>, name: Arc<Name>, node: Weak<Doors>) -> Perform<F> {
+    Box::new(move |request: Request, form: F, seat: MailboxSeat| {
         let Some(doors) = node.upgrade() else { return Response::Now(Err(stopping(&name))) };
-        let message = match read::<M>(&doors, &name, &request, form) {
-            Ok(message) => message,
-            Err(refused) => {
-                place.refused();
-                return Response::Now(Err(refused));
-            }
-        };
-        match &*address {
-            LocalAddress::Plain(receiver) => answer::<_, F>(receiver.send(message), name.clone(), place),
-            LocalAddress::Scoped(receiver, gid) => {
-                let scope = Scope::new(NodeHandle::new(doors).on_behalf_of(request.origin()), gid.clone());
-                answer::<_, F>(receiver.send(Scoped { scope, message }), name.clone(), place)
-            }
+        let mut call = Invocation { doors, name: &name, request: &request, seat: Some(seat) };
+        let response = check_tags(&call.doors, &name, request.call.arguments.get(1))
+            .and_then(|()| reading_as(Caller::new(call.doors.clone()), || typed.perform(form, &mut call)));
+        if let Some(seat) = call.seat {
+            seat.refused();
         }
+        response.unwrap_or_else(|why| Response::Now(Err(why)))
     })
-}
-
-fn perform_letters<M: RemoteMessage>(address: Arc<LocalAddress<M>>, name: Name, node: Weak<Doors>) -> PerformLetters {
-    Box::new(move |letters: &Letters<'_>| {
-        let LocalAddress::Plain(receiver) = &*address else { return None };
-        check_tags(&*node.upgrade()?, &name, letters.call.arguments.get(1)).ok()?;
-        Some(Delivering::begin(receiver, &name, &node, letters))
-    })
-}
-
-/// Reads the message of a call, unless the call is for members with other tags.
-fn read<M: DeserializeOwned>(
-    doors: &Arc<Doors>,
-    name: &Name,
-    request: &Request,
-    form: impl Form,
-) -> Result<M, CallError> {
-    check_tags(doors, name, request.call.arguments.get(1))?;
-    let message = reading_as(Caller::new(doors.clone()), || form.read(&request.call));
-    message.map_err(|why| name.malformed(why))
-}
-
-fn answer<M, F: Form>(sent: Sent<M>, name: Name, place: MailboxSeat) -> Response<F::Answer>
-where
-    M: Message + Send + 'static,
-    M::Result: Serialize + DeserializeOwned + Send,
-{
-    Response::Later(Box::pin(async move {
-        let result = sent.result(&name).await;
-        place.answered();
-        F::answer(&result?)
-    }))
 }

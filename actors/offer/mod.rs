@@ -24,10 +24,12 @@
 mod address;
 mod all_members;
 mod bridge;
+mod calling;
 mod changes;
 mod definition;
 mod delivering;
 mod each_group;
+mod endpoint;
 mod group;
 mod idempotent;
 mod keeper;
@@ -38,18 +40,19 @@ mod one_way;
 mod receiver;
 mod reduce;
 mod singleton;
+mod supervision;
+mod text_error;
+mod unnamed;
+mod whole_actor;
 
 #[cfg(test)]
 mod tests;
-
-use std::sync::Arc;
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::NodeAddr,
 };
 
-use self::definition::End;
 pub use self::{
     address::RemoteRecipient,
     all_members::AllMembers,
@@ -62,17 +65,19 @@ pub use self::{
     receiver::{Accepts, Created, Instance, Named, RemoteMessage, Scoped},
     reduce::Reducible,
     singleton::{Singleton, Term},
+    text_error::{FallibleMessage, TextError, WithTextError},
+    whole_actor::{ActorAddress, RemoteActor, RemoteAddr, Takes},
+};
+use self::{
+    endpoint::Endpoint,
+    unnamed::{Naming, TELL, UnnamedActor},
 };
 pub(crate) use self::{keeper::keep, singleton::SingletonsPart};
 pub use crate::cluster::{
     numbers::{Attempt, Numbers, OpenCall},
     providers::Provider,
 };
-use crate::{
-    cluster::{offered::Offered, providers::unlisted_name},
-    handle::NodeHandle,
-    wiring::messages::{AddOffer, NameAndChance},
-};
+use crate::handle::NodeHandle;
 
 impl NodeHandle {
     /// Offers an actor to every node. See [`Offer`].
@@ -106,7 +111,7 @@ impl NodeHandle {
     pub async fn offer(&self, offer: impl Into<AnyOffer>) -> Result<(), CallError> {
         let offer: AnyOffer = offer.into();
         offer.check()?;
-        self.caller().refuse_new_work()?;
+        self.caller().refuse_new_offer()?;
         let doors = self.caller().doors();
         match offer.is_in_each_group() {
             true => each_group::offer(doors, offer).await,
@@ -114,7 +119,8 @@ impl NodeHandle {
         }
     }
 
-    /// Withdraws an actor that this node offers. Calls under way are answered. An actor that the node created is ended.
+    /// Withdraws an actor that this node offers. This waits for no handler, and calls under way are answered. An actor that the node has
+    /// created ends when it has answered the messages that it has, and after 10 s at the latest.
     ///
     /// # Errors
     /// [`ErrorKind::NoOffer`] if the node does not offer it.
@@ -141,11 +147,13 @@ impl NodeHandle {
     }
 
     /// Returns an address of an actor of this program that can travel in messages, as a reply-to address for example. The actor need
-    /// not be offered: those who have the address can send it messages of the type `M`, and nobody else. The address is valid until
-    /// the actor stops, so one address per actor is enough.
+    /// not be offered: only those who have one of its addresses can send it messages. The address closes when the actor stops.
+    ///
+    /// Given an `Addr` or a `Recipient`, the node keeps the actor alive. Given a weak one, such as `addr.downgrade()`, it does not: the
+    /// actor ends with its last address in this program, as in actix.
     ///
     /// # Errors
-    /// [`ErrorKind::Busy`] if the node has 131,072 such addresses, and [`ErrorKind::Stopping`].
+    /// [`ErrorKind::Busy`] if 131,072 actors of the node have such addresses, and [`ErrorKind::Stopping`].
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
@@ -175,20 +183,8 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn address_of<M: RemoteMessage>(&self, actor: impl Accepts<M>) -> Result<RemoteRecipient<M>, CallError> {
-        const METHOD: &str = "tell";
-        self.caller().refuse_new_work()?;
-        let doors = self.caller().doors();
-        let (unique, _) = doors.routes.deliver(NameAndChance).await?;
-        let service = unlisted_name(&unique);
-        let (name, node) = (service.clone(), Arc::downgrade(doors));
-        let start = move || -> (Arc<Offered>, End) {
-            let method = method::plain::<M>(&name, &METHOD.into(), actor.receiver(), node);
-            let offered = Offered::new(name, vec![method], Box::new(move || actor.is_connected()));
-            (Arc::new(offered), Box::new(|| {}))
-        };
-        doors.routes.deliver(AddOffer(Box::new(start))).await??;
-        doors.watch_offers();
-        Ok(RemoteRecipient::new(self.caller().clone(), doors.me.clone(), service, METHOD.into()))
+        let actor = UnnamedActor::new(actor, |offer| offer.handles::<M>(TELL));
+        actor.publish(self.caller(), Naming::ByNode).await.map(RemoteRecipient::new)
     }
 
     /// The address of an actor that a node offers under this name. See [`RemoteRecipient`].
@@ -201,6 +197,6 @@ impl NodeHandle {
     /// # Ok(()) });
     /// ```
     pub fn recipient<M: RemoteMessage>(&self, node: &NodeAddr, name: &str, method: &str) -> RemoteRecipient<M> {
-        RemoteRecipient::new(self.caller().clone(), node.clone(), name.into(), method.into())
+        RemoteRecipient::new(Endpoint::new(Some(self.caller().clone()), node, name.into(), method.into()))
     }
 }

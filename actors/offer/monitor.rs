@@ -13,14 +13,15 @@ use chinwag_protocol::{
 };
 
 use super::{
-    address::{Destination, RemoteRecipient},
+    address::RemoteRecipient,
+    endpoint::{Destination, Endpoint},
     receiver::RemoteMessage,
 };
 use crate::{
     cluster::{
         facts::{MemberFacts, endings},
         offered::Offered,
-        providers::{is_unlisted, offer_key},
+        providers::offer_key,
     },
     wiring::caller::Caller,
 };
@@ -34,7 +35,8 @@ const MAX_UNANSWERED: u32 = 3;
 
 impl<M: RemoteMessage> RemoteRecipient<M> {
     /// Returns whether the actor runs, as far as this node knows. An actor that was not offered under a name counts as running until
-    /// its node answers a message with the opposite, or [`closed`](RemoteRecipient::closed) has found out.
+    /// its node answers a message with the opposite, or [`closed`](RemoteRecipient::closed) has found out. Its address is then closed for
+    /// good. If a monitor has only lost the actor's node, this is false until that is a member again.
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -46,13 +48,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # Ok(()) });
     /// ```
     pub fn connected(&self) -> bool {
-        let Ok(caller) = self.caller() else { return false };
-        match self.local(caller) {
-            Some(local) if local.offered.is_withdrawn() => self.anew().connected(),
-            Some(local) => local.offered.is_connected(),
-            None if is_unlisted(self.to.service()) => !self.to.gone.load(Ordering::Relaxed),
-            None => self.to.stated(caller, |_| ()).0,
-        }
+        self.0.is_connected()
     }
 
     /// Monitors the actor from now on. The future returns why it is gone: it has stopped, was restarted or withdrawn, or its node is gone.
@@ -89,6 +85,30 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn monitor(&self) -> impl Future<Output = Down> + Send + use<M> {
+        self.0.monitor()
+    }
+
+    /// Does what [`monitor`](Self::monitor) does, from its first poll on and without the reason.
+    pub async fn closed(&self) {
+        self.monitor().await;
+    }
+}
+
+impl Endpoint {
+    pub(super) fn is_connected(&self) -> bool {
+        let Ok(caller) = self.caller() else { return false };
+        let doors = caller.doors();
+        match self.to.local(doors) {
+            Err(_) => false,
+            Ok(Some(_)) => true,
+            Ok(None) => match self.to.closing(doors) {
+                Some(closing) => !closing.is_closed() && !self.to.lacks_node(doors),
+                None => self.to.stated(caller, |_| ()).0,
+            },
+        }
+    }
+
+    pub(super) fn monitor(&self) -> impl Future<Output = Down> + Send + use<> {
         let watch = self.caller().ok().map(|caller| Watch::new(caller.clone(), self.to.clone()));
         async move {
             match watch {
@@ -96,11 +116,6 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
                 None => Down::Absent,
             }
         }
-    }
-
-    /// Does what [`monitor`](Self::monitor) does, from its first poll on and without the reason.
-    pub async fn closed(&self) {
-        self.monitor().await;
     }
 }
 
@@ -146,7 +161,11 @@ impl Watch {
     async fn until_down(mut self) -> Down {
         let Some((offered, restarts)) = self.here.take() else {
             let why = self.until_told().await;
-            self.to.gone.store(why != Down::Restarted, Ordering::Relaxed);
+            match why {
+                Down::Stopped | Down::Withdrawn => self.to.note_end(self.caller.doors()),
+                Down::Restarted => {}
+                _ => self.to.has_lost_node.store(true, Ordering::Relaxed),
+            }
             return why;
         };
         // this cannot fail, because `offered` has the sender
@@ -221,7 +240,11 @@ impl Watch {
         let runs = match caller.call_on(self.to.node(), call).await {
             Err(why) if why.is_refusal() => false,
             Err(why) => match why.kind {
-                ErrorKind::UnknownService | ErrorKind::Stopping => false,
+                ErrorKind::UnknownService => {
+                    self.to.note_end(caller.doors());
+                    false
+                }
+                ErrorKind::Stopping => false,
                 ErrorKind::DeadlineExceeded
                 | ErrorKind::Interrupted
                 | ErrorKind::Unreachable

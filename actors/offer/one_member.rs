@@ -1,29 +1,31 @@
 //! [`OneMember`]: one of the members that offer an actor, chosen for each message.
 
-use std::{fmt, sync::PoisonError, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use actix::Recipient;
 use chinwag_protocol::{
-    call::{CallError, Client, ErrorKind},
+    call::{CallError, ErrorKind},
     routing::hash_key,
 };
-use futures_util::FutureExt as _;
 use serde::Serialize;
 
+#[cfg(doc)]
+use super::address::RemoteRecipient;
 use super::{
-    address::RemoteRecipient,
-    bridge::bridge,
-    group::{GroupActor, Undecided},
+    bridge::{FarEnd, bridge},
+    calling::{Calling, Payload},
+    endpoint::Endpoint,
+    group::{ActorInGroup, GroupActor},
+    one_way::Pause,
     receiver::RemoteMessage,
 };
 use crate::{
     cluster::providers::Provider,
     outbound::{
-        choice::{Choice, Offerer, Retry},
-        posting::reserve,
+        attempts::{Attempts, Retry, Try},
+        choice::{Choice, Offering},
     },
-    settings::defaults::TASK_BYTES,
-    telemetry::reports::MessageKind,
+    runtime::supervise::Delivery,
     wiring::outboxes::Pacing,
 };
 
@@ -37,20 +39,67 @@ use crate::{
 /// # Ok(()) });
 /// ```
 pub struct OneMember<M: RemoteMessage> {
-    actor: GroupActor<M>,
-    choice: Result<Choice, CallError>,
+    pub(super) actor: GroupActor<M>,
+    pub(super) chooser: Chooser,
+}
+
+/// The part of such an address that does not depend on the type of its messages.
+#[derive(Clone)]
+pub(super) struct Chooser {
+    choice: Result<Choice, Arc<CallError>>,
     deadline: Option<Duration>,
 }
 
 impl<M: RemoteMessage> fmt::Debug for OneMember<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OneMember").field("actor", &self.actor).field("choice", &self.choice).finish()
+        f.debug_struct("OneMember").field("actor", &self.actor).field("choice", &self.chooser.choice).finish()
     }
 }
 
 impl<M: RemoteMessage> Clone for OneMember<M> {
     fn clone(&self) -> OneMember<M> {
-        OneMember { actor: self.actor.clone(), choice: self.choice.clone(), deadline: self.deadline }
+        OneMember { actor: self.actor.clone(), chooser: self.chooser.clone() }
+    }
+}
+
+impl Chooser {
+    fn choice(&self) -> Result<Choice, CallError> {
+        self.choice.clone().map_err(Arc::unwrap_or_clone)
+    }
+
+    /// Begins the attempts of one message.
+    pub(super) fn attempts<'a>(
+        &self,
+        actor: &'a ActorInGroup,
+        offering: &'a Offering<Endpoint>,
+        retry: Retry,
+    ) -> Result<Attempts<'a, Endpoint>, CallError> {
+        let limit = match self.deadline {
+            Some(deadline) => actor.caller.with_deadline(deadline).time_limit(),
+            None => actor.caller.time_limit(),
+        };
+        Attempts::new(actor.caller.doors(), offering, self.choice()?, retry, limit)
+    }
+
+    /// Sends a message to the member of an attempt.
+    pub(super) fn call<M: RemoteMessage>(&self, attempt: &Try<'_, Endpoint>, payload: &mut Payload<M>) -> Calling<M> {
+        let hurried = attempt.time_left.or(self.deadline).map(|time| attempt.address.with_deadline(time));
+        hurried.as_ref().unwrap_or(attempt.address).call(payload)
+    }
+
+    /// Chooses the member for a one-way message. Another one is chosen if this node's actor has stopped.
+    fn choose_once<'a>(
+        &self,
+        actor: &ActorInGroup,
+        offering: &'a Offering<Endpoint>,
+    ) -> Result<&'a Endpoint, CallError> {
+        let doors = actor.caller.doors();
+        let choice = self.choice()?;
+        let member = offering.one(doors, choice, &[])?;
+        if choice == Choice::Any && member.address.to.local(doors).is_err() {
+            return Ok(&offering.one(doors, choice, &[member.provider.key]).unwrap_or(member).address);
+        }
+        Ok(&member.address)
     }
 }
 
@@ -66,7 +115,7 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// ```
     #[must_use]
     pub fn any(&self) -> OneMember<M> {
-        OneMember { actor: self.clone(), choice: Ok(Choice::Any), deadline: None }
+        OneMember { actor: self.clone(), chooser: Chooser { choice: Ok(Choice::Any), deadline: None } }
     }
 
     /// The member that this key belongs to. While the members stay the same, it is always the same one. When a member comes or goes,
@@ -85,7 +134,10 @@ impl<M: RemoteMessage> GroupActor<M> {
     pub fn by_key<K: Serialize + ?Sized>(&self, key: &K) -> OneMember<M> {
         let hash = hash_key(key);
         let refused = |why| CallError::new(ErrorKind::BadArgument, format!("the key of a message: {why}"));
-        OneMember { actor: self.clone(), choice: hash.map(Choice::Owner).map_err(refused), deadline: None }
+        OneMember {
+            actor: self.clone(),
+            chooser: Chooser { choice: hash.map(Choice::Owner).map_err(refused).map_err(Arc::new), deadline: None },
+        }
     }
 
     /// Returns the member that [`by_key`](GroupActor::by_key) chooses for a key now. While members come and go, two nodes can differ on it.
@@ -96,8 +148,8 @@ impl<M: RemoteMessage> GroupActor<M> {
         &self,
         key: &K,
     ) -> impl Future<Output = Result<Provider, CallError>> + Send + use<M, K> {
-        let OneMember { actor: GroupActor(actor), choice, .. } = self.by_key(key);
-        async move { Ok(actor.offering().await?.one(actor.caller.doors(), choice?)?.provider.clone()) }
+        let OneMember { actor, chooser } = self.by_key(key);
+        async move { Ok(actor.0.offering()?.one(actor.0.caller.doors(), chooser.choice()?, &[])?.provider.clone()) }
     }
 }
 
@@ -105,7 +157,7 @@ impl<M: RemoteMessage> OneMember<M> {
     /// Returns the same address, whose messages have this much time. Default: 5 s, or what the handle has that made the address.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> OneMember<M> {
-        OneMember { deadline: Some(deadline), ..self.clone() }
+        OneMember { actor: self.actor.clone(), chooser: Chooser { deadline: Some(deadline), ..self.chooser.clone() } }
     }
 
     /// Sends a message, and waits for the result. A message that fails is only sent to another member if it was certainly not performed,
@@ -130,59 +182,28 @@ impl<M: RemoteMessage> OneMember<M> {
     /// # Ok(()) });
     /// ```
     pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
-        let (mut typed, mut serialized) = (Some(message), None);
-        let send = move |member: &Offerer<RemoteRecipient<M>>, left: Option<Duration>| {
-            let address = left.map(|left| member.address.with_deadline(left));
-            address.as_ref().unwrap_or(&member.address).send_or_again(typed.take(), &mut serialized)
-        };
-        self.clone().send_by(Retry::IfRefused, send)
-    }
-
-    /// Chooses a member, and calls `send` for it.
-    pub(super) async fn send_by<F: Future<Output = Result<M::Result, CallError>>>(
-        self,
-        retry: Retry,
-        mut send: impl FnMut(&Offerer<RemoteRecipient<M>>, Option<Duration>) -> Option<F>,
-    ) -> Result<M::Result, CallError> {
-        if let Some(earlier) = self.earlier() {
-            let _ = earlier.await;
+        let OneMember { actor, chooser } = self.clone();
+        let mut payload = Payload::kept(message);
+        async move {
+            let offering = actor.0.offering()?;
+            let mut attempts = chooser.attempts(&actor.0, &offering, Retry::IfRefused)?;
+            loop {
+                let attempt = attempts.next()?;
+                let result = chooser.call(&attempt, &mut payload).await;
+                if !attempts.end(attempt, result.as_ref().err()) || payload.is_spent() {
+                    return result;
+                }
+            }
         }
-        let OneMember { actor: GroupActor(actor), choice, deadline } = self;
-        let hurried = deadline.map(|deadline| actor.caller.with_deadline(deadline));
-        let (offering, caller) = (actor.offering().await?, hurried.as_ref().unwrap_or(&actor.caller));
-        offering.send_to_one(caller, (choice?, retry), move |member, left| send(member, left.or(deadline))).await
     }
 
     /// Sends a message and waits for nothing, as [`RemoteRecipient::do_send`] does. It stays with the member that is chosen for it.
     ///
     /// # Errors
-    /// As [`RemoteRecipient::do_send`], and [`ErrorKind::NoOffer`] if nobody offers the actor. If the node has to read the members first,
-    /// that error is logged and counted instead.
+    /// As [`RemoteRecipient::do_send`], and [`ErrorKind::NoOffer`] if nobody offers the actor.
     pub fn do_send(&self, message: M) -> Result<(), CallError> {
-        let (GroupActor(actor), choice) = (&self.actor, self.choice.clone()?);
-        let doors = actor.caller.doors();
-        if let (None, Some(offering)) = (self.earlier(), actor.known_offering()) {
-            return offering.one(doors, choice)?.address.do_send(message);
-        }
-        actor.caller.refuse_new_work()?;
-        let permit = reserve(doors, Client::NODE, TASK_BYTES + size_of::<M>())?;
-        let (pass, passing) = tokio::sync::oneshot::channel::<()>();
-        let (earlier, actor) =
-            (actor.undecided.lock().unwrap_or_else(PoisonError::into_inner).replace(passing.shared()), actor.clone());
-        doors.post(Box::pin(async move {
-            if let Some(earlier) = earlier {
-                let _ = earlier.await;
-            }
-            let (offering, doors) = (actor.offering().await, actor.caller.doors());
-            if let Err(why) = offering.and_then(|offering| offering.one(doors, choice)?.address.do_send(message)) {
-                doors.reports.message_failed(
-                    MessageKind::OneWay,
-                    &format_args!("{}.{}", actor.name, actor.method),
-                    &why,
-                );
-            }
-            drop((pass, permit));
-        }))
+        let offering = self.actor.0.offering()?;
+        self.chooser.choose_once(&self.actor.0, &offering)?.tell(message, Pacing::None).map(drop)
     }
 
     /// Does what [`do_send`](Self::do_send) does, and waits while the actor is too far behind, as [`RemoteRecipient::tell`] does.
@@ -190,35 +211,30 @@ impl<M: RemoteMessage> OneMember<M> {
     /// # Errors
     /// As [`do_send`](Self::do_send).
     pub fn tell(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
-        let (earlier, OneMember { actor: GroupActor(actor), choice, .. }) = (self.earlier(), self.clone());
+        let OneMember { actor, chooser } = self.clone();
         async move {
-            if let Some(earlier) = earlier {
-                let _ = earlier.await;
-            }
-            let (offering, choice) = (actor.offering().await?, choice?);
-            let has_others = choice == Choice::Any && offering.members.len() > 1;
+            let offering = actor.0.offering()?;
+            let has_others = chooser.choice == Ok(Choice::Any) && offering.members.len() > 1;
             let pacing = if has_others { Pacing::UntilStuck } else { Pacing::UntilRoom };
-            let telling = offering.one(actor.caller.doors(), choice)?.address.tell_paced(message, pacing);
+            let told = chooser.choose_once(&actor.0, &offering)?.tell(message, pacing);
             drop(offering);
-            telling.await
+            Pause::wait(told).await
         }
     }
 
     /// Returns the address as one of actix, as [`RemoteRecipient::recipient`] does.
     pub fn recipient(&self) -> Recipient<M> {
-        let (calling, telling) = (self.clone(), self.clone());
-        bridge(
-            Some(self.actor.0.caller.doors()),
-            move |message| calling.send(message),
-            move |message| telling.do_send(message),
-        )
+        bridge(Some(self.actor.0.caller.doors()), self.clone(), None)
+    }
+}
+
+impl<M: RemoteMessage> FarEnd<M> for OneMember<M> {
+    fn call(&self, message: M) -> Delivery<M::Result> {
+        Box::pin(self.send(message))
     }
 
-    /// Returns what passes once the earlier one-way messages have their members, if some wait for that.
-    fn earlier(&self) -> Option<Undecided> {
-        let mut undecided = self.actor.0.undecided.lock().unwrap_or_else(PoisonError::into_inner);
-        undecided.take_if(|last| last.clone().now_or_never().is_some());
-        undecided.clone()
+    fn tell(&self, message: M) -> Result<(), CallError> {
+        self.do_send(message)
     }
 }
 

@@ -1,56 +1,63 @@
 //! The messages of a [`RemoteRecipient`] whose results nobody waits for.
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::{future::poll_fn, task::Poll};
 
-use actix::Message;
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
 use chinwag_protocol::{
-    call::{CallContext, CallError, Client},
-    link::posts::Letter,
+    call::{CallError, Client},
+    packed::Packed,
 };
-
+use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
 use super::{
-    address::{RemoteRecipient, Stopwatch},
-    receiver::{LocalAddress, RemoteMessage, Scoped, Sent, has_stopped},
+    address::RemoteRecipient,
+    calling::LocalWait,
+    endpoint::Endpoint,
+    receiver::{LocalAddress, RemoteMessage},
 };
 use crate::{
     handle::NodeHandle,
+    lifecycle::Phase,
     limits::limiter::Permit,
     outbound::{
-        posting::{destination, reserve, wait_for_room},
+        posting::{LOCAL_BYTES, destination, reserve, wait_for_room},
         typed::post,
     },
     request::Origin,
-    runtime::time_limit::wait,
-    service::Scope,
-    settings::defaults::TASK_BYTES,
+    runtime::{
+        errors::{crashed, has_stopped},
+        supervise::Delivery,
+    },
     telemetry::reports::MessageKind,
     wiring::{
         caller::Caller,
-        doors::Doors,
-        outboxes::{Draft, Outgoing, Pacing},
+        outboxes::{Draft, LETTER_BYTES, Outgoing, Pacing},
     },
 };
 
-/// A message in the form that its way needs.
-enum Addressed<M> {
-    /// Its actor is on this node.
-    Here(M),
-    Remote(Letter),
+/// How much memory the messages to an actor of this node may take until `tell` waits. A guess: some thousands of them.
+const MAX_LOCAL_BACKLOG: usize = 4 << 20;
+
+/// What the sender of a one-way message waits for.
+pub(super) enum Pause {
+    None,
+    /// The message is on its way, and this closes once there is room for further ones.
+    Room(oneshot::Receiver<()>),
+    /// Any other wait. The box keeps the future of each message small.
+    Other(Delivery<()>),
 }
 
-/// Ends once there is room for further messages.
-type Room = Option<oneshot::Receiver<()>>;
-
-/// A message that needs room.
-struct Prepared<M> {
-    message: Addressed<M>,
-    context: CallContext,
-    destination: Client,
-    bytes: usize,
+impl Pause {
+    pub(super) async fn wait(told: Result<Pause, CallError>) -> Result<(), CallError> {
+        match told? {
+            Pause::None => {}
+            Pause::Room(room) => drop(room.await),
+            Pause::Other(wait) => wait.await?,
+        }
+        Ok(())
+    }
 }
 
 impl<M: RemoteMessage> RemoteRecipient<M> {
@@ -59,8 +66,8 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// among the messages of its thread to this actor.
     ///
     /// # Errors
-    /// [`ErrorKind::Busy`] if too many messages wait for this actor, [`ErrorKind::NoOffer`] if the address led to an actor of
-    /// this node that has stopped, and [`ErrorKind::Stopping`]. The message was not performed.
+    /// [`ErrorKind::Busy`] if too many messages wait for this actor, [`ErrorKind::NoOffer`] if the address is closed or led
+    /// to an actor of this node that has stopped, and [`ErrorKind::Stopping`]. The message was not performed.
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -69,9 +76,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # Ok(()) });
     /// ```
     pub fn do_send(&self, message: M) -> Result<(), CallError> {
-        let ControlFlow::Continue(prepared) = self.prepare(message, Pacing::None)? else { return Ok(()) };
-        let permit = reserve(self.caller()?.doors(), prepared.destination, prepared.bytes)?;
-        self.accept(prepared, permit, Pacing::None).map(drop)
+        self.0.tell(message, Pacing::None).map(drop)
     }
 
     /// Does what [`do_send`](Self::do_send) does, and waits while the actor is too far behind. A sender that awaits each message
@@ -90,122 +95,107 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// # Ok(()) });
     /// ```
     pub fn tell(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
-        self.tell_paced(message, Pacing::UntilRoom)
+        Pause::wait(self.0.tell(message, Pacing::UntilRoom))
+    }
+}
+
+impl Endpoint {
+    /// Sends a one-way message. A sender that is paced is not refused for lack of room, and has to wait for the result.
+    pub(super) fn tell<M: RemoteMessage>(&self, message: M, pacing: Pacing) -> Result<Pause, CallError> {
+        self.tell_within(message, pacing, None)
     }
 
-    pub(super) fn tell_paced(
+    fn tell_within<M: RemoteMessage>(
         &self,
         message: M,
         pacing: Pacing,
-    ) -> impl Future<Output = Result<(), CallError>> + Send + use<M> {
-        let begun = self.prepare(message, pacing).and_then(|prepared| {
-            let prepared = match prepared {
-                ControlFlow::Break(room) => return Ok(Ok(room)),
-                ControlFlow::Continue(prepared) => prepared,
-            };
-            Ok(match reserve(self.caller()?.doors(), prepared.destination, prepared.bytes) {
-                Ok(permit) => Ok(self.accept(prepared, permit, pacing)?),
-                // the box keeps the future of each message small
-                Err(_) => Err(Box::pin(self.clone().accept_later(prepared, pacing))),
-            })
-        });
-        async move {
-            let room = match begun? {
-                Ok(room) => room,
-                Err(refused) => refused.await?,
-            };
-            if let Some(room) = room {
-                // nothing is sent, and the channel closes
-                let _ = room.await;
-            }
-            Ok(())
-        }
-    }
-
-    async fn accept_later(self, prepared: Prepared<M>, pacing: Pacing) -> Result<Room, CallError> {
-        let permit = wait_for_room(self.caller()?.doors(), prepared.destination, prepared.bytes).await?;
-        self.accept(prepared, permit, pacing)
-    }
-
-    /// Checks a message. It is on its way at once if it can join others that wait in its outbox.
-    fn prepare(&self, message: M, pacing: Pacing) -> Result<ControlFlow<Room, Prepared<M>>, CallError> {
-        let (caller, to) = (self.caller()?, &self.to);
-        caller.refuse_new_work()?;
-        if self.has_stopped_here(caller) {
-            return Err(has_stopped(to));
-        }
+        room: Option<Permit>,
+    ) -> Result<Pause, CallError> {
+        let (caller, local) = self.open()?;
+        // an actor that is offered with another type of message gets it packed
+        let Some(address) = local.as_ref().and_then(|local| local.address.downcast_ref::<LocalAddress<M>>()) else {
+            return self.post(caller, Packed::write(&message).map_err(|why| self.to.unwritable(why))?, pacing);
+        };
         let context = caller.one_way_context()?;
-        let (message, context, bytes) = match self.local(caller) {
-            Some(local) if local.offered.is_withdrawn() => return self.anew().prepare(message, pacing),
-            // the message is not serialized, so what it points to is not counted
-            Some(_) => (Addressed::Here(message), context, TASK_BYTES + size_of::<M>()),
-            None => {
-                let draft = Draft { method: &to.method, message: to.write(&message)?, context, options: None };
-                if let Some(room) = to.target.outbox(&caller.doors().outboxes)?.append(&draft, pacing) {
-                    return Ok(ControlFlow::Break(room));
-                }
-                let bytes = draft.message.len();
-                let (letter, context, _) = draft.into_parts();
-                (Addressed::Remote(letter), context, bytes)
+        let doors = caller.doors();
+        let bytes = LOCAL_BYTES.saturating_sub(LETTER_BYTES) + size_of::<M>();
+        let permit = match room.map_or_else(|| reserve(doors, self.destination(), bytes), Ok) {
+            Ok(permit) => permit,
+            Err(why) if pacing == Pacing::None => return Err(why),
+            Err(_) => {
+                return Ok(self.with_room(bytes, Box::new(move |to, room| to.tell_within(message, pacing, Some(room)))));
             }
         };
-        Ok(ControlFlow::Continue(Prepared {
-            message,
-            context,
-            destination: destination(to.node(), to.service()),
-            bytes,
+        let mut wait = LocalWait::new(doors, &self.to, None);
+        let sent = match address {
+            LocalAddress::Plain(receiver) => receiver.send(message),
+            LocalAddress::Scoped(send) => {
+                send(message, NodeHandle::new(doors.clone()).on_behalf_of(Origin::one_way(context, doors.clock)))
+            }
+        };
+        let mut sent = sent.ok_or_else(|| has_stopped(&self.to))?;
+        // This keeps the message in the mailbox, and its permit, until the actor has handled it.
+        doors.post(Box::pin(poll_fn(move |task| {
+            let _permit = &permit;
+            let Poll::Ready(result) = sent.poll_unpin(task) else { return wait.poll_deadline(task).map(drop) };
+            wait.end();
+            if result.is_none() {
+                wait.doors.reports.message_failed(MessageKind::OneWay, &wait.to, &crashed(&wait.to));
+            }
+            Poll::Ready(())
+        })))?;
+        Ok(self.pause_for_local(caller, pacing))
+    }
+
+    fn destination(&self) -> Client {
+        destination(self.to.node(), self.to.service())
+    }
+
+    fn pause_for_local(&self, caller: &Caller, pacing: Pacing) -> Pause {
+        let posted = &caller.doors().budgets.posted;
+        if pacing == Pacing::None || posted.held() <= MAX_LOCAL_BACKLOG {
+            return Pause::None;
+        }
+        let doors = caller.doors().clone();
+        let destination = self.destination();
+        Pause::Other(Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = doors.budgets.posted.until(|posted| posted.held_by(destination) <= MAX_LOCAL_BACKLOG) => {}
+                () = doors.until(|lifecycle| lifecycle.phase() == Phase::Ended) => {}
+            }
+            Ok(())
         }))
     }
 
-    /// Puts a message on its way. If its sender is paced and many wait for the actor, this returns what ends once there is room.
-    fn accept(&self, prepared: Prepared<M>, permit: Permit, pacing: Pacing) -> Result<Room, CallError> {
-        let caller = self.caller()?;
-        let (doors, local) = (caller.doors(), self.local(caller));
-        if matches!(prepared.message, Addressed::Here(_)) && local.is_some_and(|local| local.offered.is_withdrawn()) {
-            return self.anew().accept(prepared, permit, pacing);
+    /// Puts a packed message into the outbox, where it joins the last one if it can.
+    fn post(&self, caller: &Caller, message: Vec<u8>, pacing: Pacing) -> Result<Pause, CallError> {
+        let doors = caller.doors();
+        let draft = Draft { method: &self.to.method, message, context: caller.one_way_context()?, options: None };
+        if let Some(room) = self.to.target.outbox(&doors.outboxes)?.append(&draft, pacing) {
+            return Ok(room.map_or(Pause::None, Pause::Room));
         }
-        let Prepared { message, context, .. } = prepared;
-        match (message, local.map(|local| &*local.address)) {
-            (Addressed::Remote(letter), _) => {
-                let outgoing = Outgoing { letters: letter.into(), context, options: None, outcome: None, permit };
-                return post(doors, &self.to.target, (outgoing, pacing));
-            }
-            (Addressed::Here(_), None) => return Err(has_stopped(&self.to)),
-            (Addressed::Here(message), Some(LocalAddress::Plain(receiver))) => {
-                self.watch(doors, receiver.send(message), permit)?
-            }
-            (Addressed::Here(message), Some(LocalAddress::Scoped(receiver, gid))) => {
-                let node = NodeHandle::new(doors.clone()).on_behalf_of(Origin::one_way(context, doors.clock));
-                self.watch(doors, receiver.send(Scoped { scope: Scope::new(node, gid.clone()), message }), permit)?;
-            }
+        let bytes = draft.message.len();
+        let (letter, context, options) = draft.into_parts();
+        let accept = move |to: &Endpoint, permit| {
+            let outgoing = Outgoing { letters: letter.into(), context, options, outcome: None, permit };
+            Ok(post(to.caller()?.doors(), &to.to.target, (outgoing, pacing))?.map_or(Pause::None, Pause::Room))
+        };
+        match reserve(doors, self.destination(), bytes) {
+            Ok(permit) => accept(self, permit),
+            Err(why) if pacing == Pacing::None => Err(why),
+            Err(_) => Ok(self.with_room(bytes, Box::new(accept))),
         }
-        Ok(None)
     }
 
-    /// Keeps a one-way message in the mailbox of an actor of this node, and its permit, until the actor has handled it.
-    fn watch<S>(&self, doors: &Arc<Doors>, sent: Sent<S>, permit: Permit) -> Result<(), CallError>
-    where
-        S: Message<Result = M::Result> + Send + 'static,
-    {
-        let (node, to, stopwatch) = (doors.clone(), self.to.clone(), Stopwatch::start(doors));
-        doors.post(Box::pin(async move {
-            let (waited, _permit) = (wait(None, sent.result(&*to)).await, permit);
-            if let Some(stopwatch) = stopwatch.filter(|_| waited.without_pause) {
-                stopwatch.stop(&to);
-            }
-            if let Some(Err(why)) = waited.result {
-                node.reports.message_failed(MessageKind::OneWay, &to, &why);
-            }
+    /// Returns a pause in which a message gets room, and is then sent.
+    fn with_room(&self, bytes: usize, send: Box<SendWithRoom>) -> Pause {
+        let to = self.clone();
+        Pause::Other(Box::pin(async move {
+            let permit = wait_for_room(to.caller()?.doors(), to.destination(), bytes).await?;
+            Pause::wait(send(&to, permit)).await
         }))
-    }
-
-    /// Returns whether this node has offered the actor, and no longer has one of its name that runs.
-    fn has_stopped_here(&self, caller: &Caller) -> bool {
-        let Some(local) = self.local(caller) else { return false };
-        if !local.offered.is_withdrawn() {
-            return !local.offered.is_connected();
-        }
-        // the next actor of the name may take another type of message, which it then gets as a value
-        !caller.doors().offers.find(self.to.service()).is_some_and(|offered| offered.is_connected())
     }
 }
+
+type SendWithRoom = dyn FnOnce(&Endpoint, Permit) -> Result<Pause, CallError> + Send;

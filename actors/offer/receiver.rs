@@ -1,21 +1,24 @@
 //! Messages that can reach an actor of another node, and the addresses of actors in this program that take them.
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    hash::{Hash, Hasher},
+    sync::Arc,
+};
 
-use actix::{Actor, Addr, Handler, Message, Recipient, dev::ToEnvelope, prelude::RecipientRequest};
+use actix::{Actor, Addr, Handler, Message, Recipient, WeakAddr, WeakRecipient, dev::ToEnvelope};
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
-    identity::Gid,
+    call::CallError,
     value::{ConversionError, Text},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::sync::oneshot;
 
 use crate::{
+    handle::NodeHandle,
     runtime::{
-        errors::crashed,
-        home::Home,
-        supervise::{Supervised, not_running},
+        mailbox::{Receiver, Sent},
+        supervise::Supervised,
+        work::Work,
     },
     service::Scope,
 };
@@ -43,13 +46,16 @@ use crate::{
 /// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot reach an actor of another node",
-    note = "the message and its result must both derive `Serialize` and `Deserialize`, and be `Send`"
+    note = "the message and its result must both derive `Serialize` and `Deserialize`, and be `Send`",
+    note = "if the result has an error without serde, offer the message by `handles_with_text_error`, and send `WithTextError<{Self}>`",
+    note = "if the message holds a `Recipient` or an `Addr`, put a `RemoteRecipient` or a `RemoteAddr` in its place"
 )]
 pub trait RemoteMessage:
     Message<Result: Serialize + DeserializeOwned + Send + 'static> + Serialize + DeserializeOwned + Send + 'static
 {
 }
 
+#[diagnostic::do_not_recommend]
 impl<M> RemoteMessage for M
 where
     M: Message + Serialize + DeserializeOwned + Send + 'static,
@@ -83,6 +89,10 @@ where
 /// assert_eq!(node.group("all").actor_for::<Count>("inventory").any().send(Count).await?, 3);
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` does not state the name by which it is sent",
+    note = "implement `Named` for it, or give the name to `handles` and `actor`"
+)]
 pub trait Named: RemoteMessage {
     /// The method by which the message is sent, also from other languages.
     const NAME: &'static str;
@@ -150,15 +160,55 @@ pub trait Accepts<M: Message<Result: Send> + Send + 'static>: Instance {
     fn receiver(&self) -> Receiver<M>;
 }
 
-/// The address of an actor of this program.
+/// The address of an actor of this program: an `Addr` or a `Recipient`, which keep their actor alive, or a weak form of these.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is no address of an actor",
+    note = "start the actor and pass its `Addr`, or let the node create it by `Offer::supervised`"
+)]
 pub trait Instance: Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn is_connected(&self) -> bool;
+
+    /// Returns a number that all addresses of this actor have, and no other one while this address exists.
+    #[doc(hidden)]
+    fn identity(&self) -> Option<u64> {
+        None
+    }
+
+    #[doc(hidden)]
+    fn is_weak(&self) -> bool {
+        false
+    }
+}
+
+/// Returns the location of an actor's mailbox, which is all that actix hashes of an address.
+fn mailbox_of(address: &impl Hash) -> Option<u64> {
+    struct Location(Option<u64>);
+
+    impl Hasher for Location {
+        fn write_usize(&mut self, location: usize) {
+            self.0 = Some(location as u64);
+        }
+
+        fn write(&mut self, _: &[u8]) {}
+
+        fn finish(&self) -> u64 {
+            self.0.unwrap_or_default()
+        }
+    }
+
+    let mut location = Location(None);
+    address.hash(&mut location);
+    location.0
 }
 
 impl<A: Actor> Instance for Addr<A> {
     fn is_connected(&self) -> bool {
         self.connected()
+    }
+
+    fn identity(&self) -> Option<u64> {
+        mailbox_of(self)
     }
 }
 
@@ -169,7 +219,7 @@ where
     M: Message<Result: Send> + Send + 'static,
 {
     fn receiver(&self) -> Receiver<M> {
-        Receiver::new(Kind::Fixed(self.clone().recipient()))
+        Receiver::of_recipient(self.clone().recipient())
     }
 }
 
@@ -177,32 +227,86 @@ impl<M: Message<Result: Send> + Send + 'static> Instance for Recipient<M> {
     fn is_connected(&self) -> bool {
         self.connected()
     }
+
+    fn identity(&self) -> Option<u64> {
+        mailbox_of(self)
+    }
 }
 
 impl<M: Message<Result: Send> + Send + 'static> Accepts<M> for Recipient<M> {
     fn receiver(&self) -> Receiver<M> {
-        Receiver::new(Kind::Fixed(self.clone()))
+        Receiver::of_recipient(self.clone())
+    }
+}
+
+impl<A: Actor> Instance for WeakAddr<A> {
+    fn is_connected(&self) -> bool {
+        self.upgrade().is_some_and(|address| address.connected())
+    }
+
+    fn identity(&self) -> Option<u64> {
+        self.upgrade()?.identity()
+    }
+
+    fn is_weak(&self) -> bool {
+        true
+    }
+}
+
+impl<A, M> Accepts<M> for WeakAddr<A>
+where
+    A: Actor + Handler<M>,
+    A::Context: ToEnvelope<A, M>,
+    M: Message<Result: Send> + Send + 'static,
+{
+    fn receiver(&self) -> Receiver<M> {
+        self.clone().recipient().receiver()
+    }
+}
+
+impl<M: Message<Result: Send> + Send + 'static> Instance for WeakRecipient<M> {
+    fn is_connected(&self) -> bool {
+        self.upgrade().is_some_and(|address| address.connected())
+    }
+
+    fn identity(&self) -> Option<u64> {
+        self.upgrade()?.identity()
+    }
+
+    fn is_weak(&self) -> bool {
+        true
+    }
+}
+
+impl<M: Message<Result: Send> + Send + 'static> Accepts<M> for WeakRecipient<M> {
+    fn receiver(&self) -> Receiver<M> {
+        let actor = self.clone();
+        Receiver::of_function(move |message| Sent::to(&actor.upgrade()?, message, None))
     }
 }
 
 /// The address of an actor that the node has created, and replaces when it panics.
-pub struct Created<A: Actor>(pub(crate) Supervised<A>);
+pub struct Created<A: Actor> {
+    pub(super) actor: Supervised<A>,
+    /// The messages whose answers somebody awaits.
+    pub(super) work: Arc<Work>,
+}
 
 impl<A: Actor> Clone for Created<A> {
     fn clone(&self) -> Created<A> {
-        Created(self.0.clone())
+        Created { actor: self.actor.clone(), work: self.work.clone() }
     }
 }
 
 impl<A: Actor> fmt::Debug for Created<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        self.actor.fmt(f)
     }
 }
 
 impl<A: Actor> Instance for Created<A> {
     fn is_connected(&self) -> bool {
-        !self.0.has_ended()
+        !self.actor.has_ended()
     }
 }
 
@@ -212,65 +316,10 @@ where
     M: Message<Result: Send> + Send + 'static,
 {
     fn receiver(&self) -> Receiver<M> {
-        let actor = self.0.clone();
-        Receiver::new(Kind::Replaced(Box::new(move |message| {
-            actor.send(message).map_or(Sent::Unstarted, Sent::Replaced)
-        })))
-    }
-}
-
-/// Delivers messages of one type to an actor of this program.
-pub struct Receiver<M: Message<Result: Send> + Send + 'static>(Arc<(Kind<M>, Home)>);
-
-impl<M: Message<Result: Send> + Send + 'static> Clone for Receiver<M> {
-    fn clone(&self) -> Receiver<M> {
-        Receiver(self.0.clone())
-    }
-}
-
-enum Kind<M: Message<Result: Send> + Send + 'static> {
-    /// The address of the actor, as the application gave it.
-    Fixed(Recipient<M>),
-    /// An actor that is replaced when it panics, and then has another address.
-    Replaced(Box<dyn Fn(M) -> Sent<M> + Send + Sync>),
-}
-
-impl<M: Message<Result: Send> + Send + 'static> fmt::Debug for Receiver<M> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Receiver")
-    }
-}
-
-impl<M: Message<Result: Send> + Send + 'static> Receiver<M> {
-    fn new(kind: Kind<M>) -> Receiver<M> {
-        Receiver(Arc::new((kind, Home::default())))
-    }
-
-    pub(super) fn home(&self) -> &Home {
-        &self.0.1
-    }
-
-    /// Returns false if the actor has stopped, and is not replaced by the node.
-    pub(super) fn is_connected(&self) -> bool {
-        !matches!(&self.0.0, Kind::Fixed(recipient) if !recipient.connected())
-    }
-
-    pub(crate) fn send(&self, message: M) -> Sent<M> {
-        match &self.0.0 {
-            // a new clone has a place of its own in a full mailbox
-            Kind::Fixed(recipient) if recipient.connected() => Sent::Fixed(recipient.clone().send(message)),
-            _ => self.send_from_one_place(message),
-        }
-    }
-
-    /// Does the same without the three allocations of a clone. If the mailbox is full, the request keeps the message until it is polled.
-    /// The caller has to do that before it sends the next one.
-    pub(super) fn send_from_one_place(&self, message: M) -> Sent<M> {
-        match &self.0.0 {
-            Kind::Fixed(recipient) if recipient.connected() => Sent::Fixed(recipient.send(message)),
-            Kind::Fixed(_) => Sent::Stopped,
-            Kind::Replaced(send) => send(message),
-        }
+        let Created { actor, work } = self.clone();
+        Receiver::of_function(move |message| {
+            Some(Sent::Supervised { _work: work.begin(), result: actor.send(message).ok()? })
+        })
     }
 }
 
@@ -293,35 +342,10 @@ impl fmt::Display for Name {
     }
 }
 
-/// A message in the mailbox of an actor.
-pub(crate) enum Sent<M: Message<Result: Send> + Send + 'static> {
-    Fixed(RecipientRequest<M>),
-    Replaced(oneshot::Receiver<M::Result>),
-    Stopped,
-    Unstarted,
-}
-
-impl<M: Message<Result: Send> + Send + 'static> Sent<M> {
-    /// Waits for the result. `what` names the method in errors.
-    pub(crate) async fn result(self, what: &(dyn fmt::Display + Sync)) -> Result<M::Result, CallError> {
-        match self {
-            Sent::Fixed(request) => request.await.map_err(|_| crashed(what)),
-            Sent::Replaced(result) => result.await.map_err(|_| crashed(what)),
-            Sent::Stopped => Err(has_stopped(what)),
-            Sent::Unstarted => Err(not_running()),
-        }
-    }
-}
-
-/// The error for a message to an actor that has stopped. The message was not performed.
-pub(crate) fn has_stopped(what: &dyn fmt::Display) -> CallError {
-    CallError::new(ErrorKind::NoOffer, format!("{what} has stopped"))
-}
-
 /// The address of an offered actor for messages of its own program, which are not serialized.
 pub(crate) enum LocalAddress<M: RemoteMessage> {
     /// The handler takes the message alone.
     Plain(Receiver<M>),
-    /// The handler takes the message with a scope, in this group.
-    Scoped(Receiver<Scoped<M>>, Gid),
+    /// The handler takes the message with a scope, whose calls this handle makes.
+    Scoped(Box<dyn Fn(M, NodeHandle) -> Option<Sent<M>> + Send + Sync>),
 }

@@ -9,11 +9,7 @@ use chinwag_protocol::{
     value::{Text, Value},
 };
 
-use super::{
-    Accepts, AllMembers, Incoming, Instance, Offer, RemoteMessage,
-    group::{GroupActor, unsendable},
-    method,
-};
+use super::{Accepts, AllMembers, Incoming, Instance, Offer, RemoteMessage, group::unsendable, method};
 use crate::outbound::fan_out::reduce_members;
 
 /// A message whose results become one on their way back, such as a sum. See [`AllMembers::reduce`].
@@ -84,8 +80,8 @@ impl<M: Reducible> AllMembers<M> {
     /// # Errors
     /// As [`send`](AllMembers::send), and `BadAnswer` if a result is of another type.
     pub async fn reduce(&self, message: M) -> Result<Aggregate<Option<M::Result>>, CallError> {
-        let GroupActor(actor) = &self.0;
-        let (gid, offering) = (actor.gid()?, actor.offering().await?);
+        let actor = &self.0.0;
+        let (gid, offering) = (actor.gid()?, actor.offering()?);
         let providers = offering.members.iter().map(|member| &member.provider.sid);
         let called: BTreeSet<&Sid> = providers.chain(&offering.unknown).collect();
         if called.is_empty() {

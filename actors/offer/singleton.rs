@@ -34,6 +34,7 @@ use super::{
     each_group::withdraw_all,
     keeper::withdraw,
     receiver::{Accepts, Created, RemoteMessage},
+    whole_actor::RemoteActor,
 };
 use crate::{
     cluster::{offered::Offered, providers::name_in},
@@ -172,7 +173,7 @@ impl Group {
             let term = *present.lock().unwrap_or_else(PoisonError::into_inner);
             make(term.unwrap_or(Term { number: 1, by: own }))
         };
-        Singleton { group: self.clone(), term, offer: Offer::supervised(name, make), min_members: 1 }
+        Singleton { group: self.clone(), term, offer: Offer::supervised(name, make).ending_at_once(), min_members: 1 }
     }
 
     /// Makes this node run no instance of a singleton any more. Returns once its instance has ended. Another member that can run
@@ -236,6 +237,15 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         self.handles::<M>(M::NAME)
     }
 
+    /// Adds all messages that [`takes!`](crate::takes) lists for the actor, also those whose errors travel as text.
+    pub fn takes_all(mut self) -> Singleton<A>
+    where
+        A: RemoteActor<Created<A>>,
+    {
+        self.offer = self.offer.takes_all();
+        self
+    }
+
     /// Runs the actor on a thread of its own. See [`Offer::on_own_thread`]. A handler that runs when the instance ends is not interrupted.
     ///
     /// ```
@@ -287,7 +297,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         let Singleton { group, term, offer, min_members } = self;
         let (gid, caller) = (group.gid()?.clone(), group.caller());
         let (doors, offer) = (caller.doors(), AnyOffer::from(offer.only_in(gid.clone())));
-        caller.refuse_new_work()?;
+        caller.refuse_new_offer()?;
         offer.check_names()?;
         if doors.membership.is_none() {
             let why = "a node that takes no part in membership cannot run a singleton";

@@ -212,10 +212,11 @@ async fn a_message_that_does_not_deserialize_is_refused_with_the_name_of_the_fie
 
 #[actix::test]
 async fn addresses_have_a_bound_of_their_own_and_are_free_when_their_actor_stops() {
-    let (node, inventory) = (start(), Inventory { stock: 3 }.start());
+    let node = start();
     let held = async |name: &str| node.status().load().await.unwrap()[name].held;
     let (services, count) = (held("services").await, MAX_SERVICES + 1);
-    for _ in 0..count {
+    let inventories = Vec::from_iter((0..count).map(|_| Inventory { stock: 3 }.start()));
+    for inventory in &inventories {
         let total = node.address_of::<Total>(inventory.clone()).await.unwrap();
         assert_eq!(total.send(Total).await, Ok(3));
     }
@@ -223,7 +224,9 @@ async fn addresses_have_a_bound_of_their_own_and_are_free_when_their_actor_stops
     assert!(node.status().load().await.unwrap()["addresses"].most >= 100_000);
     node.offer(Offer::new("inventory", Inventory { stock: 4 }.start()).handles::<Total>("total")).await.unwrap();
 
-    inventory.send(Fail::Stop).await.unwrap();
+    for inventory in inventories {
+        inventory.send(Fail::Stop).await.unwrap();
+    }
     until(async || held("addresses").await == 0).await;
 }
 

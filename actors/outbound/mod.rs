@@ -1,6 +1,8 @@
 //! Calls on other nodes.
 
 pub(crate) mod arguments;
+pub(crate) mod attempts;
+mod balancer;
 pub(crate) mod bundling;
 pub(crate) mod choice;
 pub(crate) mod detours;
@@ -9,7 +11,6 @@ mod following;
 pub(crate) mod hubs;
 mod keyed;
 pub(crate) mod lanes;
-mod nearness;
 pub(crate) mod posting;
 pub(crate) mod threads;
 pub(crate) mod tree;

@@ -20,6 +20,7 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::following::Following;
 use crate::{
+    cluster::providers::is_unlisted,
     lifecycle::Phase,
     limits::limiter::{Permit, client_of},
     runtime::{backoff::Backoff, errors::stopping, task::spawn},
@@ -39,6 +40,10 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// The pauses while its node does not answer.
 const SILENCE: Backoff = Backoff::new(RETRY_PAUSE, Duration::from_secs(1));
+
+/// What a message to an actor of this node is charged beside its own size: about the memory of its request and of the task that awaits
+/// it. The message is not serialized, so what it points to is not counted.
+pub(crate) const LOCAL_BYTES: usize = 512;
 
 /// Takes room for a message to a destination among those that have been accepted.
 ///
@@ -297,11 +302,15 @@ where
         self.with(|queue| undelivered.into_iter().rev().for_each(|batch| queue.put_back(batch)));
     }
 
-    /// Reports the first letters as lost, or all if their node does not answer.
+    /// Reports the first letters as lost, or all if their node does not answer or their actor has ended for good.
     fn give_up(&self, why: &CallError) {
         let has_stream = self.has_stream(|_| true);
         self.end_stream(why, true);
-        if why.kind == ErrorKind::Unreachable || why.kind == ErrorKind::DeadlineExceeded {
+        let has_ended = why.is_refused_as(&ErrorKind::NoOffer) && is_unlisted(&self.target.key.actor);
+        if has_ended {
+            self.queue.0.closing.close();
+        }
+        if has_ended || why.kind == ErrorKind::Unreachable || why.kind == ErrorKind::DeadlineExceeded {
             // each further batch would wait as long for a node that is gone
             for item in self.with(|queue| queue.extract(|item| matches!(item, Item::Letter(_)))) {
                 let Item::Letter(lost) = item else { continue };

@@ -29,7 +29,13 @@ use super::{lanes::note_answer, posting::Posting};
 use crate::{
     platform::transport::{Awaited, Replier, Transport, Typed},
     request::{Request, Source},
-    runtime::{errors::stopping, supervise::Delivery, task::spawn, thread_bound::ThreadBound},
+    runtime::{
+        errors::stopping,
+        forwarding::{Author, forwarding},
+        supervise::Delivery,
+        task::spawn,
+        thread_bound::ThreadBound,
+    },
     wiring::{
         doors::Doors,
         messages::DispatchPacked,
@@ -53,7 +59,8 @@ impl Here {
         if let Some(transport) = doors.transport.get() {
             return Here::Node(transport);
         }
-        let threads = doors.comm_here.as_ref().filter(|_| !target.is_of(&doors.me));
+        let threads =
+            doors.comm_here.as_ref().filter(|_| !target.is_of(&doors.me) && forwarding() != Some(Author::OtherThread));
         threads.and_then(|threads| threads.transport(doors)).map_or(Here::None, Here::Own)
     }
 
@@ -119,7 +126,8 @@ type Destination<'a> = (&'a Arc<Doors>, &'a Arc<Target>, &'a Arc<Outbox>);
 fn enqueue_call(to: Destination<'_>, typed: Typed, mut replier: Replier) {
     let ((doors, target, outbox), client) = (to, typed.call.context.client());
     let here = Here::of(doors, target);
-    let step = outbox.with_next(here.carrier(), true, |queue, index| {
+    // Another thread may forward the next message, and can only put that into the queue of the node.
+    let step = outbox.with_next(here.carrier(), forwarding().is_none(), |queue, index| {
         // the sender may be a task that cannot start the task of a link
         let linked = here.carrying(index).filter(|transport| !queue.is_pumped && transport.is_linked(&target.node));
         if let Some((transport, permit)) =

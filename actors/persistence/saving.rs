@@ -32,6 +32,10 @@ use crate::{
     runtime::{clock::Clock, watch},
 };
 
+/// How long a node with a folder still begins the rumors that wait, because it may never be started again. The others are safe in its file.
+pub(crate) const WORKING_OFF: Duration =
+    Duration::from_millis(chinwag_protocol::lifecycle::STOP_TIME.as_millis() as u64 / 2);
+
 /// How long changes are collected before they are written, unless a message waits. So the file is at most 100 ms behind.
 const CALM: Duration = Duration::from_millis(50);
 

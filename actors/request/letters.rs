@@ -14,9 +14,6 @@ use futures_util::future::LocalBoxFuture;
 
 use crate::runtime::clock::Clock;
 
-/// The most letters that an actor gets at once. glibc keeps seven free blocks of each size at hand, and further ones cost more.
-pub(crate) const MOST_AT_ONCE: usize = 6;
-
 /// Typed messages for one method, whose results nobody reads.
 pub(crate) struct Letters<'a> {
     /// The call that each of them makes.

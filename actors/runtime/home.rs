@@ -20,12 +20,16 @@ impl Home {
         self.0.get()?.as_ref()
     }
 
+    pub(crate) fn is_known(&self) -> bool {
+        self.0.get().is_some()
+    }
+
     /// Polls for answers of the actor, and notes where they come from. Nothing else may wake `poll`.
-    pub(crate) fn locate<T>(
+    pub(crate) fn locate(
         &self,
         task: &mut Context<'_>,
-        mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
-    ) -> Poll<T> {
+        poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>,
+    ) -> Poll<()> {
         match poll(task) {
             Poll::Pending if self.0.get().is_none() => {
                 let locator =

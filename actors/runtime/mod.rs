@@ -1,15 +1,20 @@
-//! What actors need of their runtime: a clock, random numbers, time limits, tasks and supervision.
+//! What actors need of their runtime: a clock, random numbers, time limits, tasks, mailboxes and supervision.
 
 pub mod backoff;
 pub mod clock;
 pub(crate) mod errors;
 pub(crate) mod extensions;
+pub(crate) mod forwarding;
 pub(crate) mod hedge;
 pub(crate) mod home;
+mod instance;
+pub(crate) mod mailbox;
 pub(crate) mod owner;
+pub(crate) mod pace;
 pub(crate) mod random;
 pub(crate) mod supervise;
 pub mod task;
 pub(crate) mod thread_bound;
 pub mod time_limit;
 pub mod watch;
+pub(crate) mod work;

@@ -11,7 +11,7 @@
 use std::{
     cell::{Ref, RefCell, RefMut},
     ops::Deref,
-    sync::Arc,
+    sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError},
 };
 
 /// The right to change a `T`.
@@ -47,11 +47,6 @@ impl<T> Published<T> {
     pub(crate) fn borrow(&self) -> Ref<'_, T> {
         self.0.borrow()
     }
-
-    /// Borrows the value, unless it is being changed.
-    pub(crate) fn try_borrow(&self) -> Option<Ref<'_, T>> {
-        self.0.try_borrow().ok()
-    }
 }
 
 impl<T> Owner<Published<T>> {
@@ -62,5 +57,33 @@ impl<T> Owner<Published<T>> {
     /// Does the same, unless the value is borrowed.
     pub(crate) fn try_borrow_mut(&self) -> Option<RefMut<'_, T>> {
         self.0.0.try_borrow_mut().ok()
+    }
+}
+
+/// A value that every thread reads, and its owner changes on the node's thread. That thread can therefore borrow it several times.
+pub(crate) struct PublishedToAll<T>(RwLock<T>);
+
+impl<T> PublishedToAll<T> {
+    pub(crate) fn owned(value: T) -> Owner<PublishedToAll<T>> {
+        Owner::new(PublishedToAll(RwLock::new(value)))
+    }
+
+    pub(crate) fn borrow(&self) -> RwLockReadGuard<'_, T> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Borrows the value, unless it is being changed.
+    pub(crate) fn try_borrow(&self) -> Option<RwLockReadGuard<'_, T>> {
+        match self.0.try_read() {
+            Ok(value) => Some(value),
+            Err(TryLockError::Poisoned(value)) => Some(value.into_inner()),
+            Err(TryLockError::WouldBlock) => None,
+        }
+    }
+}
+
+impl<T> Owner<PublishedToAll<T>> {
+    pub(crate) fn borrow_mut(&self) -> RwLockWriteGuard<'_, T> {
+        self.0.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,8 +3,8 @@
 //! ```text
 //! Supervised::new(name)          an address, before there is an actor: the services of a node address each other
 //! start(make)                    a task runs make(), and then the actor; messages wait meanwhile
-//!   the actor, or make, panics   the mailbox ends with it: callers that wait get `Crashed`
-//!   the task catches the panic   and runs make() again, after a pause that grows with each panic
+//!   the actor, or make, panics   the messages that it has begun get `Crashed`, and the others stay in the mailbox
+//!   the task catches the panic   and runs make() again: at once if a message may be the cause, and else after a growing pause
 //! close()                        the actor ends at once and is not replaced; callers that wait get `Crashed`, and later ones `Stopping`
 //! ```
 //!
@@ -13,31 +13,32 @@
 
 use std::{
     fmt, io,
-    panic::AssertUnwindSafe,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     thread,
     time::Duration,
 };
 
 use actix::{
-    Actor, Context, Handler, Message,
+    Actor, Context, Handler, Message, System,
     dev::{
-        ToEnvelope,
-        channel::{AddressSender, channel},
+        SendError, ToEnvelope,
+        channel::{AddressReceiver, AddressSender, channel},
     },
 };
 #[cfg(any(doc, test))]
 use chinwag_protocol::call::ErrorKind;
 use chinwag_protocol::{call::CallError, monitor::Down};
-use futures_util::{FutureExt as _, future::BoxFuture};
+use futures_util::future::BoxFuture;
 use tokio::{
     sync::oneshot,
     task::{AbortHandle, JoinHandle},
 };
 
-use super::errors::crashed;
-
-use crate::runtime::backoff::Backoff;
+use super::{
+    backoff::Backoff,
+    errors::crashed,
+    instance::{ActorInstance, InstanceEnd},
+};
 
 /// The pauses before the replacements from the second panic on, so that a service that always panics costs little and still comes back.
 /// A guess, as Erlang's supervisors pause not at all.
@@ -83,6 +84,8 @@ struct Instance<A: Actor> {
     task: AbortHandle,
     /// Set before the observer hears of it, when the task has not finished yet.
     has_stopped: bool,
+    /// How many messages have come through this address. Those that the actor sends itself do not count.
+    sent: u64,
 }
 
 impl<A: Actor> Clone for Supervised<A> {
@@ -128,9 +131,7 @@ impl<A: Actor> Supervised<A> {
         self.0.instance.get().map(|instance| instance.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Puts a message into the mailbox of the current instance, if the actor has been started.
-    ///
-    /// An address of the instance itself would be dead after a replacement, and cloning one takes two allocations.
+    /// Puts a message into the mailbox, or returns it if the actor has not been started or has ended.
     pub(crate) fn send<M>(&self, message: M) -> Result<oneshot::Receiver<M::Result>, M>
     where
         A: Handler<M>,
@@ -138,13 +139,14 @@ impl<A: Actor> Supervised<A> {
         M: Message + Send + 'static,
         M::Result: Send,
     {
-        match self.instance() {
-            Some(instance) => {
-                // the mailbox has no bound, so it refuses a message only after a panic
-                Ok(instance.addr.send(message).unwrap_or_else(|_| oneshot::channel().1))
-            }
-            None => Err(message),
-        }
+        let Some(mut instance) = self.instance().filter(|instance| !instance.has_stopped) else { return Err(message) };
+        instance.sent += 1;
+        let sent = match instance.addr.send(message) {
+            // The actor has set a capacity, beside which each new clone has a place.
+            Err(SendError::Full(message)) => instance.addr.clone().send(message),
+            sent => sent,
+        };
+        sent.map_err(SendError::into_inner)
     }
 
     pub(crate) fn has_started(&self) -> bool {
@@ -208,10 +210,17 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
     }
 
     /// Does what [`start`](Self::start) does, on a new thread that ends with the actor. Returns once the actor has a mailbox.
+    ///
+    /// The actor sees the `System` of this thread, if there is one. Its thread is no arbiter of that system, and so does not end with it.
     pub(crate) fn start_on_own_thread(&self, make: impl Fn() -> A + Send + 'static) -> io::Result<()> {
-        let (actor, (started, starting)) = (self.clone(), std::sync::mpsc::sync_channel::<()>(0));
+        let actor = self.clone();
+        let system = System::try_current();
+        let (started, starting) = std::sync::mpsc::sync_channel::<()>(0);
         thread::Builder::new().name(self.0.name.replace('\0', "")).spawn(move || {
-            actix::System::new().block_on(async {
+            System::new().block_on(async {
+                if let Some(system) = system {
+                    System::set_current(system);
+                }
                 let running = actor.spawn(make);
                 drop(started);
                 // an error means that the actor was closed
@@ -228,57 +237,85 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
     where
         A: Handler<M>,
     {
-        if let Some(instance) = self.instance() {
-            // an error means that the actor has panicked
+        if let Some(mut instance) = self.instance() {
+            instance.sent += 1;
+            // an error means that the actor has ended
             let _ = instance.addr.do_send(message);
         }
     }
 
     fn spawn(&self, make: impl Fn() -> A + 'static) -> JoinHandle<()> {
-        let (addr, context) = context();
-
-        let address = self.clone();
-        let running = crate::runtime::task::spawn(async move {
-            let (mut context, mut panics, mut pauses) = (context, 0_u32, PAUSES);
-            loop {
-                let since = tokio::time::Instant::now();
-                // The actor is constructed in here, so that a constructor that panics is handled as an actor that does. What
-                // outlives an actor is made for it: the next instance finds it as the panic left it.
-                // Boxes keep the task small: a task takes the memory of all that it holds at different times.
-                let actor = AssertUnwindSafe(Box::pin(async { context.into_future(make()).await }));
-                if actor.catch_unwind().await.is_ok() {
-                    address.instance().iter_mut().for_each(|instance| instance.has_stopped = true);
-                    break address.0.observer.iter().for_each(|observer| observer(Down::Stopped));
-                }
-                (panics, pauses) =
-                    if since.elapsed() > CALM { (1, PAUSES) } else { (panics.saturating_add(1), pauses) };
-                let name = &address.0.name;
-                log::error!(target: "chinwag::node", "{name} panicked ({panics} in a row) and is replaced");
-                if panics > 1 {
-                    tokio::time::sleep(pauses.pause()).await;
-                }
-                let (addr, next) = self::context();
-                context = next;
-
-                let Some(mut instance) = address.instance() else { break };
-                instance.addr = addr;
-                drop(instance);
-                address.0.observer.iter().for_each(|observer| observer(Down::Restarted));
-            }
-        });
+        // The mailbox has no bound of its own, as admission bounds the calls. actix's bound holds back no sender for long (each clone of
+        // an address has a place beside it), makes a sender past it wait in a queue of wakers, and lets messages overtake each other.
+        let (addr, mailbox) = channel(0);
+        let running = crate::runtime::task::spawn(self.clone().supervise(Box::new(make), mailbox));
         // this cannot fail: only the node's thread asks for actors to start
-        let _ = self.0.instance.set(Mutex::new(Instance { addr, task: running.abort_handle(), has_stopped: false }));
+        let _ = self.0.instance.set(Mutex::new(Instance {
+            addr,
+            task: running.abort_handle(),
+            has_stopped: false,
+            sent: 0,
+        }));
         running
+    }
+
+    /// Runs one instance after the other, until one stops.
+    async fn supervise(self, make: Box<dyn Fn() -> A>, mut mailbox: AddressReceiver<A>) {
+        let mut restarts = Restarts::new();
+        while let InstanceEnd::Panicked { mailbox: left, taken } = ActorInstance::new(&make, mailbox).await {
+            mailbox = left;
+            let sent = self.instance().map_or(0, |instance| instance.sent);
+            let pause = restarts.note_panic(sent, taken);
+            log::error!(target: "chinwag::node", "{} panicked ({} in a row) and is replaced", self.0.name, restarts.panics);
+            match pause {
+                // the box keeps the task small
+                Some(pause) => Box::pin(tokio::time::sleep(pause)).await,
+                None => tokio::task::yield_now().await,
+            }
+            self.report(Down::Restarted);
+        }
+        if let Some(mut instance) = self.instance() {
+            instance.has_stopped = true;
+        }
+        self.report(Down::Stopped);
+    }
+
+    fn report(&self, why: Down) {
+        if let Some(observer) = &self.0.observer {
+            observer(why);
+        }
     }
 }
 
-/// Creates the context of an actor, with its mailbox.
-///
-/// The mailbox has no bound of its own, as admission bounds the calls. actix's bound holds back no sender for long (each clone of
-/// an address has a place beside it), makes a sender past it wait in a queue of wakers, and lets messages overtake each other.
-fn context<A: Actor<Context = Context<A>>>() -> (AddressSender<A>, Box<Context<A>>) {
-    let (sender, mailbox) = channel(0);
-    (sender, Box::new(Context::with_receiver(mailbox)))
+/// Decides how long a supervisor pauses after a panic.
+struct Restarts {
+    /// The panics in a row, and the time of the last one.
+    panics: u32,
+    last: tokio::time::Instant,
+    pauses: Backoff,
+    /// How many messages of other senders the former instances have taken, at the most.
+    taken: u64,
+}
+
+impl Restarts {
+    fn new() -> Restarts {
+        Restarts { panics: 0, last: tokio::time::Instant::now(), pauses: PAUSES, taken: 0 }
+    }
+
+    /// Returns the pause, given how many messages were ever sent, and how many the instance has taken. A message that causes a panic is
+    /// gone afterwards, so a pause would only delay the next ones.
+    fn note_panic(&mut self, sent: u64, taken: u64) -> Option<Duration> {
+        let is_calm = self.last.elapsed() > CALM;
+        let has_advanced = taken > 0 && self.taken < sent;
+        self.last = tokio::time::Instant::now();
+        self.taken = sent.min(self.taken + taken);
+        self.panics = if is_calm { 1 } else { self.panics.saturating_add(1) };
+        if self.panics == 1 || has_advanced {
+            self.pauses = PAUSES;
+            return None;
+        }
+        Some(self.pauses.pause())
+    }
 }
 
 #[cfg(test)]

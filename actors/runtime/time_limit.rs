@@ -55,7 +55,7 @@ pub fn in_time<F: Future>(limit: TimeLimit, result: F) -> impl Future<Output = O
 
 /// Does what [`in_time`] does, with or without a limit, and says more about the wait.
 pub(crate) fn wait<F: Future>(limit: Option<TimeLimit>, result: F) -> impl Future<Output = Waited<F::Output>> {
-    InTime { result, limit, timer: Timer::NotNeeded }
+    InTime { result, limit, timer: LazyTimer::NotNeeded }
 }
 
 /// How a wait has ended.
@@ -72,12 +72,15 @@ pin_project! {
         #[pin]
         result: F,
         limit: Option<TimeLimit>,
-        timer: Timer,
+        timer: LazyTimer,
     }
 }
 
-enum Timer {
+/// The timer of such a wait.
+#[derive(Default)]
+pub(crate) enum LazyTimer {
     /// The future has not been polled yet.
+    #[default]
     NotNeeded,
     /// The future was not ready at once. Its task runs again, after all that were ready before it.
     IfNotReadyNow,
@@ -93,22 +96,38 @@ impl<F: Future> Future for InTime<F> {
     fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Waited<F::Output>> {
         let this = self.project();
         if let Poll::Ready(result) = this.result.poll(task) {
-            let without_pause = matches!(this.timer, Timer::NotNeeded | Timer::IfNotReadyNow);
-            return Poll::Ready(Waited { result: Some(result), without_pause });
+            return Poll::Ready(Waited { result: Some(result), without_pause: !this.timer.has_paused() });
         }
-        if let Timer::IfNotReadyNow = this.timer {
-            *this.timer = this
-                .limit
-                .map_or(Timer::Never, |limit| Timer::Set(Box::pin(unconstrained(sleep_until(limit.instant())))));
+        this.timer.poll(*this.limit, task).map(|()| Waited { result: None, without_pause: false })
+    }
+}
+
+impl LazyTimer {
+    /// Returns whether the thread may have been idle during the wait.
+    pub(crate) fn has_paused(&self) -> bool {
+        !matches!(self, LazyTimer::NotNeeded | LazyTimer::IfNotReadyNow)
+    }
+
+    /// Returns whether the next poll sets the timer.
+    pub(crate) fn is_due(&self) -> bool {
+        matches!(self, LazyTimer::IfNotReadyNow)
+    }
+
+    /// Notes that the future is not ready. It is ready itself once the time is over.
+    pub(crate) fn poll(&mut self, limit: Option<TimeLimit>, task: &mut Context<'_>) -> Poll<()> {
+        if self.is_due() {
+            *self = limit.map_or(LazyTimer::Never, |limit| {
+                LazyTimer::Set(Box::pin(unconstrained(sleep_until(limit.instant()))))
+            });
         }
-        match this.timer {
-            Timer::NotNeeded => {
-                *this.timer = Timer::IfNotReadyNow;
+        match self {
+            LazyTimer::NotNeeded => {
+                *self = LazyTimer::IfNotReadyNow;
                 task.waker().wake_by_ref();
                 Poll::Pending
             }
-            Timer::Set(sleep) => sleep.as_mut().poll(task).map(|()| Waited { result: None, without_pause: false }),
-            Timer::IfNotReadyNow | Timer::Never => Poll::Pending,
+            LazyTimer::Set(sleep) => sleep.as_mut().poll(task),
+            LazyTimer::IfNotReadyNow | LazyTimer::Never => Poll::Pending,
         }
     }
 }

@@ -11,6 +11,7 @@
 
 mod counter;
 mod map;
+mod messages;
 mod place;
 mod presence;
 mod subscription;
@@ -21,7 +22,8 @@ pub use chinwag_protocol::topics::WhenSlow;
 pub use self::{
     counter::Counter,
     map::{Map, MapChange, MapChanges},
+    messages::{Gap, Messages},
     presence::{PresenceChange, PresenceChanges, Present, Tracked},
-    subscription::{Gap, Messages, Subscription},
+    subscription::Subscription,
     topic::{OpenTopics, Publication, Topic},
 };

@@ -1,163 +1,60 @@
-//! The messages of a topic, as a stream or for an actor.
+//! [`Subscription`]: gives an actor the messages of a topic.
+//!
+//! The forwarder waits for no answer while the actor has room for further messages. Each answer counts as progress, so only an actor
+//! that answers nothing stalls. The forwarder begins on the node's thread, and moves to the actor's once an answer has shown that. This
+//! saves waking a thread for nearly each message, and lets it feed a slow actor one message at a time.
 
 use std::{
-    fmt,
+    collections::VecDeque,
     future::poll_fn,
-    marker::PhantomData,
     panic::{AssertUnwindSafe, catch_unwind},
-    pin::{Pin, pin},
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll},
+    time::Duration,
 };
 
-use actix::{Message, Recipient};
+use actix::{ArbiterHandle, Message, Recipient};
 use chinwag_protocol::{
-    call::CallError,
-    identity::Nid,
+    call::{CallError, Client},
     packed::Packed,
-    topics::{Delivery, Topics, WhenSlow},
-    value::{Text, Value},
+    topics::Delivery,
 };
 use futures_util::{
-    FutureExt as _, Stream,
+    FutureExt as _,
     future::{AbortHandle, Abortable, select},
 };
 use serde::de::DeserializeOwned;
 use tokio::{
-    sync::oneshot,
-    task::{coop::consume_budget, unconstrained},
+    sync::{Mutex, oneshot},
+    time::{Instant, timeout},
 };
 
-use super::place::{InTopic, NameInGroup, event};
-use crate::{runtime::home::Home, wiring::reading::reading};
+use super::messages::{Gap, Messages};
+use crate::{
+    limits::limiter::{Permit, client_of},
+    outbound::posting::LOCAL_BYTES,
+    runtime::{
+        errors::crashed,
+        mailbox::{Receiver, Unanswered},
+        pace::{MAX_AT_ONCE, Pace},
+        work::WorkToken,
+    },
+    telemetry::reports::MessageKind,
+    wiring::{doors::Doors, reading::reading},
+};
 
-/// How many messages an actor gets before the node waits for it. A guess: enough to make the wait cheap, and few enough that an actor on
-/// the node's thread does not block it for long.
-const AT_ONCE: usize = 32;
+/// How many messages a subscriber takes from its queue at once, and needs no permit for. A guess: enough to make the lock of the queue cheap.
+const BATCH: usize = 32;
 
-/// The name of a subscriber, and whether publishers wait for it.
-pub(super) type Subscriber = (Text, WhenSlow);
+/// It takes no further ones while those that are unanswered have this much memory. A guess: a thousand small ones.
+const MAX_UNANSWERED_BYTES: usize = 512 << 10;
 
-/// Messages of a topic that a subscriber does not get. It stands where they are missing, and is also logged and counted.
-#[derive(Clone, Debug, PartialEq, Eq, Message, thiserror::Error)]
-#[rtype(result = "()")]
-#[non_exhaustive]
-pub struct Gap {
-    /// The node that has published them, if it is known to be one.
-    pub publisher: Option<Nid>,
-    /// How many they are. `None` if nobody knows, as after a publisher has failed; there may be none then.
-    pub missed: Option<u64>,
-    /// Why a message that has arrived could not be read as the subscriber's type.
-    pub unreadable: Option<String>,
-}
-
-impl fmt::Display for Gap {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let of = self.publisher.map(|publisher| format!(" of {}", publisher.sid())).unwrap_or_default();
-        match (&self.unreadable, self.missed) {
-            (Some(why), _) => write!(f, "a message is missing, because {why}"),
-            (None, Some(missed)) => write!(f, "{missed} messages{of} are missing"),
-            (None, None) => write!(f, "messages{of} may be missing"),
-        }
-    }
-}
-
-impl Gap {
-    /// Returns the gap as JavaScript and server-sent events have it: `{event: 'gap', missed, sid}`.
-    pub fn to_value(&self) -> Value {
-        let sid = self.publisher.map_or(Value::Null, |publisher| publisher.sid().as_str().into());
-        event("gap", [("missed", self.missed.map_or(Value::Null, Value::from)), ("sid", sid)])
-    }
-}
-
-/// The messages of a topic. Returned by [`Topic::messages`](super::Topic::messages). Dropping this ends the subscription.
-///
-/// Publishers wait while it is more than 1 MiB behind, unless it has taken nothing for
-/// [`Settings::stall_time`](crate::settings::Settings::stall_time). It gets a [`Gap`] then, or at once if it has
-/// [asked for that](super::Topic::when_slow).
-#[must_use = "the subscription ends when this is dropped"]
-#[derive(Debug)]
-pub struct Messages<M>(InTopic, PhantomData<fn() -> M>);
-
-impl<M: DeserializeOwned> Messages<M> {
-    pub(super) async fn subscribe(
-        place: Arc<NameInGroup<Topics>>,
-        (name, when_slow): Subscriber,
-    ) -> Result<Messages<M>, CallError> {
-        let hub = place.joined_hub().await?;
-        let (id, version) = hub.with(|topics| {
-            topics.subscribe(hub.now(), &place.name).inspect(|(id, _)| topics.describe(*id, name, when_slow))
-        })?;
-        let messages = Messages(InTopic { place: place.clone(), id }, PhantomData);
-        hub.work.notify_one();
-        hub.until(|topics, now| Ok(topics.establish(now, &place.name, version).then_some(()))).await?;
-        Ok(messages)
-    }
-
-    /// Waits for the next message or gap. Returns `None` once the node has ended. If the wait is cancelled, nothing is lost.
-    pub async fn next(&mut self) -> Option<Result<M, Gap>> {
-        futures_util::StreamExt::next(self).await
-    }
-
-    /// Says whether the reader is away for now, as a client that may connect again. Publishers do not wait for it meanwhile, and it gets
-    /// a gap if it falls too far behind.
-    pub fn set_away(&self, is_away: bool) {
-        self.0.place.hub().into_iter().for_each(|hub| hub.with(|topics| topics.set_away(self.0.id, is_away)));
-    }
-}
-
-impl Messages<Value> {
-    /// Returns an item as JavaScript and server-sent events have it: `{event: 'message', message}`, or a [gap](Gap::to_value).
-    pub fn to_event(item: Result<Value, Gap>) -> Value {
-        item.map_or_else(|gap| gap.to_value(), |message| event("message", [("message", message)]))
-    }
-}
-
-impl<M> Messages<M> {
-    /// Polls for the next message, which `read` gets as it has arrived. All subscribers on a node get the same bytes, so they can share
-    /// what they make of them. An error of `read` is a gap.
-    pub fn poll_with<T>(
-        &self,
-        task: &mut Context<'_>,
-        read: impl FnOnce(&Packed) -> Result<T, CallError>,
-    ) -> Poll<Option<Result<T, Gap>>> {
-        let InTopic { place, id } = &self.0;
-        let Ok(hub) = place.hub() else { return Poll::Ready(None) };
-        hub.poll(*id, task, |topics| topics.take(*id)).map(|delivery| Some(self.item_of(delivery?, read)))
-    }
-
-    /// Polls for the next few deliveries. Returns false after the last one.
-    fn poll_many(&self, task: &mut Context<'_>, deliveries: &mut Vec<Delivery>) -> Poll<bool> {
-        let InTopic { place, id } = &self.0;
-        let Ok(hub) = place.hub() else { return Poll::Ready(false) };
-        let take = |topics: &mut Topics| {
-            deliveries.extend(std::iter::from_fn(|| topics.take(*id)).take(AT_ONCE));
-            deliveries.first().map(drop)
-        };
-        hub.poll(*id, task, take).map(|taken| taken.is_some())
-    }
-
-    fn item_of<T>(&self, delivery: Delivery, read: impl FnOnce(&Packed) -> Result<T, CallError>) -> Result<T, Gap> {
-        let item = match delivery {
-            Delivery::Message(message) => {
-                read(&message).map_err(|why| Gap { publisher: None, missed: Some(1), unreadable: Some(why.message) })
-            }
-            Delivery::Gap(gap) => Err(Gap { publisher: gap.publisher, missed: gap.missed, unreadable: None }),
-        };
-        item.inspect_err(|gap| self.0.place.caller.doors().reports.gap(&self.0.place, gap))
-    }
-}
-
-impl<M: DeserializeOwned> Stream for Messages<M> {
-    type Item = Result<M, Gap>;
-
-    fn poll_next(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<Result<M, Gap>>> {
-        self.poll_with(task, |message| self.0.place.read(message))
-    }
-}
+/// How often a subscriber that has not taken from its queue says that it makes progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The subscription of an actor to a topic. It ends when this is dropped, or when a message finds that the actor has stopped.
 #[must_use = "the subscription ends when this is dropped"]
@@ -182,17 +79,26 @@ impl Subscription {
     where
         M: Message<Result: Send> + DeserializeOwned + Send + 'static,
     {
-        let (doors, gaps) = (messages.0.place.caller.doors().clone(), Arc::new(AtomicU64::new(0)));
+        let doors = messages.0.place.caller.doors().clone();
+        let gaps = Arc::new(AtomicU64::new(0));
         let (forwarding, registration) = AbortHandle::new_pair();
         let forwarder = Forwarder {
+            doors: doors.clone(),
             messages,
-            to,
+            taken: VecDeque::new(),
+            unanswered: Unanswered::new(Receiver::of_recipient(to), 0),
+            charged: 0,
+            has_answered: false,
+            progressed: Instant::now(),
             on_gap,
             gaps: gaps.clone(),
-            home: Home::default(),
             subscription: forwarding.clone(),
+            pace: Pace::new(),
+            worked: Duration::ZERO,
+            work: None,
         };
-        doors.post(Box::pin(Abortable::new(forwarder.run(), registration).map(drop)))?;
+        let thread = actix::Arbiter::try_current().filter(|_| doors.has_threads);
+        doors.post(Box::pin(Abortable::new(forwarder.run(thread), registration).map(drop)))?;
         Ok(Subscription { forwarding, gaps })
     }
 
@@ -202,74 +108,188 @@ impl Subscription {
     }
 }
 
-/// Gives an actor the messages of a topic.
-struct Forwarder<M: Message<Result: Send> + Send> {
+/// The memory of an unanswered message.
+#[derive(Default)]
+struct Charge {
+    bytes: usize,
+    /// Set beyond the first [`BATCH`].
+    _permit: Option<Permit>,
+}
+
+struct Forwarder<M: Message<Result: Send> + Send + 'static> {
+    doors: Arc<Doors>,
     messages: Messages<M>,
-    to: Recipient<M>,
+    /// What has left the subscriber's queue, and is not in the mailbox yet.
+    taken: VecDeque<Delivery>,
+    unanswered: Unanswered<M, Charge>,
+    /// The bytes of their charges.
+    charged: usize,
+    has_answered: bool,
+    /// When the queue last heard of an answer.
+    progressed: Instant,
     on_gap: Option<Recipient<Gap>>,
     gaps: Arc<AtomicU64>,
-    home: Home,
     subscription: AbortHandle,
+    pace: Pace,
+    worked: Duration,
+    /// Held while the actor has messages.
+    work: Option<WorkToken>,
 }
 
 impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Forwarder<M> {
-    /// Begins on the node's thread, and goes on on the actor's, which saves waking a thread for nearly each message.
-    async fn run(self) {
-        let (forwarder, mut deliveries) = (Arc::new(self), Vec::new());
-        while forwarder.home.elsewhere().is_none() {
-            if !forwarder.forward(&mut deliveries).await {
+    /// Runs until the subscription ends. `subscribing` is the thread that has subscribed, and so probably the actor's.
+    async fn run(mut self, subscribing: Option<ArbiterHandle>) {
+        let home = self.unanswered.receiver.home().clone();
+        let thread = loop {
+            if let Some(thread) = home.elsewhere() {
+                break thread;
+            }
+            if !home.is_known() {
+                self.pace = Pace::new();
+            }
+            if !self.forward(true).await {
                 return;
             }
-        }
-        let (there, (mut running, ended)) = (forwarder.clone(), oneshot::channel::<()>());
-        let rest = async move {
-            let forward = async {
-                let mut deliveries = Vec::new();
-                while there.forward(&mut deliveries).await {}
-            };
-            // the channel closes when the subscription is dropped
-            select(pin!(running.closed()), pin!(forward)).await;
+            if let Some(thread) = subscribing.as_ref().filter(|_| !home.is_known()) {
+                self.wait_while_blocked(thread).await;
+            }
         };
-        forwarder.home.elsewhere().map(|home| home.spawn(rest));
+        let forwarder = Arc::new(Mutex::new(self));
+        let there = forwarder.clone();
+        let (mut running, ended) = oneshot::channel::<()>();
+        thread.spawn(async move {
+            // the channel closes when the subscription is dropped
+            select(pin!(running.closed()), pin!(there.lock().await.forward_all())).await;
+        });
         // nothing is sent, and the channel closes
         let _ = ended.await;
         // that thread may have ended before the actor
-        while forwarder.forward(&mut deliveries).await {}
+        forwarder.lock().await.forward_all().await;
     }
 
-    /// Sends the next few messages, and waits until the actor has handled the last one. Returns false once the subscription has ended.
-    async fn forward(&self, deliveries: &mut Vec<Delivery>) -> bool {
-        let Forwarder { messages, to, on_gap, gaps, home, subscription } = self;
-        if !poll_fn(|task| messages.poll_many(task, deliveries)).await || !to.connected() || subscription.is_aborted() {
-            return false;
+    async fn forward_all(&mut self) {
+        while self.forward(false).await {}
+    }
+
+    /// Waits until the actor has answered, or a thread runs its tasks. A full mailbox would keep the forwarder from moving there.
+    async fn wait_while_blocked(&mut self, thread: &ArbiterHandle) {
+        let (running, runs) = oneshot::channel::<()>();
+        thread.spawn_fn(move || drop(running));
+        let patience = self.doors.clock.to_real(self.doors.hubs.config.stall_time / 2);
+        let _ = timeout(patience, select(poll_fn(|task| self.collect(task)), runs)).await;
+    }
+
+    /// Sends the next few messages, or none if it `may_move` and knows where to. Returns false once the subscription has ended.
+    async fn forward(&mut self, may_move: bool) -> bool {
+        let next = poll_fn(|task| {
+            if may_move && self.unanswered.receiver.home().elsewhere().is_some() {
+                return Poll::Ready(Some((0, Instant::now())));
+            }
+            self.poll_send(task)
+        });
+        let Some((count, began)) = next.await else { return false };
+        self.pace.let_actor_run(count, began, &mut self.worked).await;
+        true
+    }
+
+    /// Sends messages once there are some, and the actor has room. Returns their number and the time, or `None` at the end.
+    fn poll_send(&mut self, task: &mut Context<'_>) -> Poll<Option<(usize, Instant)>> {
+        let is_idle = self.collect(task).is_ready();
+        let now = Instant::now();
+        if std::mem::take(&mut self.has_answered) && now - self.progressed >= PROGRESS_INTERVAL {
+            self.progressed = now;
+            self.messages.set_away(false);
         }
-        let (place, count) = (&messages.0.place, deliveries.len());
+        // one large message holds up no other
+        if self.unanswered.len() > 1 && self.charged >= MAX_UNANSWERED_BYTES {
+            return Poll::Pending;
+        }
+        if self.taken.is_empty() {
+            let most = BATCH.saturating_sub(self.unanswered.len()).max(1);
+            let Poll::Ready(has_more) = self.messages.poll_many(task, most, &mut self.taken) else {
+                self.work.take_if(|_| is_idle);
+                return Poll::Pending;
+            };
+            if !has_more {
+                return Poll::Ready(None);
+            }
+        }
+        if self.subscription.is_aborted() {
+            return Poll::Ready(None);
+        }
+        if !self.unanswered.receiver.is_connected() {
+            // the messages that have ended with the mailbox are counted first
+            return self.collect(task).map(|()| None);
+        }
+        self.work.get_or_insert_with(|| self.doors.stage.work.begin());
+        let place = self.messages.0.place.clone();
+        match reading(&place.caller, || (0..self.pace.at_once).map_while(|_| self.send_one()).count()) {
+            // an answer makes room, and wakes the task
+            0 => Poll::Pending,
+            count => {
+                if !self.unanswered.receiver.home().is_known() {
+                    // only an answer that is awaited shows the actor's thread
+                    let _ = self.collect(task);
+                }
+                Poll::Ready(Some((count, now)))
+            }
+        }
+    }
+
+    /// Sends the next message or gap, unless there is none or it has no room.
+    fn send_one(&mut self) -> Option<()> {
+        let charge = match self.taken.front()? {
+            Delivery::Message(message) => self.charge(message)?,
+            _ => Charge::default(),
+        };
+        let place = &self.messages.0.place;
         // the code that reads a message is the application's, and may panic
         let read = |message: &Packed| match catch_unwind(AssertUnwindSafe(|| message.read())) {
             Ok(read) => read.map_err(|why| place.unreadable(why)),
             Err(_) => Err(place.unreadable("reading it has panicked")),
         };
-        let mut last = None;
-        reading(&place.caller, || {
-            for (number, delivery) in (1..).zip(deliveries.drain(..)) {
-                match messages.item_of(delivery, read) {
-                    Ok(message) if number == count => last = Some(message),
-                    Ok(message) => to.do_send(message),
-                    Err(gap) => {
-                        gaps.fetch_add(1, Ordering::Relaxed);
-                        on_gap.iter().for_each(|on_gap| on_gap.do_send(gap.clone()));
-                    }
+        match self.messages.item_of(self.taken.pop_front()?, read) {
+            Ok(message) => {
+                self.charged += charge.bytes;
+                // If the actor has stopped, the next turn finds that.
+                self.unanswered.send(message, charge);
+            }
+            Err(gap) => {
+                self.gaps.fetch_add(1, Ordering::Relaxed);
+                if let Some(on_gap) = &self.on_gap {
+                    on_gap.do_send(gap);
                 }
             }
-        });
-        match last {
-            // A new clone has a place of its own in the mailbox. An error means that the actor has stopped, which the next turn finds.
-            Some(message) => {
-                let mut handled = pin!(unconstrained(to.clone().send(message)));
-                let _ = poll_fn(|task| home.locate(task, |task| handled.as_mut().poll(task))).await;
-            }
-            None => consume_budget().await,
         }
-        true
+        Some(())
+    }
+
+    /// Takes room for a message. All subscribers of the node together have one share of that for one-way messages.
+    fn charge(&self, message: &Packed) -> Option<Charge> {
+        let bytes = LOCAL_BYTES + message.bytes().len();
+        if self.unanswered.len() < BATCH {
+            return Some(Charge { bytes, _permit: None });
+        }
+        if self.charged + bytes > MAX_UNANSWERED_BYTES {
+            return None;
+        }
+        let permit = self.doors.budgets.posted.take(client_of(Client::NODE, "topics"), bytes).ok()?;
+        Some(Charge { bytes, _permit: Some(permit) })
+    }
+
+    /// Notes the answers that have come. It is ready if none is missing.
+    fn collect(&mut self, task: &mut Context<'_>) -> Poll<()> {
+        let Forwarder { doors, messages, unanswered, charged, has_answered, taken, .. } = self;
+        let further = taken.len().min(MAX_AT_ONCE);
+        unanswered.receiver.home().clone().locate(task, &mut |task| {
+            unanswered.collect(task, further, |charge, result| {
+                *has_answered = true;
+                *charged -= charge.bytes;
+                if result.is_none() {
+                    let subscriber = format!("a subscriber of {}", messages.0.place);
+                    doors.reports.message_failed(MessageKind::Shared, &subscriber, &crashed(&subscriber));
+                }
+            })
+        })
     }
 }

@@ -14,9 +14,10 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::task::coop::consume_budget;
 
 use super::{
+    messages::{Gap, Messages, Subscriber},
     place::NameInGroup,
     presence::{PresenceChanges, Present, Tracked},
-    subscription::{Gap, Messages, Subscriber, Subscription},
+    subscription::Subscription,
 };
 use crate::{
     handle::{Group, NodeHandle},

@@ -64,6 +64,9 @@ pub struct Metrics {
     /// The offered functions and programs that have [refused](crate::offer::Incoming::refuse) their last message, each with its reason.
     #[serde(default)]
     pub refusing: BTreeMap<String, String>,
+    /// The members that this node's calls for any member pass over, because they fail or are slow, by actor and method.
+    #[serde(default)]
+    pub ejected: BTreeMap<String, Vec<String>>,
     /// What the parts of the application have [counted](crate::lifecycle::PartReport::count), as `PART.NAME`.
     #[serde(default)]
     pub part_counts: BTreeMap<String, u64>,

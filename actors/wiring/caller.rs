@@ -204,8 +204,15 @@ impl Caller {
         Caller { outlasts_drain: true, ..self.clone() }
     }
 
-    /// Refuses work that no call under way has asked for, on a node that has been told to stop. One that has ended refuses all work.
+    /// Refuses work that no call under way has asked for, on a node that stops, or that drains and whose handlers have finished. One that
+    /// has ended refuses all work.
     pub(crate) fn refuse_new_work(&self) -> Result<(), CallError> {
+        let stage = &self.doors.stage;
+        if stage.refuses_sends() { self.refuse_new_offer().inspect_err(|_| stage.note_refused_send()) } else { Ok(()) }
+    }
+
+    /// Does the same from the moment at which the node refuses the calls of others.
+    pub(crate) fn refuse_new_offer(&self) -> Result<(), CallError> {
         if self.doors.refuses(|| self.origin.is_none() && !self.outlasts_drain) {
             Err(stopping(&"this call"))
         } else {

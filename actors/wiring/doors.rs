@@ -11,6 +11,7 @@ use std::{
 use actix::{Message, Recipient};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Reply, Rights},
+    group::Groups,
     identity::{Gid, Nid, NodeAddr},
     lifecycle::{Lifecycle, Phase},
     monitor::Endings,
@@ -32,6 +33,7 @@ use crate::{
         clock::{Clock, WallClock},
         errors::{stopping, unknown_method},
         extensions::Extensions,
+        owner::PublishedToAll,
         random::SharedRandom,
         supervise::{Deliver, Delivery},
         thread_bound::ThreadBound,
@@ -138,6 +140,8 @@ pub(crate) struct Doors {
     pub outboxes: Outboxes,
     pub started: Instant,
     pub groups: Arc<dyn GroupsDoor>,
+    /// The members of the groups, so that a message gets its member on its sender's thread.
+    pub views: Arc<PublishedToAll<Groups>>,
     pub gossip: Arc<dyn GossipDoor>,
     /// Set while the actor of gossip runs.
     pub gossip_here: Mutex<Option<ThreadBound<dyn AnswersPeers>>>,
@@ -184,7 +188,11 @@ impl Doors {
     /// Checks that the node takes a call. One that is stopping takes those of work that it has begun, and of gossip, membership and
     /// hand-overs.
     pub(crate) fn check_admits(&self, source: Source, call: &Call) -> Result<(), CallError> {
-        let is_new = || matches!(source, Source::Server | Source::Handle) && !call.outlasts_calls();
+        let is_new = || match source {
+            Source::Server => !call.outlasts_calls(),
+            Source::Handle => !call.outlasts_calls() && self.stage.refuses_sends(),
+            Source::Nested | Source::Inbox => false,
+        };
         if self.refuses(is_new) { Err(stopping(call)) } else { Ok(()) }
     }
 
@@ -233,6 +241,11 @@ impl Doors {
             (post, Mutex::new(self.lifecycle.deliver(Keep(posted))))
         });
         posted.send(delivering).map_err(|_| stopping(&"this message"))
+    }
+
+    /// Whether the membership has a node in the cluster.
+    pub(crate) fn has_member(&self, node: &Nid) -> bool {
+        self.membership.is_some() && self.views.borrow().entry(&Gid::all()).is_ok_and(|all| all.members.contains(node))
     }
 
     /// Whether this is the node's own thread.

@@ -1,6 +1,7 @@
 //! What connects the actors of one node: their messages, their addresses and the state that they share.
 
 pub(crate) mod caller;
+pub(crate) mod closing;
 pub(crate) mod doors;
 pub(crate) mod group_changes;
 pub(crate) mod messages;

@@ -20,7 +20,7 @@ use std::{
 use chinwag_protocol::{
     call::{CallContext, CallError},
     host,
-    identity::{Gid, NodeAddr},
+    identity::{AddrError, Gid, NodeAddr},
     link::{
         Lane,
         posts::{Letter, LetterRun, MOST_BYTES, MOST_LETTERS},
@@ -31,6 +31,7 @@ use chinwag_protocol::{
 };
 use tokio::{sync::oneshot, time::Instant};
 
+use super::closing::Closing;
 use crate::{
     limits::limiter::{Limiter, Permit},
     platform::transport::{Replier, Typed},
@@ -50,7 +51,7 @@ pub(crate) const LETTER_BYTES: usize = size_of::<Item>();
 pub(crate) const OF_NODE: usize = 0;
 
 /// An actor of one node, or of the members of a group. Unlike the key of a node, this needs no hashing.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Key {
     /// `None` for a group.
     port: Option<u16>,
@@ -83,6 +84,8 @@ pub(crate) struct Target {
     pub node: NodeAddr,
     pub key: Key,
     pub lane: Lane,
+    /// Whether the node is known to be a valid address.
+    is_checked: bool,
     /// Whether the node is the caller itself.
     is_own: OnceLock<bool>,
     /// Found with the first message. It is an error if the address is not valid.
@@ -95,9 +98,16 @@ impl Target {
             lane: Lane::of(&actor),
             key: Key::of_node(&node, actor),
             node,
+            is_checked: false,
             is_own: OnceLock::new(),
             outbox: OnceLock::new(),
         }
+    }
+
+    /// Does the same, unless the node is no valid address.
+    pub(crate) fn checked(node: NodeAddr, actor: Text) -> Result<Target, AddrError> {
+        node.check()?;
+        Ok(Target { is_checked: true, ..Target::new(node, actor) })
     }
 
     /// Returns whether the actor is one of the node that calls it.
@@ -106,9 +116,11 @@ impl Target {
     }
 
     pub(crate) fn outbox(&self, outboxes: &Outboxes) -> Result<&Arc<Outbox>, CallError> {
-        let find = || match self.node.check() {
-            Ok(()) => Ok(outboxes.of(&self.key)),
-            Err(why) => Err(CallError::argument("comm.send", 2, "remote", why)),
+        let find = || {
+            if !self.is_checked {
+                self.node.check().map_err(|why| CallError::argument("comm.send", 2, "remote", why))?;
+            }
+            Ok(outboxes.of(&self.key))
         };
         self.outbox.get_or_init(find).as_ref().map_err(Clone::clone)
     }
@@ -419,11 +431,15 @@ impl Queue {
 }
 
 /// The queues of the messages to one actor.
-pub(crate) struct Outbox(Mutex<Vec<Queue>>, CallBounds);
+pub(crate) struct Outbox {
+    queues: Mutex<Vec<Queue>>,
+    bounds: CallBounds,
+    pub closing: Closing,
+}
 
 impl Outbox {
     fn lock(&self) -> MutexGuard<'_, Vec<Queue>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Works on a queue.
@@ -455,7 +471,7 @@ impl Outbox {
                 // threads come and go
                 let free = queues.iter().skip(1).position(Queue::is_idle).map_or(queues.len(), |free| free + 1);
                 if free == queues.len() {
-                    queues.push(Queue::new(self.1));
+                    queues.push(Queue::new(self.bounds));
                 }
                 queues[free].carrier = carrier;
                 free
@@ -503,8 +519,30 @@ impl Outboxes {
             boxes.retain(|_, outbox| Arc::strong_count(outbox) > 1 || !outbox.is_idle());
             *most = 2 * boxes.len() + UNUSED;
         }
-        let outbox = Arc::new(Outbox(Mutex::new(vec![Queue::new(self.bounds)]), self.bounds));
+        let outbox = Arc::new(Outbox {
+            queues: Mutex::new(vec![Queue::new(self.bounds)]),
+            bounds: self.bounds,
+            closing: Closing::default(),
+        });
         boxes.entry(key.clone()).or_insert(outbox).clone()
+    }
+
+    /// Closes the addresses of an actor, if there are any.
+    pub(crate) fn close(&self, key: &Key) {
+        let outbox = self.lock().0.get(key).cloned();
+        if let Some(outbox) = outbox {
+            outbox.closing.close();
+        }
+    }
+
+    /// Returns how many one-way messages and rumors have yet to leave or to be acknowledged.
+    pub(crate) fn letters(&self) -> usize {
+        let of_queue = |queue: &Queue| {
+            let under_way =
+                queue.stream.iter().flat_map(|stream| stream.window.batches()).flat_map(|batch| &batch.letters);
+            queue.letters + under_way.map(|outgoing| outgoing.letters.count()).sum::<usize>()
+        };
+        self.lock().0.values().map(|outbox| outbox.lock().iter().map(of_queue).sum::<usize>()).sum()
     }
 
     /// Returns whether a message to an actor waits or has no answer yet.

@@ -1,10 +1,10 @@
 //! [`Stage`]: what the lifecycle publishes of where the node is in its life.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use chinwag_protocol::lifecycle::{Lifecycle, Phase};
 
-use crate::runtime::{owner::Owner, watch};
+use crate::runtime::{owner::Owner, watch, work::Work};
 
 /// Where the node is in its life. `node/phases.rs` owns it.
 pub(crate) struct Stage {
@@ -12,13 +12,28 @@ pub(crate) struct Stage {
     /// Every call reads these, so they have no lock. The last follows from the phase.
     is_being_built: AtomicBool,
     refuses_calls: AtomicBool,
+    refuses_sends: AtomicBool,
     ended: AtomicBool,
+    /// The messages that are with the program's handlers, beside those of the inbox.
+    pub work: Work,
+    /// Whether handlers still had work when a drain began to refuse the program's sends, and how many it has refused.
+    is_cut_short: AtomicBool,
+    refused_sends: AtomicU64,
 }
 
 impl Stage {
     pub(crate) fn new() -> Stage {
         let machine = watch::Sender::new(Lifecycle::new(Vec::new()));
-        Stage { machine, is_being_built: false.into(), refuses_calls: false.into(), ended: false.into() }
+        Stage {
+            machine,
+            is_being_built: false.into(),
+            refuses_calls: false.into(),
+            refuses_sends: false.into(),
+            ended: false.into(),
+            work: Work::default(),
+            is_cut_short: false.into(),
+            refused_sends: 0.into(),
+        }
     }
 
     pub(crate) fn borrow(&self) -> watch::Ref<'_, Lifecycle> {
@@ -31,7 +46,30 @@ impl Stage {
 
     /// Takes the request to refuse every further call. It holds when this returns, on whichever thread.
     pub(crate) fn refuse_calls(&self) {
+        self.refuses_sends.store(true, Ordering::Release);
+        self.refuse_calls_from_outside();
+    }
+
+    /// Does the same for all but the calls and messages of the node's own program.
+    pub(crate) fn refuse_calls_from_outside(&self) {
         self.refuses_calls.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn refuses_sends(&self) -> bool {
+        self.refuses_sends.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn note_cut_short(&self) {
+        self.is_cut_short.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_refused_send(&self) {
+        self.refused_sends.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how many sends the node has refused, if handlers may have needed them for work from before a drain.
+    pub(crate) fn sends_cut_off(&self) -> u64 {
+        if self.is_cut_short.load(Ordering::Relaxed) { self.refused_sends.load(Ordering::Relaxed) } else { 0 }
     }
 
     /// Takes the report that the program has yet to enter the node's groups and to offer its actors, or has done so.

@@ -29,7 +29,7 @@ use crate::{
     request::ReplyFuture,
     runtime::{
         clock::{Clock, TimeOfDay, WallClock},
-        owner::Published,
+        owner::{Published, PublishedToAll},
     },
     scripts::{MakeInterpreter, Scripts, Setup},
     settings::Settings,
@@ -76,7 +76,7 @@ pub(crate) struct NodeState {
     pub budgets: Arc<Budgets>,
     pub scripts: Scripts,
     /// The map of groups. `local/groups/` owns it.
-    pub groups: Arc<Published<Groups>>,
+    pub groups: Arc<PublishedToAll<Groups>>,
     /// The rosters from which that map is computed.
     pub rosters: Arc<Published<Rosters>>,
     /// Whether other nodes can reach this node. `None` if they can from the start.
@@ -251,7 +251,7 @@ pub(crate) struct Given {
     pub standing: Arc<Standing>,
     pub saving: Option<Rc<Saving>>,
     pub reachable: Option<watch::Receiver<bool>>,
-    pub groups: Arc<Published<Groups>>,
+    pub groups: Arc<PublishedToAll<Groups>>,
     pub rosters: Arc<Published<Rosters>>,
     pub founded: Arc<Published<Vec<Gid>>>,
     pub facts: Arc<Facts>,

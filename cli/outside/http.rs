@@ -2,6 +2,7 @@
 
 use std::error::Error;
 
+use chinwag_protocol::outliers::BEFORE_STATUS;
 use futures_util::future::{Either, select};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::{
@@ -45,7 +46,7 @@ pub(super) async fn post(url: &Uri, stated: Stated, message: String) -> Result<V
         let body = body.to_bytes();
         match head.status.is_success() {
             true => Ok(body.into()),
-            false => Err(Failed::Begun(format!("has answered {}: {}", head.status, quote(&body)), json(&body))),
+            false => Err(Failed::Begun(format!("{BEFORE_STATUS}{}: {}", head.status, quote(&body)), json(&body))),
         }
     };
     // the exchange learns how the connection has ended

@@ -1,6 +1,9 @@
 //! Sharing sets between the nodes of one program, even after changes.
 
-use std::{cell::RefCell, collections::VecDeque, rc::Rc, sync::Arc};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use super::{members::Group, seat::Seat};
 use crate::{
@@ -34,7 +37,7 @@ const REMEMBERED: usize = 16;
 /// assert!(mine.len() == 2 && Arc::ptr_eq(&mine, &theirs));
 /// ```
 #[derive(Clone, Debug, Default)]
-pub struct Sharing(Rc<RefCell<RecentSets>>);
+pub struct Sharing(Arc<Mutex<RecentSets>>);
 
 #[derive(Debug, Default)]
 struct RecentSets {
@@ -64,7 +67,7 @@ pub(super) enum Change {
 impl Sharing {
     /// Reads a set, unless another node has just done so.
     pub(super) fn read(&self, text: &Text) -> Result<Arc<Group>, CallError> {
-        let last = &mut self.0.borrow_mut().read;
+        let last = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).read;
         let set = match last {
             Some((known, set)) if known == text => set,
             _ => &last.insert((text.clone(), Arc::new(Group::from_text(text)?))).1,
@@ -77,7 +80,7 @@ impl Sharing {
         if let Some(own) = Arc::get_mut(members) {
             return make(own);
         }
-        let remembered = &mut self.0.borrow_mut().changes;
+        let remembered = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).changes;
         let same = |known: &&Changed| Arc::ptr_eq(&known.before, members) && known.change == change;
         if let Some(known) = remembered.iter().rev().find(same) {
             *members = known.after.clone();

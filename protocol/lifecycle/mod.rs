@@ -37,6 +37,10 @@ pub const DRAIN_TIME: Duration = Duration::from_millis(8_500);
 /// The part of it for members that do not acknowledge the announcement. A call that arrives at its end still has its default deadline.
 const ANNOUNCING: Duration = Duration::from_millis(2_500);
 
+/// The last part of a drain, in which the node refuses its program's sends, so that it can deliver those that it has taken.
+#[doc(hidden)]
+pub const DELIVERY_TIME: Duration = Duration::from_millis(1_500);
+
 /// When a drain stops waiting for calls, so that the parts have a second for what these have written.
 const FINISHING: Duration = Duration::from_millis(7_500);
 

@@ -9,7 +9,7 @@ use chinwag_actors::{
     },
     lifecycle::Phase,
     local::membership::Events,
-    offer::{Accepts, AnyOffer, RemoteMessage, RemoteRecipient},
+    offer::{Accepts, ActorAddress, AnyOffer, RemoteActor, RemoteAddr, RemoteMessage, RemoteRecipient},
     script::Script,
     service::AnyService,
 };
@@ -259,6 +259,17 @@ impl Node {
     /// ```
     pub async fn address_of<M: RemoteMessage>(&self, actor: impl Accepts<M>) -> Result<RemoteRecipient<M>, CallError> {
         self.handle.address_of(actor).await
+    }
+
+    /// Returns one address for all messages that an actor of this program takes. See [`NodeHandle::remote_addr_of`].
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn remote_addr_of<I: ActorAddress>(&self, actor: I) -> Result<RemoteAddr<I::Actor>, CallError>
+    where
+        I::Actor: RemoteActor<I>,
+    {
+        self.handle.remote_addr_of(actor).await
     }
 
     /// The address of an actor that a node offers under this name. See [`NodeHandle::recipient`].

@@ -369,11 +369,15 @@ fn a_message_of_spread_that_cannot_start_is_counted() {
     with_sinks(at_latency(1), 2, async |net, _| {
         let all = all(net);
         all.offered().await.unwrap();
-        // the queue is read after the node has deleted the group
-        let (groups, node) = (net.node(0), net.node(0));
-        let (deleted, spread) = tokio::join!(async { groups.groups().del(GROUP).await }, all.spread(small(0)));
-        assert_eq!((deleted.map(drop), spread), (Ok(()), Ok(())));
+        // the second message waits behind the first one, which no member takes, until the node has deleted the group
+        let node = net.node(0);
+        net.pause(1);
+        all.spread(small(0)).await.unwrap();
+        net.advance(SECOND / 1_000).await;
+        all.spread(small(1)).await.unwrap();
+        node.groups().del(GROUP).await.unwrap();
         net.advance(SECOND).await;
+
         assert_eq!(failures(&node, "rumor", "refused").await + failures(&node, "rumor", "missing").await, 1);
     });
 }

@@ -31,6 +31,7 @@ mod jobs;
 mod joining;
 mod lifecycle;
 mod limits;
+mod mailboxes;
 mod monitors;
 mod networks;
 mod order;

@@ -18,17 +18,18 @@ use futures_util::{
     future::{OptionFuture, pending, select},
     stream::FuturesUnordered,
 };
-use tokio::{task::yield_now, time::Instant};
+use tokio::time::Instant;
 
 use super::{Absence, Accepted, Inbox, METHOD_WAIT, Queued};
 use crate::{
+    cluster::providers::is_unlisted,
     persistence::backlog::Running,
     request::{
         Request, Source,
-        letters::{Ended, Letters, MOST_AT_ONCE, Outcomes},
+        letters::{Ended, Letters, Outcomes},
         value,
     },
-    runtime::task::{let_woken_tasks_run, spawn},
+    runtime::{pace::Pace, task::spawn},
     telemetry::{meters::Meter, reports::is_missing},
     wiring::doors::Ingress as _,
 };
@@ -38,10 +39,6 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 
 /// The pause before a message is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-
-/// How long actors may work on messages before the thread looks at its sockets and timers. A guess. The number of letters that an actor
-/// gets at once doubles from one while they take less than this together, and shrinks to what fits otherwise.
-const QUICK: Duration = Duration::from_millis(1);
 
 /// Messages that have gone into the pipeline together.
 struct Started {
@@ -68,7 +65,7 @@ impl Started {
 
 impl Inbox {
     /// Puts the messages into the pipeline, and leaves those that take a while to a task.
-    pub(super) async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, at_once: &mut usize, absence: &Absence) {
+    pub(super) async fn hand_over(self: &Rc<Inbox>, mut queued: Queued, pace: &mut Pace, absence: &Absence) {
         let (message, mut later) = (queued.message.clone(), None::<FuturesUnordered<_>>);
         let (mut alike, mut last) = (queued.first()..queued.first(), value(Value::Null));
         let mut may_cross = queued.receipt.is_none();
@@ -76,7 +73,7 @@ impl Inbox {
             if alike.is_empty() {
                 alike = message.alike(alike.start);
             }
-            let (first, mut count, mut running) = (alike.start, alike.len().min(*at_once), Vec::new());
+            let (first, mut count, mut running) = (alike.start, alike.len().min(pace.at_once), Vec::new());
             if let Some(receipt) = queued.receipt.clone() {
                 // the service has room again when earlier messages end
                 let ending = async {
@@ -95,15 +92,7 @@ impl Inbox {
             let mut worked = self.handing_over.lock().await;
             let mut started =
                 Started { running, ..self.start(&message, first..first + count, may_cross.then(|| alike.clone())) };
-            let_woken_tasks_run().await;
-            let took = started.began.elapsed();
-            let fitting = count * QUICK.as_micros() as usize / (took.as_micros() as usize).max(1);
-            *at_once = fitting.clamp(1, MOST_AT_ONCE.min(2 * *at_once));
-            *worked += took;
-            if *worked >= QUICK {
-                *worked = Duration::ZERO;
-                yield_now().await;
-            }
+            let took = pace.let_actor_run(count, started.began, &mut worked).await;
             drop(worked);
             if message.letters.is_some() {
                 let (Call { gid, service, .. }, method) = (&message.call, message.method(first));
@@ -225,6 +214,8 @@ impl Inbox {
         loop {
             let may_pass = match &reply {
                 Err(why) if why.is_refused_as(&ErrorKind::Busy) => clock.since(began) < RETRY_TIME,
+                // no other actor ever gets such a name
+                Err(_) if is_unlisted(&message.call.service) => false,
                 Err(why) if is_missing(why) && !self.has_ended() && self.is_gone(message) => {
                     let since = absence.get().unwrap_or_else(Instant::now);
                     absence.set(Some(since));

@@ -12,7 +12,6 @@ use chinwag_protocol::{
     call::{CallError, Client, ErrorKind},
     group::Member,
     identity::{Gid, Nid},
-    lifecycle::STOP_TIME,
     path::Outcome,
     peer::Method,
     routing::DRAINING,
@@ -25,6 +24,7 @@ use super::{state::GossipState, window::ask_for_progress};
 use crate::{
     dispatch::inbox::Inbox,
     lifecycle::{Part, Progress},
+    persistence::saving::WORKING_OFF,
     wiring::{caller::Caller, doors::Doors, messages::Enter, state::NodeState},
 };
 
@@ -33,9 +33,6 @@ const AT_ONCE: usize = 3;
 
 /// The pause before a member is asked again, and before the node looks again at its inbox.
 const PAUSE: Duration = Duration::from_millis(10);
-
-/// How long a node with a folder still begins the rumors that wait, because it may never be started again. The others are safe in its file.
-const WORKING_OFF: Duration = Duration::from_millis(STOP_TIME.as_millis() as u64 / 2);
 
 /// Gossip as a part of the node's lifecycle.
 pub(crate) struct GossipPart {
@@ -84,12 +81,19 @@ impl Part for GossipPart {
         self.hand_over_own(progress).await;
         if progress.is_last() {
             while self.state.budgets.has_messages() {
-                let count = self.inbox.len() + self.state.budgets.held_back.held();
+                let here = self.inbox.len() + self.state.budgets.held_back.held();
+                let count = here + self.doors.stage.work.unfinished() + self.doors.outboxes.letters();
                 progress.waits_for(format!("{count} rumors and one-way messages to be performed"));
                 self.state.clock.sleep(PAUSE).await;
             }
             // their handlers may have sent more
             self.hand_over_own(progress).await;
+        }
+        let refused = self.doors.stage.sends_cut_off();
+        if refused > 0 {
+            let why =
+                format!("handlers took too long, so the node has refused the last {refused} sends of its program");
+            return Err(CallError::stopping(why));
         }
         // a node need not have the methods of its own rumors
         let parked = self.inbox.len() - self.inbox.unfinished(Client::NODE);

@@ -44,7 +44,7 @@ impl Gossip {
             group.postpone(&id);
         }
         // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still performed.
-        if let Some(why) = self.caller.doors().check_admits(Source::Handle, &call).err().filter(|_| held_back.is_none())
+        if let Some(why) = self.caller.doors().check_admits(Source::Server, &call).err().filter(|_| held_back.is_none())
         {
             return drop(outcome.send(Err(why)));
         }

@@ -18,7 +18,7 @@ use chinwag_protocol::{
 use futures_util::future::join_all;
 
 use crate::{
-    runtime::owner::{Owner, Published},
+    runtime::owner::{Owner, Published, PublishedToAll},
     wiring::{
         doors::Doors,
         group_changes::GroupChanges,
@@ -28,7 +28,7 @@ use crate::{
 
 /// The owner of the rosters and the views.
 pub(crate) struct GroupMap {
-    views: Owner<Published<Groups>>,
+    views: Owner<PublishedToAll<Groups>>,
     rosters: Owner<Published<Rosters>>,
     changes: Arc<GroupChanges>,
     /// The cluster of the node that has ordered the last edit, until the membership has looked at its members.
@@ -38,7 +38,7 @@ pub(crate) struct GroupMap {
 impl GroupMap {
     pub(crate) fn new(views: Groups, rosters: Rosters, changes: Arc<GroupChanges>) -> GroupMap {
         GroupMap {
-            views: Published::owned(views),
+            views: PublishedToAll::owned(views),
             rosters: Published::owned(rosters),
             changes,
             offered_cluster: Cell::default(),
@@ -46,7 +46,7 @@ impl GroupMap {
     }
 
     /// Returns the views for those that read them.
-    pub(crate) fn publish_views(&self) -> Arc<Published<Groups>> {
+    pub(crate) fn publish_views(&self) -> Arc<PublishedToAll<Groups>> {
         self.views.publish()
     }
 

@@ -58,6 +58,12 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
             };
             findings.wrong(format!("{part} on {sid} has trouble: {what}"), advice);
         }
+        for (method, ejected) in &metrics.ejected {
+            findings.wrong(
+                format!("{sid} has ejected {} from its calls of {method} for any member", ejected.join(", ")),
+                "Its calls there have failed or were slow, so look at the log of that member. A good answer to a trial ends the ejection.",
+            );
+        }
         for (method, why) in &metrics.refusing {
             findings.wrong(
                 format!("{method} on {sid} has refused its last message: {why}"),

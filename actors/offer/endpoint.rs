@@ -1,0 +1,255 @@
+//! [`Endpoint`]: the address of a method of an actor, without the type of its messages, so that its code is compiled once.
+
+use std::{
+    any::Any,
+    borrow::Cow,
+    fmt,
+    hash::{Hash, Hasher},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use chinwag_protocol::{
+    call::{CallError, ErrorKind, Performed},
+    identity::{Gid, NodeAddr},
+    value::{ConversionError, Text},
+};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+
+use crate::{
+    cluster::{
+        offered::Offered,
+        providers::{OwnNames, is_unlisted},
+    },
+    runtime::{errors::has_stopped, forwarding::wait_for_earlier},
+    wiring::{caller::Caller, closing::Closing, doors::Doors, outboxes::Target, reading::reader},
+};
+
+/// A method of an actor on any node, and the node that calls it.
+#[derive(Clone)]
+pub(crate) struct Endpoint {
+    /// `None` if the address was read outside of a message, so that no node is known.
+    caller: Option<Caller>,
+    pub(super) to: Arc<Destination>,
+}
+
+/// Where an address leads, as one node sees it.
+pub(super) struct Destination {
+    pub target: Arc<Target>,
+    /// Empty in the address of a whole actor.
+    pub method: Text,
+    /// The actor, if this node offers it.
+    local: OnceLock<Local>,
+    /// Whether a monitor has found that the actor's node is gone. It may only be cut off.
+    pub has_lost_node: AtomicBool,
+}
+
+/// A method of an actor of this node.
+#[derive(Clone)]
+pub(super) struct Local {
+    pub offered: Arc<Offered>,
+    /// A `LocalAddress<M>`.
+    pub address: Arc<dyn Any + Send + Sync>,
+}
+
+impl Endpoint {
+    pub(super) fn new(caller: Option<Caller>, node: &NodeAddr, service: Text, method: Text) -> Endpoint {
+        // the other keys of a node's configuration are of no use to a call
+        Endpoint { caller, to: Destination::new(Arc::new(Target::new(node.bare(), service)), method) }
+    }
+
+    /// Returns the address of the actor that a member offers under a name, in a group or else everywhere.
+    pub(super) fn of_member(
+        caller: &Caller,
+        gid: Option<&Gid>,
+        member: &NodeAddr,
+        name: &Text,
+        method: Text,
+    ) -> Endpoint {
+        let service = match gid {
+            Some(gid) => OwnNames::new(&caller.doors().facts.known(), gid, name).on(&member.key()).clone(),
+            None => name.clone(),
+        };
+        Endpoint::new(Some(caller.clone()), member, service, method)
+    }
+
+    /// Returns the address for another node, which has to find out by itself whether the actor is gone.
+    pub(super) fn through(&self, caller: &Caller) -> Endpoint {
+        Endpoint::new(Some(caller.clone()), self.to.node(), self.to.service().clone(), self.to.method.clone())
+    }
+
+    pub(super) fn with_deadline(&self, deadline: Duration) -> Endpoint {
+        Endpoint { caller: self.caller.as_ref().map(|caller| caller.with_deadline(deadline)), to: self.to.clone() }
+    }
+
+    pub(super) fn with_method(&self, method: &str) -> Endpoint {
+        Endpoint { caller: self.caller.clone(), to: Destination::new(self.to.target.clone(), method.into()) }
+    }
+
+    pub(super) fn caller(&self) -> Result<&Caller, CallError> {
+        let read_outside = || {
+            let message = format!("{} was read outside of a message; `through` says which node calls it", self.to);
+            CallError::new(ErrorKind::Unsupported, message)
+        };
+        self.caller.as_ref().ok_or_else(read_outside)
+    }
+
+    /// Checks that a message may be sent now. Returns its caller, and its actor if this node offers it.
+    pub(super) fn open(&self) -> Result<(&Caller, Option<Cow<'_, Local>>), CallError> {
+        let caller = self.caller()?;
+        wait_for_earlier();
+        caller.refuse_new_work()?;
+        let local = self.to.local(caller.doors())?;
+        if local.is_none() && self.to.closing(caller.doors()).is_some_and(Closing::is_closed) {
+            return Err(has_stopped(&self.to));
+        }
+        Ok((caller, local))
+    }
+}
+
+impl Destination {
+    fn new(target: Arc<Target>, method: Text) -> Arc<Destination> {
+        Arc::new(Destination { target, method, local: OnceLock::new(), has_lost_node: false.into() })
+    }
+
+    pub(super) fn node(&self) -> &NodeAddr {
+        &self.target.node
+    }
+
+    pub(super) fn service(&self) -> &Text {
+        &self.target.key.actor
+    }
+
+    /// Returns what says whether the actor has ended, unless it has a name, under which another one can be offered.
+    pub(super) fn closing(&self, doors: &Doors) -> Option<&Closing> {
+        let outbox = is_unlisted(self.service()).then(|| self.target.outbox(&doors.outboxes))?;
+        Some(&outbox.ok()?.closing)
+    }
+
+    /// Notes that the actor's node has said that it lacks the actor.
+    pub(super) fn note_end(&self, doors: &Doors) {
+        if let Some(closing) = self.closing(doors) {
+            closing.close();
+        }
+    }
+
+    /// Returns the method if this node offers it.
+    ///
+    /// # Errors
+    /// [`ErrorKind::NoOffer`] if the address has led to an actor of this node, and none of its name runs.
+    pub(super) fn local(&self, doors: &Doors) -> Result<Option<Cow<'_, Local>>, CallError> {
+        if !self.target.is_of(&doors.me) {
+            return Ok(None);
+        }
+        let known = self.local.get();
+        if let Some(local) = known.filter(|local| !local.offered.is_withdrawn() && local.offered.is_connected()) {
+            return Ok(Some(Cow::Borrowed(local)));
+        }
+        match doors.offers.find(self.service()) {
+            Some(offered) if offered.is_connected() => {
+                let Some(method) = offered.method(&self.method) else { return Ok(None) };
+                let local = Local { address: method.local.clone(), offered };
+                // An error means that this is a later actor of the name.
+                let _ = self.local.set(local.clone());
+                Ok(Some(Cow::Owned(local)))
+            }
+            // it may be a service
+            None if known.is_none() && !is_unlisted(self.service()) => Ok(None),
+            _ => {
+                self.note_end(doors);
+                Err(has_stopped(self))
+            }
+        }
+    }
+
+    pub(super) fn unwritable(&self, why: ConversionError) -> CallError {
+        CallError::argument(&format!("{}.{}", self.service(), self.method), 1, "message", why)
+    }
+
+    /// Returns the error of a call as the caller of the actor sees it.
+    pub(super) fn explain(&self, doors: &Doors, error: CallError) -> CallError {
+        if error.performed() != Performed::No || !matches!(error.kind, ErrorKind::UnknownService | ErrorKind::NoOffer) {
+            return error;
+        }
+        self.note_end(doors);
+        match error.kind {
+            ErrorKind::UnknownService => CallError::new(ErrorKind::NoOffer, format!("{self} is not offered there")),
+            _ => error,
+        }
+    }
+
+    /// Returns whether a monitor has found the actor's node to be gone, and that is no member now.
+    pub(super) fn lacks_node(&self, doors: &Doors) -> bool {
+        self.has_lost_node.load(Ordering::Relaxed) && !doors.has_member(&self.node().key())
+    }
+}
+
+impl fmt::Display for Destination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let dot = if self.method.is_empty() { "" } else { "." };
+        write!(f, "{}{dot}{} of {}", self.service(), self.method, self.node())
+    }
+}
+
+impl PartialEq for Destination {
+    fn eq(&self, other: &Destination) -> bool {
+        self.target.key == other.target.key && self.method == other.method
+    }
+}
+
+impl Hash for Destination {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.target.key.hash(state);
+        self.method.hash(state);
+    }
+}
+
+/// An address as a value: what `comm.send` takes as its second argument.
+#[derive(Serialize, Deserialize)]
+#[serde(expecting = "the address of an actor")]
+struct WrittenAddress<'a> {
+    #[serde(borrow)]
+    node: WrittenHost<'a>,
+    #[serde(borrow)]
+    service: Cow<'a, str>,
+    #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
+    method: Cow<'a, str>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(expecting = "the address of a node")]
+struct WrittenHost<'a> {
+    #[serde(borrow)]
+    ip: Cow<'a, str>,
+    #[serde(deserialize_with = "read_port")]
+    port: u16,
+    #[serde(borrow, default, rename = "mountedAt", skip_serializing_if = "str::is_empty")]
+    prefix: Cow<'a, str>,
+}
+
+/// Reads a port, which a value of JavaScript may have as a float.
+fn read_port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
+    let port = f64::deserialize(deserializer)?;
+    if f64::from(port as u16) == port { Ok(port as u16) } else { Err(D::Error::custom(format!("{port} is no port"))) }
+}
+
+impl Serialize for Endpoint {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let node = self.to.node();
+        let node = WrittenHost { ip: node.ip().into(), port: node.port(), prefix: node.prefix().into() };
+        let service = self.to.service().as_str().into();
+        WrittenAddress { node, service, method: self.to.method.as_str().into() }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Endpoint {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Endpoint, D::Error> {
+        let WrittenAddress { node, service, method } = WrittenAddress::deserialize(deserializer)?;
+        let node = NodeAddr::new(&*node.ip, node.port).with_prefix(&node.prefix);
+        let target = Target::checked(node, Text::from(&*service)).map_err(D::Error::custom)?;
+        Ok(Endpoint { caller: reader(), to: Destination::new(Arc::new(target), Text::from(&*method)) })
+    }
+}

@@ -1,0 +1,41 @@
+//! [`Pace`]: how many messages of a stream an actor gets at once.
+//!
+//! actix empties a mailbox without yielding, so an actor that got all messages at once would starve everything else on its thread.
+
+use std::time::Duration;
+
+use tokio::{task::yield_now, time::Instant};
+
+use super::task::let_woken_tasks_run;
+
+/// The most messages that an actor gets at once. glibc keeps seven free blocks of each size at hand, and further ones cost more.
+pub(crate) const MAX_AT_ONCE: usize = 6;
+
+/// How long actors may work on messages before the thread looks at its sockets and timers. A guess.
+const QUICK: Duration = Duration::from_millis(1);
+
+/// The number doubles from one while the messages are quick together, and shrinks to what fits otherwise.
+pub(crate) struct Pace {
+    pub at_once: usize,
+}
+
+impl Pace {
+    pub(crate) const fn new() -> Pace {
+        Pace { at_once: 1 }
+    }
+
+    /// Lets an actor on this thread handle the messages that it has just got, and returns how long that took. `worked` is the time since
+    /// the thread last looked at its sockets and timers.
+    pub(crate) async fn let_actor_run(&mut self, count: usize, began: Instant, worked: &mut Duration) -> Duration {
+        let_woken_tasks_run().await;
+        let took = began.elapsed();
+        let fitting = count * QUICK.as_micros() as usize / (took.as_micros() as usize).max(1);
+        self.at_once = fitting.clamp(1, MAX_AT_ONCE.min(2 * self.at_once));
+        *worked += took;
+        if *worked >= QUICK {
+            *worked = Duration::ZERO;
+            yield_now().await;
+        }
+        took
+    }
+}

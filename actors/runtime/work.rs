@@ -1,0 +1,57 @@
+//! [`Work`]: counts the messages that handlers have yet to finish, so that an end can wait for them.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use tokio::{sync::Notify, time::timeout};
+
+/// How often a wait looks at the count. Two last tokens that are dropped at once both see the other one.
+const LOOK: Duration = Duration::from_millis(10);
+
+/// A count of unfinished messages. Any thread can add to it.
+#[derive(Default)]
+pub(crate) struct Work(Arc<IdleSignal>);
+
+/// Its references are the count, so a message costs no more than a clone.
+#[derive(Default)]
+struct IdleSignal {
+    is_awaited: AtomicBool,
+    idle: Notify,
+}
+
+/// One unfinished message, until this is dropped.
+pub(crate) struct WorkToken(Arc<IdleSignal>);
+
+impl Work {
+    pub(crate) fn begin(&self) -> WorkToken {
+        WorkToken(self.0.clone())
+    }
+
+    pub(crate) fn unfinished(&self) -> usize {
+        Arc::strong_count(&self.0) - 1
+    }
+
+    /// Waits for a moment without unfinished messages, however short it is.
+    pub(crate) async fn until_idle(&self) {
+        self.0.is_awaited.store(true, Ordering::Relaxed);
+        loop {
+            let idle = self.0.idle.notified();
+            if self.unfinished() == 0 || timeout(LOOK, idle).await.is_ok() {
+                return;
+            }
+        }
+    }
+}
+
+impl Drop for WorkToken {
+    fn drop(&mut self) {
+        if self.0.is_awaited.load(Ordering::Relaxed) && Arc::strong_count(&self.0) == 2 {
+            self.0.idle.notify_waiters();
+        }
+    }
+}
