@@ -60,6 +60,8 @@ pub enum Operation {
     Tell,
     /// It spreads 20,000 short typed messages in the same way.
     Flood,
+    /// It sends 40 messages through actors that forward them and sometimes panic. The replies go to an actor that stops.
+    Chain,
 }
 
 impl Operation {
@@ -253,6 +255,7 @@ async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<
             return Ok(Seen::Published(ledger.borrow().publishers[&(TOPIC.to_owned(), entry.process)].published));
         }
         Operation::Subscribe => {}
+        Operation::Chain => crate::chains::send(&net, entry.process).await?,
         Operation::Spread | Operation::Tell | Operation::Flood => {
             let to = (entry.what == Operation::Tell).then(|| streams::receiver_of(&net, entry.process.0));
             streams::send(&net, (entry.process.0, to), entry.number, entry.what.size()).await?;

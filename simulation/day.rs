@@ -88,7 +88,26 @@ pub(super) fn draw(seed: u64, episodes: &[Episode], sizes: RangeInclusive<usize>
     if rng.random_ratio(1, 5) {
         scenario.latency = Latency::Constant(rng.random_range(FAR));
     }
+    if rng.random() {
+        add_chains(&mut scenario, &mut rng);
+    }
     scenario
+}
+
+/// Lets chains of actors run through the first nodes that end.
+fn add_chains(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    let ends = scenario.events.iter().filter_map(|event| match &event.what {
+        Action::Roll { nodes, .. } => Some((event.at, *nodes.first()?)),
+        Action::Stop { node } | Action::Restart { node } | Action::Crash { node } => Some((event.at, *node)),
+        _ => None,
+    });
+    for (at, ending) in Vec::from_iter(ends.take(2)) {
+        // the node that ends has the first actor of the chain, or the last one
+        let node = (ending + scenario.nodes - usize::from(rng.random_ratio(3, 4))) % scenario.nodes;
+        let what = Action::Client { node, what: Operation::Chain, every: 900, lasts: 2_000 };
+        scenario.events.push(ScenarioEvent { at: at - rng.random_range(0..400), what });
+    }
+    scenario.events.sort_by_key(|event| event.at);
 }
 
 impl Day {

@@ -48,6 +48,7 @@
 mod activities;
 mod address;
 mod application;
+mod chains;
 pub mod checks;
 mod clients;
 mod connections;

@@ -166,6 +166,9 @@ impl Scenario {
         if self.has_client(Operation::is_stream) {
             simulation.setup.on_start(streams::start);
         }
+        if self.has_client(|what| what == Operation::Chain) {
+            simulation.setup.on_start(crate::chains::start);
+        }
         simulation.trial(verbosity, |net, witness| {
             Box::pin(async move {
                 let mut looks = 0;

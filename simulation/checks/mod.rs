@@ -1,5 +1,6 @@
 //! The properties that must hold after a network has healed.
 
+mod chains;
 mod clients;
 mod edits;
 mod future;
@@ -199,7 +200,13 @@ pub(super) const SHARED: [Check; 4] = [
 ];
 
 /// The checks of a cluster with seeds, and of what its clients have seen. They run only after healing.
-pub(super) const CLIENTS: [Check; 15] = [
+pub(super) const CLIENTS: [Check; 16] = [
+    Check {
+        name: "each message of a chain has run once, or was counted",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Chain),
+        is_final: false,
+        find: chains::broken_chains,
+    },
     Check {
         name: "the messages of a stream run once and in order",
         applies: |scenario| scenario.has_client(Operation::is_stream),
