@@ -72,8 +72,9 @@ async fn withdraw_stopped(doors: &Arc<Doors>, service: Text) {
 
 /// Returns what takes the reports of the supervisor of an offered actor.
 pub(super) fn observer(doors: &Arc<Doors>, service: Text) -> Observer {
+    let work = doors.stage.work.downgrade();
     let doors = Arc::downgrade(doors);
-    Box::new(move |why| {
+    let report = Box::new(move |why| {
         let Some(doors) = doors.upgrade() else { return };
         if why == Down::Restarted {
             doors.offers.find(&service).inspect(|offered| offered.note_restart());
@@ -82,7 +83,8 @@ pub(super) fn observer(doors: &Arc<Doors>, service: Text) -> Observer {
         let (node, service) = (doors.clone(), service.clone());
         // an error means that the node has ended
         let _ = doors.post(Box::pin(async move { withdraw_stopped(&node, service).await }));
-    })
+    });
+    Observer { report, work }
 }
 
 /// Runs until the node ends.

@@ -17,11 +17,16 @@ use actix::{
 };
 use futures_util::{FutureExt as _, StreamExt as _};
 
+use super::work::{WeakWork, WorkToken};
+
 /// A mailbox, while an instance reads it.
 struct LentMailbox<A: Actor> {
     messages: RefCell<AddressReceiver<A>>,
     /// How many messages the instance has taken.
     taken: Cell<u64>,
+    /// Counts a handler that has answered, and goes on in `Context::wait`.
+    work: Option<WeakWork>,
+    waiting: Cell<Option<WorkToken>>,
 }
 
 /// How an instance has ended.
@@ -43,10 +48,15 @@ pub(super) struct ActorInstance<A: Actor<Context = Context<A>>> {
 
 impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
     /// Constructs an actor. A constructor that panics counts as an actor that does.
-    pub(super) fn new(make: &dyn Fn() -> A, mailbox: AddressReceiver<A>) -> ActorInstance<A> {
+    pub(super) fn new(make: &dyn Fn() -> A, mailbox: AddressReceiver<A>, work: Option<WeakWork>) -> ActorInstance<A> {
         let mut context = Context::new();
         *context.parts() = ContextParts::new(mailbox.sender_producer());
-        let mailbox = Rc::new(LentMailbox { messages: RefCell::new(mailbox), taken: Cell::new(0) });
+        let mailbox = Rc::new(LentMailbox {
+            messages: RefCell::new(mailbox),
+            taken: Cell::new(0),
+            work,
+            waiting: Cell::new(None),
+        });
         let actor = catch_unwind(AssertUnwindSafe(|| Box::new(context.into_future(make())))).ok();
         ActorInstance { actor, mailbox: Some(mailbox) }
     }
@@ -110,12 +120,16 @@ impl<A: Actor<Context = Context<A>>> ActorFuture<A> for Reader<A> {
     fn poll(self: Pin<&mut Self>, actor: &mut A, context: &mut Context<A>, task: &mut task::Context<'_>) -> Poll<()> {
         let Some(mailbox) = self.0.upgrade() else { return Poll::Pending };
         let mut messages = mailbox.messages.borrow_mut();
+        mailbox.waiting.set(None);
         // After a wait, the context polls all of its futures again.
         while !context.waiting()
             && let Poll::Ready(Some(mut envelope)) = messages.poll_next_unpin(task)
         {
             mailbox.taken.set(mailbox.taken.get() + 1);
             envelope.handle(actor, context);
+            if context.waiting() {
+                mailbox.waiting.set(mailbox.work.as_ref().and_then(WeakWork::begin));
+            }
         }
         Poll::Pending
     }

@@ -38,6 +38,7 @@ use super::{
     backoff::Backoff,
     errors::crashed,
     instance::{ActorInstance, InstanceEnd},
+    work::WeakWork,
 };
 
 /// The pauses before the replacements from the second panic on, so that a service that always panics costs little and still comes back.
@@ -64,8 +65,13 @@ pub(crate) trait Deliver<M: Message>: Send + Sync {
 /// Starts an actor that is only started when it is first needed. Resolves when the actor has started or never will.
 pub(crate) type StartOnDemand = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// Hears that an actor has stopped or has been replaced, on the thread of the actor.
-pub(crate) type Observer = Box<dyn Fn(Down) + Send + Sync>;
+/// What follows an offered actor.
+pub(crate) struct Observer {
+    /// Hears that the actor has stopped or has been replaced, on the thread of the actor.
+    pub report: Box<dyn Fn(Down) + Send + Sync>,
+    /// The work that a drain waits for.
+    pub work: WeakWork,
+}
 
 /// The address of a supervised actor. It stays valid when the actor is replaced.
 pub(crate) struct Supervised<A: Actor>(Arc<Slot<A>>);
@@ -262,7 +268,9 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
     /// Runs one instance after the other, until one stops.
     async fn supervise(self, make: Box<dyn Fn() -> A>, mut mailbox: AddressReceiver<A>) {
         let mut restarts = Restarts::new();
-        while let InstanceEnd::Panicked { mailbox: left, taken } = ActorInstance::new(&make, mailbox).await {
+        while let InstanceEnd::Panicked { mailbox: left, taken } =
+            ActorInstance::new(&make, mailbox, self.0.observer.as_ref().map(|observer| observer.work.clone())).await
+        {
             mailbox = left;
             let sent = self.instance().map_or(0, |instance| instance.sent);
             let pause = restarts.note_panic(sent, taken);
@@ -282,7 +290,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
 
     fn report(&self, why: Down) {
         if let Some(observer) = &self.0.observer {
-            observer(why);
+            (observer.report)(why);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -27,7 +27,21 @@ struct IdleSignal {
 /// One unfinished message, until this is dropped.
 pub(crate) struct WorkToken(Arc<IdleSignal>);
 
+/// Adds to a count that another one owns.
+#[derive(Clone)]
+pub(crate) struct WeakWork(Weak<IdleSignal>);
+
+impl WeakWork {
+    pub(crate) fn begin(&self) -> Option<WorkToken> {
+        self.0.upgrade().map(WorkToken)
+    }
+}
+
 impl Work {
+    pub(crate) fn downgrade(&self) -> WeakWork {
+        WeakWork(Arc::downgrade(&self.0))
+    }
+
     pub(crate) fn begin(&self) -> WorkToken {
         WorkToken(self.0.clone())
     }

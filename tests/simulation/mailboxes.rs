@@ -184,6 +184,38 @@ fn a_drain_lets_handlers_pass_their_backlog_on() {
 }
 
 #[test]
+fn a_drain_waits_for_a_handler_that_has_answered_and_waits_in_its_context() {
+    #[derive(Clone)]
+    struct Hesitant(Recipient<Job>);
+
+    impl Actor for Hesitant {
+        type Context = Context<Hesitant>;
+    }
+
+    impl Handler<Job> for Hesitant {
+        type Result = ();
+
+        fn handle(&mut self, job: Job, context: &mut Context<Hesitant>) {
+            let next = self.0.clone();
+            let forwarding = async move {
+                sleep(2 * SECOND).await;
+                next.do_send(job);
+            };
+            context.wait(forwarding.into_actor(self));
+        }
+    }
+
+    on_nodes(2, async |net| {
+        let last = offer(&net, 0, "last", Clerk::default()).await;
+        let first = Hesitant(clerks(&net, 1, "last").any().recipient());
+        net.node(1).offer(Offer::supervised("first", move |_| first.clone()).handles::<Job>("job")).await.unwrap();
+        clerks(&net, 1, "first").any().send(job(7, Deed::Nothing)).await.unwrap();
+        net.drain(1);
+        assert!(net.until(5 * SECOND, |_| last.numbers() == [7]).await);
+    });
+}
+
+#[test]
 fn a_drain_that_cannot_wait_for_the_handlers_reports_it() {
     for jobs in [72, 300] {
         on_nodes(3, async |net| {
