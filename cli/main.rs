@@ -63,7 +63,7 @@ mod values;
 mod verbs;
 mod waiting;
 
-use std::{io::Write, process::ExitCode, sync::LazyLock};
+use std::{ffi::OsString, io::Write, process::ExitCode, sync::LazyLock};
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 
@@ -150,7 +150,7 @@ fn main() -> ExitCode {
         Ok(given) => given,
         Err(why) => return Failure::Misuse(why).finish(),
     };
-    let cli = match Cli::try_parse_from(&given.arguments) {
+    let cli = match parse(&given.arguments) {
         Ok(cli) => cli,
         Err(error) => return usage(&error, &given.settings),
     };
@@ -180,6 +180,24 @@ fn main() -> ExitCode {
     let ended = run(cli, &outputs, given.settings);
     drop(outputs);
     ended.finish()
+}
+
+/// Parses the command line. Declaring all subcommands would be most of the work of a spawned node's start, so that one is parsed without them.
+fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
+    #[derive(Parser)]
+    struct NodeAlone {
+        #[command(flatten)]
+        node: RunNodeArgs,
+        #[command(flatten)]
+        log: LogArgs,
+    }
+
+    if arguments.get(1).is_some_and(|first| first == "--config")
+        && let Ok(NodeAlone { node, log }) = NodeAlone::try_parse_from(arguments)
+    {
+        return Ok(Cli { command: None, node, log });
+    }
+    Cli::try_parse_from(arguments)
 }
 
 /// Reads the settings of the node that this program runs again.
