@@ -5,6 +5,7 @@ mod calling;
 mod outgoing;
 mod serving;
 mod socket;
+mod spinning;
 #[cfg(test)]
 mod tests;
 
