@@ -122,3 +122,19 @@ impl Message {
         self.remote.gid.is_local() && self.remote.service == "gossip" && !self.is_bundle()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn letters_as_bytes_have_the_length_of_their_text_on_the_wire() {
+        for actor in ["", "sink", "a/<b>&'", "\"quoted\"", "tab\t", "größe"] {
+            for count in [1, 9, 10, 256] {
+                let as_bytes = Message::of_letters(actor, "note", count, Bytes::from_static(b"letters"));
+                let as_text = Message::of_bundle(actor, "note", count, &BASE64_STANDARD.encode("letters"));
+                assert_eq!(as_bytes.size().unwrap().wire, as_text.size().unwrap().wire, "{actor} {count}");
+            }
+        }
+    }
+}

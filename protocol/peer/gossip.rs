@@ -164,6 +164,17 @@ impl Message {
         gid.as_str().len() + service.len() + method.len() + node
     }
 
+    /// Returns the length on the wire of the arguments of a bundle whose letters stay bytes, if its names need no escapes.
+    fn length_of_head(&self) -> Option<usize> {
+        let head = self.arguments.as_array().filter(|head| self.letters.is_some() && head.len() == 4)?;
+        let length = |index| {
+            let text = head.get(index)?.as_str()?;
+            text.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"\\".contains(&byte)).then_some(text.len())
+        };
+        let digits = (head.get(2)?.as_f64()? as u32).checked_ilog10()? as usize + 1;
+        Some(EMPTY_HEAD + length(0)? + length(1)? + digits + length(3)?)
+    }
+
     /// Returns the size on the wire and in memory. What the message calls is passed on with it, and can be of any size: an address has
     /// further keys. A short one is part of every message and does not count on the wire.
     ///
@@ -177,8 +188,11 @@ impl Message {
         let too_large = |_| bad(format!("a message of gossip has at most {most} bytes on the wire, and this one more"));
         // a peer without links gets the letters as Base64
         let letters = self.letters.as_ref().map_or(0, |letters| letters.len().div_ceil(3) * 4);
-        let mut wire =
-            letters + wire::encoded_len_within(&self.arguments, most.saturating_sub(letters)).map_err(too_large)?;
+        let mut wire = letters
+            + match self.length_of_head().filter(|head| letters + head <= most) {
+                Some(head) => head,
+                None => wire::encoded_len_within(&self.arguments, most.saturating_sub(letters)).map_err(too_large)?,
+            };
         if self.remote_bytes() > SHORT_REMOTE {
             wire += wire::encoded_len_within(&self.remote.to_value(), most - wire).map_err(too_large)?;
         }
@@ -203,6 +217,9 @@ impl Message {
         Ok(Size { wire, memory })
     }
 }
+
+/// The length on the wire of three texts and a number in an array, without their characters.
+const EMPTY_HEAD: usize = 158;
 
 /// The length up to which what a message calls does not count, in bytes. This is a guess: three names and an address.
 const SHORT_REMOTE: usize = 256;
