@@ -1,6 +1,31 @@
-//! The time of day.
+//! The time of day, and a clock that goes on while the machine sleeps.
 
 use std::time::{SystemTime, UNIX_EPOCH};
+
+use chinwag_actors::clock::BootClock;
+
+/// The clock behind `Instant` stands still while Linux or macOS sleeps. On Windows, it goes on.
+#[cfg(any(target_os = "linux", target_os = "macos"))]
+pub(crate) const BOOT_CLOCK: Option<BootClock> = Some(since_boot);
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+pub(crate) const BOOT_CLOCK: Option<BootClock> = None;
+
+/// Returns zero if the system lacks the clock.
+#[cfg(any(target_os = "linux", target_os = "macos"))]
+#[allow(unsafe_code, reason = "the standard library has no such clock")]
+fn since_boot() -> std::time::Duration {
+    #[cfg(target_os = "linux")]
+    const CLOCK: libc::clockid_t = libc::CLOCK_BOOTTIME;
+    #[cfg(target_os = "macos")]
+    const CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC_RAW;
+    // SAFETY: a `timespec` consists of integers, and the call writes only to it.
+    let time = unsafe {
+        let mut time: libc::timespec = std::mem::zeroed();
+        libc::clock_gettime(CLOCK, &raw mut time);
+        time
+    };
+    std::time::Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
 
 /// The time by the system's clock, in microseconds since 1970. It is 0 if the clock shows an earlier time.
 pub(crate) fn microseconds() -> u64 {

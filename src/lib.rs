@@ -134,11 +134,11 @@ pub mod watchable;
 
 /// The types of the actors that applications meet. The actors themselves are in the crate `chinwag-actors`.
 pub mod actors {
-    #[doc(hidden)]
-    pub use chinwag_actors::watch;
     pub use chinwag_actors::{
         backoff, handle, lifecycle, load, meters, metrics, offer, service, settings, sharing, stub, transport,
     };
+    #[doc(hidden)]
+    pub use chinwag_actors::{clock::Uptime, watch};
 
     /// Shipped functions: their settings, and what a program needs that runs them itself.
     pub mod scripts {

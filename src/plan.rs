@@ -88,6 +88,7 @@ impl Plan {
         environment.interpreter = engine::INTERPRETER;
         environment.engines = engine::starter(settings.scripts.enabled);
         environment.time_of_day = Some(Arc::new(microseconds));
+        environment.boot_clock = crate::clock::BOOT_CLOCK;
         environment.heap = heap;
         environment.about = about;
         let stored = move || self.store.as_ref().map(|load| load.borrow().clone()).unwrap_or_default();

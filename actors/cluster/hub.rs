@@ -20,12 +20,12 @@ use chinwag_protocol::{
     topics::{MOST_STATED_BYTES, TopicAllowances, TopicFigures, Topics, TopicsConfig},
     values::{MOST_BYTES, Replica, Schedule, ValueFigures},
 };
-use tokio::{sync::Notify, time::Instant};
+use tokio::sync::Notify;
 
 use super::calls::locked;
 use crate::{
     limits::load::Fill,
-    runtime::{clock::Clock, errors::stopping, watch},
+    runtime::{clock::Uptime, errors::stopping, watch},
     settings::{Settings, defaults},
 };
 
@@ -83,27 +83,18 @@ pub(crate) struct Hub<M> {
     progress: Notify,
     /// Whether somebody has begun to wait since the last progress. The task then looks again soon, because time alone can end a wait.
     is_awaited: AtomicBool,
-    clock: Clock,
-    started: Instant,
+    uptime: Uptime,
 }
 
 impl<M: Machine> Hub<M> {
-    pub(crate) fn new(gid: Gid, machine: M, clock: Clock, started: Instant) -> Hub<M> {
+    pub(crate) fn new(gid: Gid, machine: M, uptime: Uptime) -> Hub<M> {
         let shared = Mutex::new(HubState { machine, readers: BTreeMap::new(), is_closed: false });
-        Hub {
-            gid,
-            shared,
-            work: Notify::new(),
-            progress: Notify::new(),
-            is_awaited: AtomicBool::new(false),
-            clock,
-            started,
-        }
+        Hub { gid, shared, work: Notify::new(), progress: Notify::new(), is_awaited: AtomicBool::new(false), uptime }
     }
 
     /// The time since the node started, by its clock.
     pub(crate) fn now(&self) -> Duration {
-        self.clock.since(self.started)
+        self.uptime.read()
     }
 
     fn locked<T>(&self, work: impl FnOnce(&mut HubState<M>) -> T) -> T {

@@ -23,7 +23,7 @@ use crate::{
     request::{
         Invoke, Request, Response,
         form::{Form, Values},
-        letters::{Letters, Outcomes},
+        letters::{Letters, LoneOutcome, Outcomes},
         span::Span,
     },
     runtime::{errors::unknown_method, owner::Owner, watch},
@@ -136,6 +136,7 @@ pub(crate) struct Method {
     pub perform_packed: Perform<Packed>,
     /// The same for several one-way messages.
     pub perform_letters: Option<PerformLetters>,
+    pub perform_lone: Option<PerformLone>,
     /// The JSON schemas of the message and its result, `{message, result}`, if the offer states them.
     pub schema: Option<Value>,
     /// The address for messages of the same program, a `LocalAddress<M>`.
@@ -147,6 +148,7 @@ pub(crate) type Perform<F> = Box<dyn Fn(Request, F, MailboxSeat) -> Response<<F 
 
 /// Performs one-way messages, or returns `None` if each needs a request of its own. Nobody abandons them, so they take no [`MailboxSeat`].
 pub(crate) type PerformLetters = Box<dyn Fn(&Letters<'_>) -> Option<Outcomes> + Send + Sync>;
+pub(crate) type PerformLone = Box<dyn Fn(&Packed) -> Option<LoneOutcome> + Send + Sync>;
 
 impl Invoke for Arc<Offered> {
     fn invoke(&self, request: Request) -> Response {
@@ -155,6 +157,10 @@ impl Invoke for Arc<Offered> {
 
     fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
         self.perform(request, message, |method| &method.perform_packed)
+    }
+
+    fn invoke_lone(&self, method: &str, message: &Packed) -> Option<LoneOutcome> {
+        self.method(method)?.perform_lone.as_ref().filter(|_| !Span::is_enabled())?(message)
     }
 
     fn invoke_letters(&self, letters: Letters<'_>) -> Outcomes {

@@ -11,12 +11,15 @@
 //!            -> has run, or is logged and counted
 //! ```
 //!
+//! A rumor that has to wait for none of this takes the way of `lone.rs`.
+//!
 //! The inbox is bounded where messages are accepted, and drops none silently. Each pair of an origin and a service has a share of the turns, and
 //! rumors that wait for their method are counted apart, so neither a slow actor nor a missing one holds up the others. When a
 //! method comes, the rumors that have waited for it go first. The time for an actor that is gone counts from the arrival of a message or
 //! from the actor's end, whichever is later, so all messages of a line wait at the same time.
 
 mod handing;
+mod lone;
 
 use std::{
     cell::{Cell, RefCell},

@@ -28,7 +28,7 @@ use crate::{
     request::{
         FromPeer, ReplyFuture, Request, Response, Source,
         form::{Form, Values},
-        letters::{Letters, Outcomes},
+        letters::{Letters, LoneOutcome, Outcomes},
     },
     runtime::{
         errors::{crashed, deadline_exceeded, unknown_method},
@@ -258,6 +258,13 @@ impl Pipeline {
         }
     }
 
+    /// Begins one such message, if its service takes it alone. The caller counts it.
+    pub(super) fn run_lone(&self, call: &Call, message: &Packed) -> Option<(LoneOutcome, Rc<Meter>)> {
+        let routed = check_rights(call).and_then(|()| self.route(call));
+        let Ok(Routed::Here(route, _)) = &routed else { return None };
+        Some((route.service.invoke_lone(&call.method, message)?, self.meter(&routed, call)))
+    }
+
     /// Runs a typed call that came inside another one, which has been admitted.
     pub(crate) fn run_admitted(self: Rc<Pipeline>, request: Request, message: Packed) -> Response<Packed> {
         match check_rights_of_packed(&request.call, &message) {
@@ -285,7 +292,7 @@ impl Pipeline {
             (Some(method), membership) if method.is_gossip() || membership.is_some() => {
                 FromPeer::read(method, &request)
             }
-            (None, _) if request.call.method == "progress" => {
+            (None, _) if matches!(&*request.call.method, "progress" | "positions") => {
                 return Response::delivered(doors.gossip.deliver(request));
             }
             // the news that rumors carry

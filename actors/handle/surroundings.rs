@@ -8,6 +8,7 @@ use std::{
 use chinwag_protocol::call::{TraceParent, TraceState};
 
 use super::{group::Group, node::NodeHandle};
+use crate::runtime::clock::Uptime;
 
 impl NodeHandle {
     /// Returns the node's one value of the type `T`, which it keeps until it ends. The first call makes it, and `make` gets a handle with the
@@ -47,6 +48,12 @@ impl NodeHandle {
     #[must_use]
     pub fn with_trace_context(&self, trace: TraceParent, state: Option<TraceState>) -> NodeHandle {
         NodeHandle { caller: self.caller().with_trace(trace, state) }
+    }
+
+    /// Begins to measure real time, with the sleep of this node's machine.
+    #[doc(hidden)]
+    pub fn stopwatch(&self) -> Uptime {
+        self.doors().uptime.restarted()
     }
 
     /// Returns the time of day on this node. It can be wrong, and it can jump.

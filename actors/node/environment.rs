@@ -21,7 +21,7 @@ use crate::{
         launcher::{EngineStarter, Heap, Launcher},
         transport::{MakeTransport, NoNetwork, Transport},
     },
-    runtime::clock::{Clock, TimeOfDay},
+    runtime::clock::{BootClock, Clock, TimeOfDay},
     scripts::MakeInterpreter,
     service::AnyService,
     settings::Settings,
@@ -73,6 +73,9 @@ pub struct Environment {
     pub clock: Clock,
     /// Reads the time of day, which can jump. With `None`, it is `incarnation` in milliseconds at the start, and follows `clock`.
     pub time_of_day: Option<TimeOfDay>,
+    /// Set where tokio's clock stands still while the machine sleeps.
+    #[doc(hidden)]
+    pub boot_clock: Option<BootClock>,
     /// The parts that the application adds to the node's lifecycle.
     pub parts: Vec<NewPart>,
     /// The node's bounds, and how it takes part in membership.
@@ -154,6 +157,7 @@ impl Environment {
             founding: true,
             clock: Clock::default(),
             time_of_day: None,
+            boot_clock: None,
             parts: Vec::new(),
             settings: Settings::default(),
             services: Vec::new(),

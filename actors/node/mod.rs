@@ -129,6 +129,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         load: environment.load,
         incarnation: environment.incarnation,
         time_of_day: environment.time_of_day,
+        boot_clock: environment.boot_clock,
         acquainted: environment.acquainted,
         returning,
         standing: standing.publish(),
@@ -171,7 +172,7 @@ pub fn start(environment: Environment) -> NodeHandle {
             .map(|transports| -> Box<dyn Threads> { Box::new(CommHere { node: thread::current().id(), transports }) }),
         transport: ThreadBound::new(state.transport.clone()),
         outboxes: Outboxes::new((&state.settings).into()),
-        started: state.started,
+        uptime: state.uptime,
         groups: Arc::new(groups.clone()),
         views: state.groups.clone(),
         gossip: Arc::new(gossip.clone()),
@@ -453,8 +454,8 @@ mod tests {
             }
         }
         let mut sorted = protocol;
-        sorted.sort_unstable_by_key(|method| (*method == "progress", *method));
-        assert_eq!(sorted, [&PROTOCOL_METHODS[..], &["progress"]].concat());
+        sorted.sort_unstable_by_key(|method| (!PROTOCOL_METHODS.contains(method), *method));
+        assert_eq!(sorted, [&PROTOCOL_METHODS[..], &["positions", "progress"]].concat());
         for call in
             [Call::new(Gid::local(), "counter", "get", Vec::new()), Call::new(Gid::local(), "x", "ping", Vec::new())]
         {

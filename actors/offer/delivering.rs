@@ -24,7 +24,7 @@ use tokio::{sync::oneshot, time::timeout};
 use super::receiver::{Name, RemoteMessage};
 use crate::{
     cluster::calls::locked,
-    request::letters::{Ended, Letters, Outcomes},
+    request::letters::{Ended, Letters, LoneOutcome, Outcomes},
     runtime::{
         errors::{crashed, has_stopped},
         home::Home,
@@ -78,6 +78,26 @@ impl<M: RemoteMessage> LetterSink for Unanswered<M, usize> {
             }
         })
     }
+}
+
+/// Sends one letter to an actor on another thread. Returns `None` if it is not sent, and leaves the reason to [`Delivering`].
+pub(super) fn deliver_lone(
+    mut sink: Box<dyn LetterSink>,
+    name: &Arc<Name>,
+    doors: Arc<Doors>,
+    message: &Packed,
+) -> Option<LoneOutcome> {
+    if !sink.home().is_remote() {
+        return None;
+    }
+    // the code that reads a message is the application's, and may panic
+    reading_as(Caller::new(doors), || catch_unwind(AssertUnwindSafe(|| sink.send(0, message, name)))).ok()?.ok()?;
+    let name = name.clone();
+    Some(Box::new(move |task| {
+        let mut ended = Ended::default();
+        let polled = sink.collect(task, 0, &name, &mut ended);
+        polled.map(|()| ended.others.pop().map_or(Ok(()), |(_, reply)| reply.map(drop)))
+    }))
 }
 
 /// Letters for one actor, until each has ended.

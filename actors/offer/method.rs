@@ -18,13 +18,13 @@ use chinwag_protocol::{
 use futures_util::FutureExt as _;
 
 use super::{
-    delivering::{Delivering, LetterSink},
+    delivering::{Delivering, LetterSink, deliver_lone},
     receiver::{LocalAddress, Name, RemoteMessage, Scoped},
 };
 use crate::{
     cluster::{
         numbers::Attempt,
-        offered::{MailboxSeat, Method, Perform},
+        offered::{MailboxSeat, Method, Perform, PerformLone},
     },
     handle::NodeHandle,
     request::{
@@ -139,6 +139,7 @@ pub(super) fn of_function(method: &Text, function: &Function, node: Weak<Doors>)
             request.with_value(&message, |request| perform(request, place))
         }),
         perform_letters: None,
+        perform_lone: None,
         schema: None,
         local: Arc::new(()),
     }
@@ -204,11 +205,16 @@ fn create(service: &Text, method: &Text, typed: Arc<dyn TypedMethod>, node: Weak
         perform_packed: perform::<Packed>(typed.clone(), name.clone(), node.clone()),
         schema: None,
         local: typed.clone(),
+        perform_lone: Some(perform_lone(typed.clone(), name.clone(), node.clone())),
         perform_letters: Some(Box::new(move |letters: &Letters<'_>| {
             check_tags(&*node.upgrade()?, &name, letters.call.arguments.get(1)).ok()?;
             Some(Delivering::begin(typed.sink(letters.indices.len())?, &name, &node, letters))
         })),
     }
+}
+
+fn perform_lone(typed: Arc<dyn TypedMethod>, name: Arc<Name>, node: Weak<Doors>) -> PerformLone {
+    Box::new(move |message| deliver_lone(typed.sink(1)?, &name, node.upgrade()?, message))
 }
 
 fn perform<F: Form>(typed: Arc<dyn Performs<F>>, name: Arc<Name>, node: Weak<Doors>) -> Perform<F> {

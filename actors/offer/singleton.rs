@@ -27,7 +27,6 @@ use chinwag_protocol::{
     value::{Text, Value},
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use tokio::time::Instant;
 
 use super::{
     definition::{AnyOffer, Offer},
@@ -314,7 +313,8 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         }
         let key = format!("singleton/{gid}/{}", offer.name());
         let machine = singleton::Singleton::new(doors.me.key());
-        let (roll_call, began) = (RollCall::new(min_members), Instant::now());
+        let roll_call = RollCall::new(min_members);
+        let began = doors.now();
         let candidate = Candidate { doors: doors.clone(), gid, key, offer, term, machine, roll_call, began };
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::new(name, Vec::new(), Box::new(|| true)));
@@ -335,7 +335,7 @@ struct Candidate {
     term: Arc<Mutex<Option<Term>>>,
     machine: singleton::Singleton<Nid>,
     roll_call: RollCall<Nid>,
-    began: Instant,
+    began: Duration,
 }
 
 /// The questions of the roll call that are under way. An answer gives the member, and when it was asked.
@@ -383,7 +383,9 @@ impl Candidate {
             self.machine.stopped();
         }
         let members = self.doors.groups.deliver(Members(self.gid.clone())).await?.unwrap_or_default();
-        let (now, others, least) = (self.doors.clock.since(self.began), self.others(), self.roll_call.least());
+        let now = self.doors.now() - self.began;
+        let others = self.others();
+        let least = self.roll_call.least();
         let may_run = self.is_candidate() && members.contains(&self.doors.nid) && members.len() >= least;
         let is_chosen = may_run && others.keys().all(|other| *other > self.doors.nid);
         if !is_chosen {

@@ -143,7 +143,13 @@ impl Receipt {
 
     /// Makes the next batch say that the rumor is being performed. Returns whether that is new.
     pub(crate) fn mark(&self) -> bool {
-        let (Backlog { saving, reserve, .. }, waiting) = (&*self.backlog, &self.waiting);
+        self.mark_by(|gid, id| (self.backlog.reserve)(gid, id))
+    }
+
+    /// Does the same for a caller that has the rumor's group at hand, and reserves the rumor there.
+    pub(crate) fn mark_by(&self, reserve: impl FnOnce(&Gid, &Id<Nid>)) -> bool {
+        let saving = &self.backlog.saving;
+        let waiting = &self.waiting;
         if saving.is_closed() || waiting.is_at_risk.replace(true) {
             return false;
         }

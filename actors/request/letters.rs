@@ -7,7 +7,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, Reply},
+    call::{Call, CallError, Reply},
     link::posts::{Causes, Letter},
 };
 use futures_util::future::LocalBoxFuture;
@@ -46,3 +46,6 @@ pub(crate) struct Ended {
     /// The others, each with its index.
     pub others: Vec<(usize, Reply)>,
 }
+
+/// Polls for the end of one message, on any thread. It never wakes its task while it runs.
+pub(crate) type LoneOutcome = Box<dyn FnMut(&mut Context<'_>) -> Poll<Result<(), CallError>> + Send>;

@@ -32,7 +32,7 @@ use futures_util::FutureExt as _;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::Instant;
 
-use self::letters::{Ended, Letters, Outcomes};
+use self::letters::{Ended, Letters, LoneOutcome, Outcomes};
 use crate::runtime::{clock::Clock, errors::crashed, supervise::Delivery};
 
 /// A call on its way to the actor that answers it.
@@ -237,6 +237,11 @@ pub(crate) trait Invoke {
     /// The same for a call whose first argument is a typed message. A service that takes values gets it as one.
     fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
         request.with_value(&message, |request| self.invoke(request))
+    }
+
+    /// Begins a one-way message, if its actor runs on another thread and takes it now. No handler runs within this call.
+    fn invoke_lone(&self, _method: &str, _message: &Packed) -> Option<LoneOutcome> {
+        None
     }
 
     /// Begins several one-way messages, in order.

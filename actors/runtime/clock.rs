@@ -4,6 +4,8 @@
 //! own clock. Real time is tokio's, which all nodes of a process share. Only this file converts between the two, so a
 //! simulated node whose clock runs fast both acts early and gives up early.
 //!
+//! Real time stands still while the machine sleeps. A node's `Uptime` does not, because the rest of the cluster goes on.
+//!
 //! The time of day is another matter: it can be wrong, and it can jump. It numbers lives and stamps writes, and measures no duration.
 
 use std::{sync::Arc, time::Duration};
@@ -90,6 +92,43 @@ impl Clock {
     }
 }
 
+/// Reads a clock that never jumps, and that goes on while the machine sleeps. It shows zero if the system lacks it.
+#[doc(hidden)]
+pub type BootClock = fn() -> Duration;
+
+/// The time since a node started, by its clock and with the sleep of its machine. To the protocols, a sleep is thus a pause.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Uptime {
+    clock: Clock,
+    started: Instant,
+    /// With what it showed at the start.
+    boot_clock: Option<(BootClock, Duration)>,
+}
+
+impl Uptime {
+    pub fn start(clock: Clock, boot_clock: Option<BootClock>) -> Uptime {
+        Uptime {
+            clock,
+            started: Instant::now(),
+            boot_clock: boot_clock.map(|read| (read, read())).filter(|(_, shown)| !shown.is_zero()),
+        }
+    }
+
+    /// Returns the same in real time, from now on.
+    #[must_use]
+    pub fn restarted(&self) -> Uptime {
+        Uptime::start(Clock::default(), self.boot_clock.map(|(read, _)| read))
+    }
+
+    pub fn read(&self) -> Duration {
+        self.clock.to_local(match self.boot_clock {
+            Some((read, started)) => read().saturating_sub(started),
+            None => self.started.elapsed(),
+        })
+    }
+}
+
 /// Reads the time of day as it is now, in microseconds since 1970.
 pub type TimeOfDay = Arc<dyn Fn() -> u64 + Send + Sync>;
 
@@ -115,12 +154,24 @@ impl WallClock {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
     use super::*;
 
     #[test]
     fn a_clock_of_rate_1_converts_to_the_nanosecond() {
         let long = Duration::new(1 << 40, 123_456_789);
         assert_eq!((Clock::default().to_local(long), Clock::default().to_real(long)), (long, long));
+    }
+
+    #[test]
+    fn uptime_includes_the_sleep_of_the_machine() {
+        static HOURS: AtomicU64 = AtomicU64::new(5);
+        let uptime =
+            Uptime::start(Clock::default(), Some(|| Duration::from_secs(3_600 * HOURS.load(Ordering::Relaxed))));
+        HOURS.store(7, Ordering::Relaxed);
+        assert_eq!(uptime.read(), Duration::from_secs(7_200));
+        assert!(uptime.restarted().read() < Duration::from_secs(3_600));
     }
 
     #[test]

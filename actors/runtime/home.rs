@@ -3,7 +3,10 @@
 //! An address does not say where its actor runs. But an actor wakes the task that waits for its answer, and it does so on its own thread.
 
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, Wake, Waker},
     thread::{self, ThreadId},
 };
@@ -12,16 +15,32 @@ use actix::{Arbiter, ArbiterHandle};
 
 /// Where an actor runs, once it has answered. Clones share that.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Home(Arc<OnceLock<Option<ArbiterHandle>>>);
+pub(crate) struct Home(Arc<Findings>);
+
+#[derive(Debug, Default)]
+struct Findings {
+    thread: OnceLock<Option<ArbiterHandle>>,
+    /// Whether the actor has answered before its sender went on. That shows another thread, but not which.
+    has_preempted: AtomicBool,
+}
 
 impl Home {
     /// Returns the actor's thread, if that is known to be another one than the sender's, and to run tasks.
     pub(crate) fn elsewhere(&self) -> Option<&ArbiterHandle> {
-        self.0.get()?.as_ref()
+        self.0.thread.get()?.as_ref()
+    }
+
+    /// Returns whether the actor is known to run on another thread than the sender.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.elsewhere().is_some() || self.0.has_preempted.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_preemption(&self) {
+        self.0.has_preempted.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn is_known(&self) -> bool {
-        self.0.get().is_some()
+        self.0.thread.get().is_some()
     }
 
     /// Polls for answers of the actor, and notes where they come from. Nothing else may wake `poll`.
@@ -31,7 +50,7 @@ impl Home {
         poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>,
     ) -> Poll<()> {
         match poll(task) {
-            Poll::Pending if self.0.get().is_none() => {
+            Poll::Pending if self.0.thread.get().is_none() => {
                 let locator =
                     Locator { home: self.clone(), sender: thread::current().id(), task: task.waker().clone() };
                 poll(&mut Context::from_waker(&Arc::new(locator).into()))
@@ -52,8 +71,8 @@ impl Wake for Locator {
         let home = self.home.0.clone();
         match Arbiter::try_current().filter(|_| thread::current().id() != self.sender) {
             // a thread can have an arbiter that it does not run
-            Some(arbiter) => _ = arbiter.clone().spawn_fn(move || _ = home.set(Some(arbiter))),
-            None => _ = home.set(None),
+            Some(arbiter) => _ = arbiter.clone().spawn_fn(move || _ = home.thread.set(Some(arbiter))),
+            None => _ = home.thread.set(None),
         }
         self.task.wake_by_ref();
     }

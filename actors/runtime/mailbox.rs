@@ -151,6 +151,9 @@ impl<M: Message<Result: Send> + Send + 'static, T> Unanswered<M, T> {
     /// Sends a message. Returns false if the actor has stopped.
     pub(crate) fn send(&mut self, message: M, note: T) -> bool {
         let Some(sent) = self.receiver.send_reusing(message, self.spare.pop()) else { return false };
+        if matches!(sent, Sent::Ended(Some(_))) {
+            self.receiver.home.note_preemption();
+        }
         self.sent.push((note, sent));
         true
     }

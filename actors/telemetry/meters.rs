@@ -9,6 +9,7 @@ use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
     rc::Rc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -84,6 +85,8 @@ impl Meter {
 /// The counts of a node's calls. Anybody can add to them.
 #[derive(Debug, Default)]
 pub(crate) struct Meters {
+    /// The calls that end on other threads, and are not counted yet.
+    late: RefCell<Vec<(Rc<Meter>, LateCount)>>,
     served: Cell<u64>,
     /// By whether the service is one of a group, its name and the method.
     methods: RefCell<BTreeMap<(bool, Text, Text), Rc<Meter>>>,
@@ -91,7 +94,35 @@ pub(crate) struct Meters {
     requests: RefCell<BTreeMap<&'static str, u64>>,
 }
 
+/// The time of a call that ends on another thread, and whether it has failed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LateCount(Arc<OnceLock<(Duration, bool)>>);
+
+impl LateCount {
+    pub(crate) fn end(&self, took: Duration, has_failed: bool) {
+        self.0.get_or_init(|| (took, has_failed));
+    }
+}
+
 impl Meters {
+    /// Begins a call that is counted after its end, when the counts are next read or collected.
+    pub(crate) fn count_later(&self, meter: Rc<Meter>) -> LateCount {
+        let count = LateCount::default();
+        self.late.borrow_mut().push((meter, count.clone()));
+        count
+    }
+
+    /// Counts such calls that have ended, and returns the number of the others.
+    pub(crate) fn collect_late(&self) -> usize {
+        let mut late = self.late.borrow_mut();
+        late.retain(|(meter, count)| {
+            let Some(&(took, has_failed)) = count.0.get() else { return true };
+            meter.count(took, has_failed);
+            false
+        });
+        late.len()
+    }
+
     pub(crate) fn count_served(&self) {
         add(&self.served, 1);
     }
@@ -125,6 +156,7 @@ impl Meters {
 
     /// Reads the counts.
     pub(crate) fn read(&self) -> Metered {
+        self.collect_late();
         let read = |((group, service, method), meter): (&(bool, Text, Text), &Rc<Meter>)| {
             let Times { micros, classes } = meter.times.read();
             let (service, method, errors) = (service.to_string(), method.to_string(), meter.errors.get());

@@ -20,7 +20,7 @@ use chinwag_protocol::{
     peer,
     value::Value,
 };
-use tokio::{sync::mpsc, time::Instant};
+use tokio::sync::mpsc;
 
 use super::messages::Dispatch;
 use crate::{
@@ -30,7 +30,7 @@ use crate::{
     platform::transport::Transport,
     request::{FromPeer, Request, Response, Source},
     runtime::{
-        clock::{Clock, WallClock},
+        clock::{Clock, Uptime, WallClock},
         errors::{stopping, unknown_method},
         extensions::Extensions,
         owner::PublishedToAll,
@@ -45,8 +45,8 @@ use crate::{
             AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted,
             DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
             InterruptScripts, Keep, Meet, Members, NameAndChance, Observed, OwnGroups, Posted, Reconcile, RemoveGroup,
-            RemoveOffer, Save, ScriptsIdle, SendCall, SetFanout, StampAgain, StampEdit, StartService, StatedHashes,
-            Stop, Subscribe, Unreachable,
+            RemoveOffer, Returned, Save, ScriptsIdle, SendCall, SetFanout, StampAgain, StampEdit, StartService,
+            StatedHashes, Stop, Subscribe, Unreachable,
         },
         outboxes::Outboxes,
         stage::Stage,
@@ -78,7 +78,7 @@ door! {
 }
 door! {
     /// The gossip of all groups.
-    GossipDoor: Request, FromPeer, Broadcast, Enter, StatedHashes, Deleted, SetFanout
+    GossipDoor: Request, FromPeer, Broadcast, Enter, StatedHashes, Returned, Deleted, SetFanout
 }
 door! {
     /// The membership: which nodes are alive.
@@ -138,7 +138,7 @@ pub(crate) struct Doors {
     pub transport: ThreadBound<dyn Transport>,
     /// The one-way messages and typed rumors that have yet to leave.
     pub outboxes: Outboxes,
-    pub started: Instant,
+    pub uptime: Uptime,
     pub groups: Arc<dyn GroupsDoor>,
     /// The members of the groups, so that a message gets its member on its sender's thread.
     pub views: Arc<PublishedToAll<Groups>>,
@@ -176,7 +176,7 @@ pub(crate) struct Doors {
 impl Doors {
     /// Returns the time since the node's start.
     pub(crate) fn now(&self) -> Duration {
-        self.clock.since(self.started)
+        self.uptime.read()
     }
 
     /// Puts a call into the pipeline, from any thread.

@@ -234,7 +234,7 @@ pub(crate) struct Broadcast {
 }
 
 /// Makes this node enter a group, unless it has. Answered once it has entered, within
-/// [`rumor::GossipConfig::entry_time`](chinwag_protocol::rumor::GossipConfig::entry_time).
+/// [`rumor::GossipConfig::entry_time`](chinwag_protocol::rumor::GossipConfig::entry_time). A node that was removed only notes that.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct Enter {
@@ -250,6 +250,11 @@ pub(crate) struct StatedHashes {
     pub peer: Nid,
     pub hashes: Vec<(Gid, u64)>,
 }
+
+/// Members have taken this node for dead, so it may have missed rumors.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct Returned;
 
 /// A group has been deleted.
 #[derive(Debug, Message)]

@@ -28,7 +28,7 @@ use crate::{
     },
     request::ReplyFuture,
     runtime::{
-        clock::{Clock, TimeOfDay, WallClock},
+        clock::{BootClock, Clock, TimeOfDay, Uptime, WallClock},
         owner::{Published, PublishedToAll},
     },
     scripts::{MakeInterpreter, Scripts, Setup},
@@ -69,8 +69,7 @@ pub(crate) struct NodeState {
     pub wall_clock: WallClock,
     /// The time of day at the start, in milliseconds since 1970. The life can be later, if a former process had a fast clock.
     pub time_of_start: u64,
-    /// The real time at which the node started.
-    pub started: Instant,
+    pub uptime: Uptime,
     pub meters: Meters,
     pub admission: Admission,
     pub budgets: Arc<Budgets>,
@@ -123,7 +122,7 @@ impl NodeState {
             clock,
             wall_clock,
             time_of_start,
-            started: Instant::now(),
+            uptime: Uptime::start(clock, given.boot_clock),
             chance: RefCell::new(Chance::from_seed(seed)),
             settings,
             reachable,
@@ -159,7 +158,7 @@ impl NodeState {
 
     /// Time since the node started, by its clock.
     pub(crate) fn now(&self) -> Duration {
-        self.clock.since(self.started)
+        self.uptime.read()
     }
 
     /// Returns how long to wait for the node at an address.
@@ -246,6 +245,7 @@ pub(crate) struct Given {
     pub load: Option<ReadLoad>,
     pub incarnation: u64,
     pub time_of_day: Option<TimeOfDay>,
+    pub boot_clock: Option<BootClock>,
     pub acquainted: Option<u64>,
     pub returning: Option<Returning>,
     pub standing: Arc<Standing>,

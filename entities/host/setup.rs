@@ -7,7 +7,7 @@ use std::{
 };
 
 use chinwag::{CallError, actors::sharing::OpenTopics};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::status::{COMMITS, PURGES, STORE, Status, count};
 use crate::{
@@ -107,7 +107,7 @@ impl Setup {
     }
 
     pub(crate) async fn list_due(&self, after: Option<&DueRow>, most: usize) -> Result<DueRows, StoreError> {
-        let asked = Instant::now();
+        let asked = self.sender.node.stopwatch();
         let due = self.ask(STORE, self.store.backend().due(&self.sender.kind, after, most)).await?;
         self.store.clock().note(due.now, asked);
         Ok(due)

@@ -8,30 +8,30 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::Instant;
+use chinwag::actors::Uptime;
 
 /// The two clocks may drift apart by one in so many, which is the most by which NTP changes the rate of a clock.
 const DRIFT: i64 = 2_000;
 
 /// The earliest and the latest time that the store can have had at an instant, in microseconds.
 #[derive(Default)]
-pub(crate) struct Clock(Mutex<Option<([i64; 2], Instant)>>);
+pub(crate) struct Clock(Mutex<Option<([i64; 2], Uptime)>>);
 
 impl Clock {
     fn range(&self) -> Option<[i64; 2]> {
         let ([earliest, latest], at) = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
-        let passed = at.elapsed().as_micros() as i64;
+        let passed = at.read().as_micros() as i64;
         Some([earliest.saturating_add(passed - passed / DRIFT), latest.saturating_add(passed + passed / DRIFT)])
     }
 
-    /// Notes the time in an answer that has just come, and whose request has left at `asked`.
-    pub(crate) fn note(&self, millis: i64, asked: Instant) {
+    /// Notes the time in an answer that has just come, and whose request has left when `asked` was started.
+    pub(crate) fn note(&self, millis: i64, asked: Uptime) {
         let earliest = millis.saturating_mul(1_000);
-        let latest = earliest.saturating_add(999 + asked.elapsed().as_micros() as i64);
+        let latest = earliest.saturating_add(999 + asked.read().as_micros() as i64);
         let both = self.range().map(|known| [earliest.max(known[0]), latest.min(known[1])]);
         // ranges that do not meet show that the clock of the store has been set
         let range = both.filter(|[earliest, latest]| earliest <= latest).unwrap_or([earliest, latest]);
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((range, Instant::now()));
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((range, asked.restarted()));
     }
 
     /// Returns a time that the store has reached, in milliseconds since 1970.
@@ -56,18 +56,22 @@ mod tests {
 
     use super::*;
 
+    fn stopwatch() -> Uptime {
+        Uptime::start(Default::default(), None)
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_late_answer_does_not_move_the_clock_and_a_clock_that_was_set_does() {
-        let (clock, asked) = (Clock::default(), Instant::now());
+        let (clock, asked) = (Clock::default(), stopwatch());
         advance(Duration::from_secs(2)).await;
         clock.note(10_000, asked);
         assert_eq!([clock.now(), clock.latest()], [10_000, 12_001]);
-        clock.note(12_000, Instant::now());
-        let asked = Instant::now();
+        clock.note(12_000, stopwatch());
+        let asked = stopwatch();
         advance(Duration::from_secs(2)).await;
         clock.note(12_000, asked);
         assert_eq!([clock.now(), clock.latest()], [13_999, 14_001]);
-        clock.note(5_000, Instant::now());
+        clock.note(5_000, stopwatch());
         assert_eq!([clock.now(), clock.latest()], [5_000, 5_001]);
     }
 }

@@ -21,7 +21,7 @@ pub const PROTOCOL_METHODS: [&str; 12] =
     ["changes", "compare", "enter", "facts", "listing", "news", "offer", "ping", "pull", "recv", "relay", "sync"];
 
 /// The length of [`PROTOCOL_METHODS`] is part of its public type, so methods are added here.
-const LATER_METHODS: [&str; 5] = ["collect", "differences", "progress", "rosters", "settled"];
+const LATER_METHODS: [&str; 6] = ["collect", "differences", "positions", "progress", "rosters", "settled"];
 
 impl Call {
     /// Returns whether this is a call of gossip or membership. A node that is stopping still answers these calls,

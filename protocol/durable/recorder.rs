@@ -272,6 +272,12 @@ impl Recorder {
 
     /// Records what a node has seen of the gossip in a group.
     pub fn gossip<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>) {
+        self.gossip_of_member(gid, machine, true);
+    }
+
+    /// Does the same. The next process of a node that is no longer a member enters the group anew.
+    #[doc(hidden)]
+    pub fn gossip_of_member<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>, is_member: bool) {
         let before = self.gossip.get(gid).copied();
         let mut state = before.unwrap_or(InGroup { entered: false, numbered: i64::MIN, opaque: i64::MIN });
         for change in machine.take_changes(self.epoch) {
@@ -280,12 +286,14 @@ impl Recorder {
                 change => drop(self.push(&Entry::Seen(gid.clone(), change))),
             }
         }
-        state.entered |= machine.has_entered();
+        state.entered = is_member && (state.entered || machine.has_entered());
         if before != Some(state) {
             self.gossip.insert(gid.clone(), state);
             if state.entered {
                 let InGroup { numbered, opaque, .. } = state;
                 self.push(&Entry::Entered { gid: gid.clone(), numbered, opaque });
+            } else if before.is_some_and(|before| before.entered) {
+                self.remove(entry::gossip_key(gid));
             }
         }
     }

@@ -51,7 +51,7 @@ pub(super) struct Absence {
 pub struct ServiceChanges {
     /// The groups that were created, put or deleted.
     pub replaced: BTreeSet<Gid>,
-    /// The groups that this node has come into.
+    /// The groups that this node has come into, or was removed from.
     pub entered: BTreeSet<Gid>,
     /// The groups for which the node has no room, and why.
     pub refused: Vec<(Gid, CallError)>,

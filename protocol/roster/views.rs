@@ -107,7 +107,7 @@ impl Rosters {
         groups.show(entry)?;
         self.update_in_order(gid, touched, groups);
         self.services.replaced.insert(gid.clone());
-        if groups.lists(gid, &self.me) {
+        if groups.lists(gid, &self.me) || self.has_left_gossip(gid) {
             self.services.entered.insert(gid.clone());
         }
         self.note_change(gid);
@@ -159,10 +159,15 @@ impl Rosters {
         };
         if has_changed {
             self.note_change(gid);
-            if *nid == self.me && seat.is_some() {
+            if *nid == self.me && (seat.is_some() || self.has_left_gossip(gid)) {
                 self.services.entered.insert(gid.clone());
             }
         }
+    }
+
+    /// Returns whether this node was removed from a group, and so is a newcomer if it comes back. In `all`, it needs the news of membership.
+    pub fn has_left_gossip(&self, gid: &Gid) -> bool {
+        !gid.is_all() && self.has_removed(gid, &self.me)
     }
 
     /// Returns whether a view shows a node of its roster.

@@ -42,7 +42,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         match self.stage {
             Stage::Outside => self.enter(turn, None),
-            Stage::Entering(_) | Stage::Inside => {}
+            Stage::Entering(_) | Stage::Inside { .. } => {}
         }
         self.ask_witnesses(turn);
         if stretch > 1 || !self.has_entered() || self.would_only_find_traffic(turn.now) {

@@ -44,7 +44,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         match &self.stage {
             Stage::Outside => false,
             Stage::Entering(entering) => entering.is_overdue,
-            Stage::Inside => true,
+            Stage::Inside { .. } => true,
         }
     }
 
@@ -55,11 +55,30 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Makes a former member a newcomer that has come now. It keeps what it has seen.
+    #[doc(hidden)]
+    pub fn come_again(&mut self, now: Duration) {
+        self.stage = Stage::Outside;
+        self.entry = Some(Box::new(Entry::at(micros(now))));
+    }
+
     /// Makes a node that is alone in the group perform every rumor that is started from now on, also among members that it meets later.
     pub fn promise(&mut self, now: Duration) {
         if let Some(entry) = self.entry.as_mut().filter(|_| matches!(self.stage, Stage::Outside)) {
             entry.promised = entry.promised.min(micros(now));
         }
+    }
+
+    fn promised(&self) -> Birth {
+        match self.stage {
+            Stage::Inside { promised } => promised,
+            Stage::Outside | Stage::Entering(_) => self.entry.as_ref().map_or(Birth::MAX, |entry| entry.promised),
+        }
+    }
+
+    /// Returns whether this node had to perform a rumor of this birth, if it does not remember it.
+    pub(super) fn is_due(&self, born: Birth) -> bool {
+        born > self.promised() && !self.seen.may_have_forgotten(born, &self.config)
     }
 
     /// Notes how late the tick is. What the node reads next may have waited in a socket for that long, which its age leaves out.
@@ -143,7 +162,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 history.take_if(|history| !history.expire(now, lasts, keeps));
             }
             let is_empty = entry.earlier.is_none() && entry.belated.is_none();
-            is_empty && matches!(self.stage, Stage::Inside) && now > entry.promised.saturating_add(lasts)
+            is_empty && matches!(self.stage, Stage::Inside { .. }) && now > entry.promised.saturating_add(lasts)
         });
     }
 
@@ -154,7 +173,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let through = through.filter(|peer| *peer != self.me && !turn.view.is_reference(*peer));
         match &mut self.stage {
-            Stage::Inside => turn.out.push(Output::Entered),
+            Stage::Inside { .. } => turn.out.push(Output::Entered),
             Stage::Entering(entering) => {
                 if entering.is_overdue {
                     turn.out.push(Output::Entered);
@@ -319,7 +338,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     fn entered(&mut self, turn: &mut Turn<'_, P, M>, history: Earlier<P>) {
-        self.stage = Stage::Inside;
+        self.stage = Stage::Inside { promised: self.promised().min(micros(turn.now)) };
         self.take_part(turn, history);
     }
 
@@ -397,6 +416,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let more = ids.len() > limit;
         ids.truncate(limit);
         let incarnation = newcomer.and_then(|newcomer| self.seen.latest(newcomer));
-        History { entered: matches!(self.stage, Stage::Inside), incarnation, ids, more }
+        History { entered: matches!(self.stage, Stage::Inside { .. }), incarnation, ids, more }
     }
 }

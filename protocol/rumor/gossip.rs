@@ -84,7 +84,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     ///
     /// The node is in the group from its beginning, so it performs every rumor that it receives.
     pub fn new(me: P, incarnation: u64, config: Arc<GossipConfig>) -> Self {
-        Gossip { stage: Stage::Inside, entry: None, ..Gossip::newcomer(me, incarnation, config) }
+        Gossip {
+            stage: Stage::Inside { promised: Birth::MIN },
+            entry: None,
+            ..Gossip::newcomer(me, incarnation, config)
+        }
     }
 
     /// Creates the gossip of a node that joins a group which may have existed before. The node has to
@@ -103,7 +107,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             store: Store::default(),
             traffic: None,
             stage: Stage::Outside,
-            entry: Some(Box::new(Entry { came: 0, promised: Birth::MAX, paused: 0, earlier: None, belated: None })),
+            entry: Some(Box::new(Entry::at(0))),
             former: None,
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,

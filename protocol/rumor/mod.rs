@@ -74,7 +74,7 @@
 //!
 //! # What is not here
 //!
-//! The machine keeps no order and makes no origin wait: [`Order`] and [`Window`] do that beside it. There is no acknowledgement by all
+//! The machine keeps no order and makes no origin wait: `flow/` does that, by [`Order`] and [`Window`]. There is no acknowledgement by all
 //! members: `Settled` reports on the first peers. No tree outlasts its rumor, as those of Plumtree do, so there is none to repair. There is
 //! no membership: each call passes the members of the group.
 //!
@@ -96,6 +96,8 @@ mod comparing;
 mod config;
 mod doubts;
 mod entering;
+#[doc(hidden)]
+pub mod flow;
 mod former;
 mod gossip;
 mod handing;

@@ -11,7 +11,7 @@
 //! need no order. If the former process of the member has performed the predecessor, the rumor waits for the last one that this process
 //! left out. While an origin is cut off, its missing rumor may still come, so the later ones wait for as long as rumors are retained.
 
-use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
+use std::{collections::BTreeMap, fmt, ops::Bound, str::FromStr, time::Duration};
 
 use super::{Content, Gossip, GossipConfig, Id};
 use crate::{life::MOST, peer_id::PeerId};
@@ -28,10 +28,19 @@ const AHEAD: u64 = 8_192;
 pub struct Place {
     /// The life of the origin.
     pub life: u64,
-    /// The sequence of the rumor before it. It is 0 if there is none, or if no member retains that one any more.
+    /// The sequence of the rumor before it. It is 0 if there is none, and can be if no member retains that one any more.
     pub previous: u64,
     /// How many messages the origin has sent before it in this life. A rumor can carry several.
     pub number: u64,
+}
+
+impl Place {
+    /// Returns the place after a rumor that stands here, with this sequence and so many messages.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after(self, sequence: u64, messages: u64) -> Place {
+        Place { life: self.life, previous: sequence, number: self.number + messages }
+    }
 }
 
 impl fmt::Display for Place {
@@ -104,6 +113,17 @@ struct Done {
     lost: u64,
 }
 
+impl Done {
+    /// Notes that a rumor is performed.
+    fn advance<P: Copy>(&mut self, origin: P, sequence: u64, place: Place, messages: u64, past: &mut impl Past<P>) {
+        if place.previous + 1 < sequence {
+            past.pass((origin, place.life), sequence - 1);
+        }
+        let next = Id::Numbered { origin, incarnation: place.life, sequence: sequence + 1 };
+        self.number = past.spared(&next).is_none().then_some(place.number + messages);
+    }
+}
+
 /// What a member knows of the rumors that do not wait in its [`Order`].
 trait Past<P> {
     /// Whether the member has seen a rumor, or has entered the group after it.
@@ -149,7 +169,7 @@ impl<P: PeerId, M: Content> Past<P> for Gossip<P, M> {
     }
 
     fn pass(&mut self, life: (P, u64), sequence: u64) {
-        self.seen.pass(life, sequence);
+        Gossip::pass(self, life, sequence);
     }
 }
 
@@ -174,6 +194,53 @@ impl<P: Copy + Ord, T> Order<P, T> {
         if let Some(replaced) = held.rumors.insert(key, arrival) {
             (self.count, self.bytes) = (self.count - 1, self.bytes - replaced.bytes);
         }
+    }
+
+    /// Counts a new rumor as performed if it follows the last one of its life, and nothing of its origin waits. It then needs no entry.
+    pub(super) fn pass_if_next<M: Content>(
+        &mut self,
+        origin: P,
+        sequence: u64,
+        arrival: &Arrival<T>,
+        machine: &mut Gossip<P, M>,
+    ) -> bool
+    where
+        P: PeerId,
+    {
+        let Place { life, previous, number } = arrival.place;
+        let Some(done) = self.done.get_mut(&(origin, life)) else { return false };
+        let is_next = done.number == Some(number)
+            && done.lost < sequence
+            && previous < sequence
+            && !self.held.contains_key(&origin);
+        if is_next {
+            done.advance(origin, sequence, arrival.place, arrival.messages, machine);
+        }
+        is_next
+    }
+
+    /// Notes that the messages of a life before a place are not missing, unless more is known.
+    pub(super) fn count_from(&mut self, origin: P, place: Place, config: &GossipConfig) {
+        if !self.held.contains_key(&origin) && !self.done.contains_key(&(origin, place.life)) {
+            self.remember((origin, place.life), Done { number: Some(place.number), lost: 0 }, config);
+        }
+    }
+
+    /// Forgets how far a life has come, because that was a lie.
+    pub(super) fn revoke(&mut self, origin: P, life: u64) {
+        self.done.remove(&(origin, life));
+        let Some(held) = self.held.get_mut(&origin) else { return };
+        let before = held.rumors.len();
+        held.rumors.retain(|(of, _), arrival| *of != life || arrival.rumor.is_some());
+        self.count -= before - held.rumors.len();
+        if held.rumors.is_empty() {
+            self.held.remove(&origin);
+        }
+    }
+
+    /// Returns the first origin within a bound whose rumors wait.
+    pub(super) fn first_origin(&self, from: Bound<P>) -> Option<P> {
+        self.held.range((from, Bound::Unbounded)).next().map(|(origin, _)| *origin)
     }
 
     /// Notes that a rumor without a place was performed, such as one that a node of an earlier release has passed on.
@@ -259,10 +326,7 @@ impl<P: Copy + Ord, T> Order<P, T> {
                 if is_late {
                     step = rumor.map(Step::Skip);
                 } else if let Some(rumor) = rumor {
-                    if previous + 1 < sequence {
-                        past.pass((origin, life), sequence - 1);
-                    }
-                    done.number = past.spared(&id(sequence + 1)).is_none().then_some(number + messages);
+                    done.advance(origin, sequence, Place { life, previous, number }, messages, past);
                     step = Some(Step::Perform(rumor));
                 }
             }

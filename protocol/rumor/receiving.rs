@@ -1,7 +1,7 @@
 //! Receiving rumors, answering pulls, and handling the ends of requests.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::arriving::LONG_PUSH;
@@ -225,7 +225,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let hash = stable_hash(&former, &rumor.message);
         // All nodes receive the new id instead, so that no comparison would show a forgery under the former one.
         self.doubt_held(turn, &former);
-        if self.store.get(&former).is_some_and(|held| !held.waiting && held.source != Source::Own && held.hash == hash)
+        if self
+            .store
+            .get(&former)
+            .is_some_and(|held| !held.waiting && held.source != Source::Own && held.hash(&former) == hash)
         {
             self.store.remove(&former);
         }
@@ -284,7 +287,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let to = Id::Numbered { origin, incarnation, sequence: sequence_now };
         self.traffic_mut().own.insert((incarnation, sequence_now), 0);
         let former = held.former.or(Some((life, sequence)));
-        self.hold(&to, Held { former, hash: stable_hash(&to, &held.message), waiting: true, served: None, ..held });
+        self.hold(&to, Held { former, hash: OnceLock::new(), waiting: true, served: None, ..held });
         self.enqueue(Queue::Main, QueuedRumor { id: to.clone(), size, from: None, arc: None });
         turn.out.push(Output::Reissued { from: id.clone(), to });
         self.wake(turn);

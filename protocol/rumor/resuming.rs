@@ -18,7 +18,7 @@ use super::config::GossipConfig;
 use super::former::Former;
 use super::gossip::Gossip;
 use super::message::{Answer, Content, History, Id, Request, Rumor};
-use super::seen::{Mark, Seen};
+use super::seen::{Birth, Mark, Seen};
 use super::spreading::rumor;
 use super::stage::Stage;
 use super::store::{Held, Source};
@@ -51,7 +51,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         gossip.former = Some(Box::new(Former { until, life, seen, regained: Seen::default(), has_asked: false }));
         if remembered.entered {
             // the node keeps its first entry
-            (gossip.stage, gossip.entry) = (Stage::Inside, None);
+            gossip.stage = Stage::Inside { promised: Birth::MIN };
+            gossip.entry = None;
         }
         gossip
     }
@@ -80,6 +81,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub fn postpone(&mut self, id: &Id<P>) {
         let former = self.store.get(id).and_then(|held| id.formerly(held.former));
         self.seen.postpone(id, former);
+    }
+
+    /// Stores that this node waits for no rumor of a life up to this sequence.
+    pub(super) fn pass(&mut self, life: (P, u64), sequence: u64) {
+        self.seen.pass(life, sequence, &self.config);
     }
 
     /// Makes a postponed rumor part of the next changes. The driver stores these, and then performs it.

@@ -201,12 +201,30 @@ impl<P: Copy + Ord> Seen<P> {
     }
 
     /// Stores the rumors of a life up to this one as seen, except those that are postponed.
-    pub(super) fn pass(&mut self, key: (P, u64), sequence: u64) {
+    pub(super) fn pass(&mut self, key: (P, u64), sequence: u64, config: &GossipConfig) {
+        let has_room = self.changed.is_some() && self.lives.len() < config.origins;
+        if has_room && !self.lives.contains_key(&key) && !self.superseded(key.0, key.1, config) {
+            self.lives.insert(key, Box::new(Life { youngest: self.horizon, horizon: self.horizon, ..Life::default() }));
+            self.supersede(key.0, config);
+        }
         if let Some(changed) = self.changed.as_mut().filter(|_| self.lives.contains_key(&key)) {
             let passed = changed.passed.entry(key).or_default();
             *passed = sequence.max(*passed);
             changed.lives.insert(key);
         }
+    }
+
+    /// Undoes that.
+    pub(super) fn revoke_pass(&mut self, key: (P, u64)) {
+        if let Some(changed) = &mut self.changed {
+            changed.passed.remove(&key);
+            changed.lives.insert(key);
+        }
+    }
+
+    /// Returns whether a rumor of this birth may have been seen and forgotten.
+    pub(super) fn may_have_forgotten(&self, born: Birth, config: &GossipConfig) -> bool {
+        is_beyond(self.horizon, born, config)
     }
 
     /// Iterates over the lives that matter, given the birth of their youngest rumor, starting after one of them, with the highest

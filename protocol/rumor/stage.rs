@@ -15,7 +15,10 @@ pub(super) enum Stage<P> {
     /// It has asked for the history.
     Entering(Box<Entering<P>>),
     /// It has entered, and performs new rumors.
-    Inside,
+    Inside {
+        /// Its [`Entry::promised`], which is needed for longer than the entry.
+        promised: Birth,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -50,6 +53,12 @@ pub(super) struct Entry<P> {
     pub(super) earlier: Option<Box<Earlier<P>>>,
     /// A history that came after `promised`. Its younger rumors are due to the node.
     pub(super) belated: Option<Box<Earlier<P>>>,
+}
+
+impl<P> Entry<P> {
+    pub(super) fn at(came: Birth) -> Entry<P> {
+        Entry { came, promised: Birth::MAX, paused: 0, earlier: None, belated: None }
+    }
 }
 
 /// A request without an answer.

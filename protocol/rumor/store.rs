@@ -2,12 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use super::config::GossipConfig;
 use super::message::{Content, Id, Page, Rumor, Size, Stretch, Urgency, stable_hash};
 use super::seen::Birth;
 use crate::peer_id::PeerId;
+
+/// How many rumors can wait for their hashes, so that these delay no delivery. A guess.
+const MAX_UNHASHED: u32 = 32;
 
 #[derive(Clone, Debug)]
 pub(super) struct Held<P, M> {
@@ -18,8 +22,8 @@ pub(super) struct Held<P, M> {
     pub(super) replay: bool,
     pub(super) former: Option<(u64, u64)>,
     pub(super) source: Source,
-    /// The hash of the id and the message.
-    pub(super) hash: u64,
+    /// The hash of the id and the message, once it has been needed.
+    pub(super) hash: OnceLock<u64>,
     pub(super) size: Size,
     /// Whether the rumor still has to be spread, so that it must not be dropped.
     pub(super) waiting: bool,
@@ -60,18 +64,20 @@ pub(super) struct Store<P, M> {
     /// The memory that the messages take.
     bytes: usize,
     /// The number of calm rumors.
-    calm: usize,
+    calm: u32,
     /// The sum of the hashes of the rumors, which is the same for equal sets and takes one step per change.
     hash: u64,
+    /// The sum lacks so many of the youngest rumors.
+    unhashed: u32,
 }
 
 impl<P, M> Default for Store<P, M> {
     fn default() -> Self {
-        Store { held: BTreeMap::new(), by_birth: BTreeSet::new(), bytes: 0, calm: 0, hash: 0 }
+        Store { held: BTreeMap::new(), by_birth: BTreeSet::new(), bytes: 0, calm: 0, hash: 0, unhashed: 0 }
     }
 }
 
-impl<P: PeerId, M> Store<P, M> {
+impl<P: PeerId, M: Content> Store<P, M> {
     pub(super) fn get(&self, id: &Id<P>) -> Option<&Held<P, M>> {
         self.held.get(id).map(|held| &**held)
     }
@@ -89,14 +95,31 @@ impl<P: PeerId, M> Store<P, M> {
     }
 
     pub(super) fn hash(&self) -> u64 {
-        self.hash
+        self.youngest()
+            .take(self.unhashed as usize)
+            .filter_map(|id| self.hash_of(id))
+            .fold(self.hash, u64::wrapping_add)
+    }
+
+    fn hash_of(&self, id: &Id<P>) -> Option<u64> {
+        self.get(id).map(|held| held.hash(id))
+    }
+
+    fn complete_hash(&mut self) {
+        self.hash = self.hash();
+        self.unhashed = 0;
     }
 
     pub(super) fn insert(&mut self, id: Id<P>, held: Held<P, M>) {
         self.remove(&id);
         self.bytes += held.size.memory;
-        self.calm += usize::from(held.urgency.is_calm());
-        self.hash = self.hash.wrapping_add(held.hash);
+        self.calm += u32::from(held.urgency.is_calm());
+        if self.unhashed < MAX_UNHASHED && self.by_birth.last().is_none_or(|(born, _)| *born < held.born) {
+            self.unhashed += 1;
+        } else {
+            self.complete_hash();
+            self.hash = self.hash.wrapping_add(held.hash(&id));
+        }
         self.by_birth.insert((held.born, id.clone()));
         self.held.insert(id, Box::new(held));
     }
@@ -104,8 +127,12 @@ impl<P: PeerId, M> Store<P, M> {
     pub(super) fn remove(&mut self, id: &Id<P>) -> Option<Held<P, M>> {
         let held = self.held.remove(id)?;
         self.bytes -= held.size.memory;
-        self.calm -= usize::from(held.urgency.is_calm());
-        self.hash = self.hash.wrapping_sub(held.hash);
+        self.calm -= u32::from(held.urgency.is_calm());
+        if self.youngest().take(self.unhashed as usize).any(|unhashed| unhashed == id) {
+            self.unhashed -= 1;
+        } else {
+            self.hash = self.hash.wrapping_sub(held.hash(id));
+        }
         self.by_birth.remove(&(held.born, id.clone()));
         Some(*held)
     }
@@ -132,13 +159,12 @@ impl<P: PeerId, M> Store<P, M> {
         for id in Vec::from_iter(self.born_before(limits).cloned()) {
             self.remove(&id);
         }
+        self.complete_hash();
     }
 
     /// Returns the hash that [`expire`](Self::expire) would leave.
     pub(super) fn hash_without(&self, limits: (Birth, Birth)) -> u64 {
-        self.born_before(limits)
-            .filter_map(|id| self.held.get(id))
-            .fold(self.hash, |hash, held| hash.wrapping_sub(held.hash))
+        self.born_before(limits).filter_map(|id| self.hash_of(id)).fold(self.hash(), u64::wrapping_sub)
     }
 
     fn born_before(&self, (limit, calm_limit): (Birth, Birth)) -> impl Iterator<Item = &Id<P>> {
@@ -225,7 +251,7 @@ impl<P: PeerId, M> Store<P, M> {
 
     /// Returns the sum of the hashes of the held rumors with these ids, and their number.
     fn sum(&self, ids: RangeInclusive<Id<P>>) -> (u64, u64) {
-        self.held.range(ids).fold((0, 0), |(sum, count), (_, held)| (sum.wrapping_add(held.hash), count + 1))
+        self.held.range(ids).fold((0, 0), |(sum, count), (id, held)| (sum.wrapping_add(held.hash(id)), count + 1))
     }
 
     /// Iterates over the ids after one and up to another, ascending.
@@ -240,10 +266,14 @@ impl<P: PeerId, M> Store<P, M> {
 }
 
 impl<P: PeerId, M: Content> Held<P, M> {
+    pub(super) fn hash(&self, id: &Id<P>) -> u64 {
+        *self.hash.get_or_init(|| stable_hash(id, &self.message))
+    }
+
     /// Holds a rumor that does not have to be spread.
     pub(super) fn new(rumor: Rumor<P, M>, born: Birth, source: Source) -> Self {
-        let Rumor { id, hop, age: _, urgency, replay, former, size, message } = rumor;
-        let hash = stable_hash(&id, &message);
+        let Rumor { id: _, hop, age: _, urgency, replay, former, size, message } = rumor;
+        let hash = OnceLock::new();
         let (waiting, pushed_to, served) = Default::default();
         Held { message, hop, born, urgency, replay, former, source, hash, size, waiting, pushed_to, served }
     }

@@ -37,7 +37,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn doubt_held(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
         let Some(held) = self.store.get(id) else { return };
         match held.source {
-            Source::Relay => self.doubt(turn, id, MarkedFor::Message(held.hash)),
+            Source::Relay => self.doubt(turn, id, MarkedFor::Message(held.hash(id))),
             Source::Regained => self.doubt(turn, id, MarkedFor::Unknown),
             Source::Own | Source::Verified => {}
         }
@@ -118,7 +118,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             MarkedFor::Former(stated) => real.former != Some(stated),
             MarkedFor::Unknown => false,
         };
-        if !is_missed && held.is_none_or(|held| held.hash == hash) {
+        if !is_missed && held.is_none_or(|held| held.hash(id) == hash) {
             return;
         }
         let waiting = held.is_some_and(|held| held.waiting);

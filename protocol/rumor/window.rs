@@ -82,11 +82,13 @@ impl<P> Default for Window<P> {
 impl<P: Copy + Ord> Window<P> {
     /// Returns the place of an own rumor that is started now.
     pub fn place(&self, now: Duration, life: u64, config: &GossipConfig) -> Place {
-        match self.next {
-            next if next.life != life => Place { life, previous: 0, number: 0 },
-            next if self.pause(now) > config.retained_age => Place { previous: 0, ..next },
-            next => next,
-        }
+        let next = self.next_in(life);
+        if self.pause(now) > config.retained_age { Place { previous: 0, ..next } } else { next }
+    }
+
+    /// Returns the same, with a predecessor of any age.
+    pub(super) fn next_in(&self, life: u64) -> Place {
+        if self.next.life == life { self.next } else { Place { life, previous: 0, number: 0 } }
     }
 
     /// Returns the place after the last own rumor, while members can still get that rumor.
@@ -101,7 +103,8 @@ impl<P: Copy + Ord> Window<P> {
 
     /// Notes an own rumor.
     pub fn started(&mut self, now: Duration, (place, sequence): (Place, u64), messages: u64, bytes: usize) {
-        (self.next, self.last_start) = (Place { previous: sequence, number: place.number + messages, ..place }, now);
+        self.next = place.after(sequence, messages);
+        self.last_start = now;
         self.since.get_or_insert(self.total);
         self.received(bytes);
     }

@@ -279,3 +279,24 @@ async fn a_call_from_a_thread_without_a_runtime_ends_at_its_deadline() {
     });
     assert_eq!(kind(off_thread(|| calling.join().unwrap()).await), ErrorKind::DeadlineExceeded);
 }
+
+#[actix::test]
+async fn lone_rumors_keep_their_order_with_bursts_and_are_counted_with_their_failures() {
+    let (host, other, log) = pair().await;
+    let evens = logs::<Even>(&other, "even");
+    let parses = logs::<WithTextError<Parse>>(&other, "parse");
+    for round in 0..20 {
+        evens.gossip(Even(0)).await.unwrap();
+        for number in 1..=round {
+            evens.spread(Even(number)).await.unwrap();
+        }
+        assert_eq!(log.take(round as usize + 1).await, Vec::from_iter(0..=round));
+        parses.gossip(WithTextError(Parse("no number".into()))).await.unwrap();
+    }
+    let failed =
+        || host.handle().message_failures().iter().filter(|of| of.reason == "failed").map(|of| of.count).sum::<u64>();
+    until("all failures are counted", async || failed() == 20).await;
+    let handle = host.handle().clone();
+    host.drain().await;
+    assert_eq!(handle.not_handed_over().len(), 0);
+}

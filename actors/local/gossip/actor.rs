@@ -14,6 +14,7 @@ use chinwag_protocol::{
 use super::{
     fanout::compute_fanout,
     group::GroupGossip,
+    host::FlowInput,
     liveness::LivenessObserver,
     options::Options,
     outcomes::PendingOutcome,
@@ -98,6 +99,9 @@ impl Gossip {
             if !group.has_entered() {
                 group.input(&entry, &self.state, Input::Enter { through: None }, &mut outputs);
             }
+            if self.state.returning.is_some() {
+                self.tell_flow(gid, &mut group, &entry, FlowInput::Returned);
+            }
             groups.insert(gid.clone(), group);
         }
         let Some(group) = groups.get_mut(gid) else { return Err(left_group()) };
@@ -116,11 +120,11 @@ impl Gossip {
             // Other members have to hear of it before they accept the next messages.
             self.liveness.life_raised();
         }
+        let performed = self.carry_out(gid, group, &entry, outputs);
+        self.poll_flow(gid, group, &entry);
         if group.has_changes() {
             self.state.touch();
         }
-        let performed = self.carry_out(gid, group, &entry, outputs);
-        self.release(gid, group, &entry);
         if group.retained_bytes() > retained || shared.is_full.get() {
             shared.is_full.set(bound_retained(&mut groups, shared.most_bytes));
         }
@@ -136,7 +140,9 @@ impl Gossip {
             // A group that is put again under this name is another group, which this node did not found.
             self.shared.founded.borrow_mut().retain(|founded| founded != gid);
             if let Some(group) = self.shared.groups.borrow_mut().get_mut(gid) {
-                self.release_all(gid, group);
+                for rumor in std::mem::take(&mut group.flow).into_rumors() {
+                    self.perform_received(gid, group, &Default::default(), rumor);
+                }
             }
             self.shared.delete_group(gid, &self.state);
         }
@@ -199,10 +205,10 @@ impl Gossip {
     }
 
     /// Handles a timer that has expired.
-    pub(super) fn expired(&self, (gid, instance, wait): (Gid, u64, Wait), context: &mut Context<Gossip>) {
+    pub(super) fn expired(&self, gid: &Gid, instance: u64, wait: Wait) {
         match wait {
-            Wait::Machine(timer) => self.timer(&gid, instance, timer),
-            Wait::Flow => self.look(&gid, instance, context),
+            Wait::Machine(timer) => self.timer(gid, instance, timer),
+            Wait::Flow => self.report_to_flow(gid, instance, FlowInput::Timer),
         }
     }
 
@@ -238,7 +244,9 @@ impl Actor for Gossip {
         let groups =
             Vec::from_iter(self.shared.groups.borrow().iter().map(|(gid, group)| (gid.clone(), group.instance)));
         for (gid, instance) in groups {
-            Wait::ALL.into_iter().for_each(|wait| self.expired((gid.clone(), instance, wait), context));
+            for wait in Wait::ALL {
+                self.expired(&gid, instance, wait);
+            }
         }
         self.take_over();
         let door = Rc::new(self.clone());

@@ -3,6 +3,7 @@
 use actix::{Context, Handler, ResponseFuture};
 use chinwag_protocol::{
     call::{CallError, ErrorKind, GroupReply, Reply},
+    group::Entry,
     identity::{Gid, Sid},
     peer::Shared,
     rumor::Manner,
@@ -14,7 +15,9 @@ use tokio::{
 
 use super::{
     actor::Gossip,
+    group::GroupGossip,
     heard::{Hearing, Way},
+    host::{FlowInput, OwnRumor},
     outcomes::not_finished,
     pending::BroadcastReplies,
     performing::to_call,
@@ -28,15 +31,39 @@ use crate::{
 impl Handler<Broadcast> for Gossip {
     type Result = ResponseFuture<Reply>;
 
-    fn handle(&mut self, message: Broadcast, context: &mut Context<Gossip>) -> ResponseFuture<Reply> {
-        if message.message.is_news() { self.start(message) } else { self.start_in_turn(message, context) }
+    fn handle(&mut self, broadcast: Broadcast, _: &mut Context<Gossip>) -> ResponseFuture<Reply> {
+        let gid = broadcast.gid.clone();
+        let started = if broadcast.message.is_news() {
+            self.drive(&gid, |group, entry, _, _| Ok(self.start(group, entry, broadcast))).map(|(replies, _)| replies)
+        } else {
+            self.start_in_turn(gid, broadcast)
+        };
+        started.unwrap_or_else(|why| ready(Err(why)))
     }
 }
 
 impl Gossip {
+    /// Starts a rumor of an application, once the earlier ones have started and no member is too far behind. A call of `gossip.send` starts
+    /// its rumor after half of its time in any case, so that one slow member does not make the calls of all origins fail.
+    fn start_in_turn(&self, gid: Gid, broadcast: Broadcast) -> Result<ReplyFuture, CallError> {
+        let left = broadcast.origin.time_left();
+        let (start, mut started) = oneshot::channel();
+        // A caller with a deadline keeps half of it for the answers. The sender of a bundle has none, and sends it again.
+        let due = (!broadcast.message.is_bundle()).then(|| self.state.now() + left / 2);
+        self.drive_flow(&gid, FlowInput::Submitted { rumor: Box::new(OwnRumor { broadcast, start }), due })?;
+        if let Ok(replies) = started.try_recv() {
+            return Ok(replies);
+        }
+        let end = self.state.clock.after(left - left / 8);
+        Ok(Box::pin(async move {
+            let deleted = |_| CallError::new(ErrorKind::UnknownGroup, format!("the group {gid} was deleted"));
+            timeout_at(end, started).await.map_err(|_| too_far_behind())?.map_err(deleted)?.await
+        }))
+    }
+
     /// Starts a rumor now, and returns the future of the replies.
-    pub(super) fn start(&self, message: Broadcast) -> ReplyFuture {
-        match self.broadcast(message) {
+    pub(super) fn start(&self, group: &mut GroupGossip, entry: &Entry, message: Broadcast) -> ReplyFuture {
+        match self.broadcast(group, entry, message) {
             Ok(replies) => Box::pin(async move { Ok(replies.await?.into()) }),
             Err(error) => ready(Err(error)),
         }
@@ -44,6 +71,8 @@ impl Gossip {
 
     fn broadcast(
         &self,
+        group: &mut GroupGossip,
+        entry: &Entry,
         message: Broadcast,
     ) -> Result<impl Future<Output = Result<GroupReply, CallError>> + use<>, CallError> {
         let Broadcast { gid, message, origin, urgency, replay, started } = message;
@@ -56,23 +85,37 @@ impl Gossip {
         // Otherwise every member would reject an invalid name, or a call that the sender may not make.
         call.check_names()?;
         check_rights(&call)?;
-        let own_sid = self.state.groups.borrow().get(&gid)?.sid_of(&self.state.nid).cloned();
+        let own_sid = entry.members.sid_of(&self.state.nid).cloned();
         // peers can have the rumor before this thread goes on
         let began = self.state.now();
-        let (((id, replies), message), _) = self.drive(&gid, |group, entry, state, out| {
-            let message = Shared::new(if message.is_news() { message } else { group.placed(message, state.now()) });
-            Ok((group.broadcast(entry, state, message.clone(), Manner { urgency, replay }, out)?, message))
-        })?;
+        let message = Shared::new(if message.is_news() { message } else { group.placed(message, began) });
+        let mut outputs = Vec::new();
+        let (id, replies) =
+            group.broadcast(entry, &self.state, message.clone(), Manner { urgency, replay }, &mut outputs)?;
+        self.carry_out(&gid, group, entry, outputs);
+        if let Some(place) = message.place() {
+            let started = FlowInput::Started {
+                id: id.clone(),
+                place,
+                messages: message.calls().2,
+                bytes: message.memory_bytes(),
+            };
+            self.tell_flow(&gid, group, entry, started);
+        }
         if let Some(hearing) = Hearing::started(&gid, &id, &message, urgency, began) {
             self.shared.heard.borrow_mut().note(hearing, Way::Started);
         }
-        let own_outcome = own_sid.map(|sid| (sid, self.perform_own((&gid, id), &message, call, letters)));
+        let own_outcome = own_sid.map(|sid| (sid, self.perform_own(&gid, group, id, &message, call, letters)));
         // an error means that the sender no longer waits
         started.into_iter().for_each(|started| _ = started.send(()));
         // The reply is sent an eighth early, so that the caller gets it before its own deadline.
         let left = origin.time_left();
         Ok(collect_replies(gid, replies, own_outcome, message.is_bundle(), self.state.clock.after(left - left / 8)))
     }
+}
+
+pub(super) fn too_far_behind() -> CallError {
+    CallError::new(ErrorKind::Busy, "a member of the group is too far behind with the rumors of this node")
 }
 
 /// Waits until `deadline` for the replies of the peers that the rumor was sent to first, and of this node itself. Peers that

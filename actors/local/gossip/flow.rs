@@ -1,59 +1,154 @@
-//! [`Flow`]: what waits in a group so that rumors keep their order and no member is overrun.
+//! Drives the [flow](chinwag_protocol::rumor::flow) of each group, which decides when rumors start and are performed.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    time::Duration,
-};
-
+use actix::{Context, Handler};
 use chinwag_protocol::{
-    call::Reply,
-    identity::Nid,
-    peer::Shared,
-    rumor::{Id, Order, Place, Window},
+    call::{self, Call, CallError, ErrorKind, Rights},
+    group::{Entry, Member},
+    identity::{Gid, Nid},
+    peer::Method,
+    rumor::flow::{Question, Reply},
 };
-use tokio::sync::oneshot;
 
-use crate::{limits::limiter::Permit, request::ReplyFuture, wiring::messages::Broadcast};
+use super::{
+    actor::{Gossip, left_group},
+    broadcasting::too_far_behind,
+    group::GroupGossip,
+    host::{FlowInput, FlowOutput, client_of},
+    performing::tell,
+    questions,
+    timers::Wait,
+};
+use crate::{
+    cluster::events::Event,
+    request::{Request, Response, ready, value},
+    runtime::errors::stopping,
+    wiring::messages::Returned,
+};
 
-/// The rumors that wait in one group.
-#[derive(Default)]
-pub(super) struct Flow {
-    /// Those of other origins.
-    pub order: Order<Nid, NewRumor>,
-    /// The origins that have been asked for a missing rumor, and have not answered since.
-    pub asked: BTreeSet<Nid>,
-    pub last_asked: Duration,
-    /// Those of this node, once it has sent one.
-    pub own: Option<Box<Own>>,
-    /// The place up to which the own rumors are with a member that stays, or in this node's file.
-    pub confirmed: Place,
-    /// When the timer expires that looks at what waits.
-    pub next_look: Option<Duration>,
+impl Gossip {
+    /// Gives the flow of a group an input, and carries out all that follows.
+    pub(super) fn drive_flow(&self, gid: &Gid, input: FlowInput) -> Result<(), CallError> {
+        let driven = self.drive(gid, |group, entry, _, _| {
+            self.tell_flow(gid, group, entry, input);
+            Ok(())
+        });
+        driven.map(drop)
+    }
+
+    /// Does the same for the end of a timer or a question, unless its group has been deleted since.
+    pub(super) fn report_to_flow(&self, gid: &Gid, instance: u64, input: FlowInput) {
+        if self.shared.is_current(gid, instance) {
+            let _ = self.drive_flow(gid, input);
+        }
+    }
+
+    /// Gives the flow an input while its group is being driven.
+    pub(super) fn tell_flow(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry, input: FlowInput) {
+        let output = group.with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.handle(context, input));
+        if let Some(output) = output {
+            self.carry_out_for_flow(gid, group, entry, output);
+        }
+    }
+
+    /// Carries out all that the flow has to do now.
+    pub(super) fn poll_flow(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry) {
+        while let Some(output) = group.with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.poll(context))
+        {
+            self.carry_out_for_flow(gid, group, entry, output);
+        }
+    }
+
+    fn carry_out_for_flow(&self, gid: &Gid, group: &mut GroupGossip, entry: &Entry, output: FlowOutput) {
+        match output {
+            FlowOutput::Perform(rumor) => self.perform_received(gid, group, &entry.members, rumor),
+            FlowOutput::Skip(rumor) => {
+                group.reserve(&rumor.id);
+                tell(rumor.outcome, value(()));
+            }
+            FlowOutput::Gap { origin, missed } => {
+                self.caller.doors().reports.rumors_missed(gid, &origin.sid(), missed);
+                self.liveness.notify(Event::Gap { gid: gid.clone(), origin, missed });
+            }
+            FlowOutput::Seek(id) => {
+                let mut outputs = Vec::new();
+                group.seek(entry, &self.state, &id, &mut outputs);
+                self.carry_out(gid, group, entry, outputs);
+            }
+            // the sender has not given up, because it runs on this thread
+            FlowOutput::Start(own) => drop(own.start.send(self.start(group, entry, own.broadcast))),
+            FlowOutput::Refuse(own) => drop(own.start.send(ready(Err(too_far_behind())))),
+            FlowOutput::Ask { to, question } => self.ask(gid, group, entry, to, question),
+            FlowOutput::LeftBehind(member) => {
+                let sid = member.sid();
+                let stall_time = self.state.settings.stall_time;
+                log::warn!(
+                    target: "chinwag::gossip", sid:% = sid;
+                    "the rumors of {gid} no longer wait for {sid}, which has made no progress for {stall_time:?}; it may miss some"
+                );
+            }
+            FlowOutput::Timer(after) => self.set_timer(gid, group, Wait::Flow, after),
+        }
+    }
+
+    fn ask(&self, gid: &Gid, group: &GroupGossip, entry: &Entry, to: Nid, question: Question) {
+        let timeout = group.request_timeout(Method::Pull, &self.state);
+        let reply = match group.address_of(&to, &entry.members).or_else(|| self.address_in_cluster(to)) {
+            Some(node) => {
+                questions::ask(&self.state, self.caller.doors(), Member { nid: to, node }, gid, question, timeout)
+            }
+            None => ready(Err(left_group())),
+        };
+        let gid = gid.clone();
+        let instance = group.instance;
+        let asked = self.state.now();
+        self.shared.questions.borrow_mut().get_or_insert_default().push(Box::pin(async move {
+            let reply = questions::read_reply(question, reply.await);
+            (gid, instance, FlowInput::Answered { from: to, question, asked, reply })
+        }));
+        self.wake();
+    }
+
+    fn answer_question(&self, call: Call) -> call::Reply {
+        if !call.context.rights.has(Rights::PROTOCOL) {
+            let why = format!("{call} is refused: only nodes of the cluster make this call");
+            return Err(CallError::new(ErrorKind::Forbidden, why));
+        }
+        let (gid, from, question) = questions::read_question(call)?;
+        // it may not know yet that these rumors are not due to it
+        if matches!(question, Question::Positions { .. }) && self.state.rosters.borrow().has_removed(&gid, &from) {
+            return Err(CallError::new(ErrorKind::UnknownGroup, format!("the sender is no longer a member of {gid}")));
+        }
+        let (reply, _) = self.drive(&gid, |group, entry, state, _| {
+            let reply = group
+                .with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.respond(context, from, question));
+            let Reply::Behind(begun) = reply else { return Ok(reply) };
+            // a handler that ends is progress, too
+            let unfinished = self.inbox.unfinished(client_of(Some(from), &entry.members, state.nid)) as u64;
+            Ok(Reply::Behind(begun.wrapping_mul(1 << 16).wrapping_add(unfinished)))
+        })?;
+        if matches!(question, Question::Progress { .. }) && self.caller.doors().is_stopping() {
+            return Err(stopping(&"gossip.progress"));
+        }
+        questions::write_reply(reply)
+    }
 }
 
-/// A rumor that this node has to perform.
-#[derive(Debug)]
-pub(super) struct NewRumor {
-    pub id: Id<Nid>,
-    pub message: Shared,
-    pub outcome: oneshot::Sender<Reply>,
-    /// Held while an accepted rumor waits for its turn. A node that drains still performs it.
-    pub held_back: Option<Permit>,
+impl Handler<Request> for Gossip {
+    type Result = Response;
+
+    fn handle(&mut self, request: Request, _: &mut Context<Gossip>) -> Response {
+        Response::Now(self.answer_question(request.call))
+    }
 }
 
-#[derive(Default)]
-pub(super) struct Own {
-    pub window: Window<Nid>,
-    pub waiting: VecDeque<Waiting>,
-    /// Whether a peer has answered a push since the last rumor was started.
-    pub is_answered: bool,
-}
+impl Handler<Returned> for Gossip {
+    type Result = ();
 
-/// A rumor of this node that has not started.
-pub(super) struct Waiting {
-    pub broadcast: Broadcast,
-    /// Takes the future of its replies.
-    pub start: oneshot::Sender<ReplyFuture>,
-    /// When it starts even if a member is too far behind.
-    pub due: Option<Duration>,
+    fn handle(&mut self, _: Returned, _: &mut Context<Gossip>) {
+        let gids = Vec::from_iter(self.shared.groups.borrow().keys().cloned());
+        for gid in gids {
+            // a deleted group has missed nothing
+            let _ = self.drive_flow(&gid, FlowInput::Returned);
+        }
+    }
 }

@@ -9,8 +9,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    PeerId as _,
-    call::{CallError, Client, ErrorKind},
+    call::{CallError, ErrorKind},
     durable::Recorder,
     fanout::Fanout,
     group::{Entry, Group, GroupConfig, MAX_MEMBERS},
@@ -18,21 +17,24 @@ use chinwag_protocol::{
     life::LifeLimits,
     peer::{Message, Method, Shared},
     rumor::{
-        self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Place, Request, Ring, RingView, Step,
-        View,
+        self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Place, Request, Ring, RingView, View,
+        flow,
     },
 };
 use tokio::sync::oneshot;
 
 use super::{
-    flow::{Flow, NewRumor},
-    liveness::KnownLives,
+    host::{Flow, FlowHost, can_ask, client_of},
+    liveness::{KnownLives, LivenessObserver},
     options::{FanoutOption, Options},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
     timers::Deadlines,
     zones::GroupZones,
 };
-use crate::{limits::load::Fill, settings::Settings, telemetry::metrics::WaitingLine, wiring::state::NodeState};
+use crate::{
+    dispatch::inbox::Inbox, limits::load::Fill, settings::Settings, telemetry::metrics::WaitingLine,
+    wiring::state::NodeState,
+};
 
 type RumorId = rumor::Id<Nid>;
 
@@ -73,6 +75,10 @@ pub(crate) struct GroupGossip {
     /// The broadcasts whose senders wait, by the life and the sequence of the rumor.
     broadcasts: BTreeMap<(u64, u64), PendingBroadcast>,
     pub(super) flow: Flow,
+    /// The place up to which the own rumors are with a member that stays, or in this node's file.
+    pub(super) confirmed: Place,
+    /// Whether the sender of the push that is being answered waits for its result.
+    pub(super) is_outcome_awaited: bool,
     pub(super) links: LinkPlan,
     pub(super) zones: GroupZones,
     /// Resolved when this node has entered the group.
@@ -84,6 +90,8 @@ pub(crate) struct GroupGossip {
     pub stopped: bool,
     /// Whether a peer has sent this node a rumor of the group, and so considers it a member.
     pub addressed: bool,
+    /// Whether this node was removed from the group, or the group was deleted.
+    pub(super) has_left: bool,
 }
 
 /// A group as the state machine sees it.
@@ -101,16 +109,6 @@ struct GroupView<'a> {
     state: &'a NodeState,
     flow: &'a Flow,
     config: &'a rumor::GossipConfig,
-}
-
-/// Returns the client to which the node `me` charges a rumor. Reference nodes do not identify themselves, and anybody can make up
-/// origins, so all that are no members share one client.
-pub(super) fn origin(id: &RumorId, members: &Group, me: Nid) -> Client {
-    match id {
-        RumorId::Numbered { origin, .. } if *origin == me => Client::NODE,
-        RumorId::Numbered { origin, .. } if members.contains(origin) => Client::origin(origin.bits()),
-        RumorId::Numbered { .. } | RumorId::Opaque(_) => Client::origin(0),
-    }
 }
 
 impl View<Nid> for GroupView<'_> {
@@ -154,12 +152,11 @@ impl View<Nid> for GroupView<'_> {
     }
 
     fn can_hold_back(&self) -> bool {
-        self.flow.order.can_hold_back(self.config)
+        self.flow.order().can_hold_back(self.config)
     }
 
     fn can_ask(&self, origin: Nid) -> bool {
-        self.group.contains(&origin)
-            || self.state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&origin))
+        can_ask(origin, self.group, self.state)
     }
 
     fn life(&self, peer: Nid) -> Option<u64> {
@@ -171,8 +168,8 @@ impl View<Nid> for GroupView<'_> {
     }
 
     fn is_over_share(&self, id: &RumorId) -> bool {
-        self.flow.order.refuses(id, self.config)
-            || !self.state.budgets.has_room_in_inbox(origin(id, self.group, self.state.nid))
+        self.flow.order().refuses(id, self.config)
+            || !self.state.budgets.has_room_in_inbox(client_of(id.origin(), self.group, self.state.nid))
     }
 }
 
@@ -196,6 +193,8 @@ impl GroupGossip {
             external_senders: BTreeMap::new(),
             broadcasts: BTreeMap::new(),
             flow: Flow::default(),
+            confirmed: Place::default(),
+            is_outcome_awaited: false,
             links: LinkPlan::default(),
             zones: GroupZones::default(),
             entry_waiters: Vec::new(),
@@ -203,6 +202,7 @@ impl GroupGossip {
             deadlines: Deadlines::default(),
             stopped: false,
             addressed: false,
+            has_left: false,
         }
     }
 
@@ -213,7 +213,7 @@ impl GroupGossip {
 
     /// Records what this node has seen in the group.
     pub(super) fn record(&mut self, gid: &Gid, recorder: &mut Recorder) {
-        recorder.gossip(gid, &mut self.machine);
+        recorder.gossip_of_member(gid, &mut self.machine, !self.has_left);
     }
 
     pub(super) fn postpone(&mut self, id: &RumorId) {
@@ -222,6 +222,14 @@ impl GroupGossip {
 
     pub(super) fn reserve(&mut self, id: &RumorId) {
         self.machine.reserve(id);
+    }
+
+    /// Does the same for a rumor that begins. A node that stops records nothing by itself.
+    pub(super) fn reserve_for_batch(&mut self, gid: &Gid, id: &RumorId, state: &NodeState) {
+        self.reserve(id);
+        if let Some(saving) = state.saving.as_ref().filter(|saving| saving.is_frozen()) {
+            saving.record(|recorder| self.record(gid, recorder));
+        }
     }
 
     pub(super) fn reserve_all(&mut self) {
@@ -253,6 +261,9 @@ impl GroupGossip {
     /// Makes the machine and the node both continue in the later of their two lives. Returns whether the node's is later than
     /// before. If the node has given up a life that was far ahead, the machine follows it.
     pub(super) fn adopt_later_life(&mut self, state: &NodeState) -> bool {
+        if state.standing.life() == self.life && self.machine.incarnation() == self.life {
+            return false;
+        }
         if state.standing.life() < self.life {
             self.machine.lower(state.now(), state.standing.life());
         }
@@ -285,27 +296,31 @@ impl GroupGossip {
         self.machine.release(bytes);
     }
 
-    pub(super) fn config(&self) -> Arc<rumor::GossipConfig> {
-        self.options.config.clone()
-    }
-
-    pub(super) fn is_reference(&self, peer: &Nid) -> bool {
-        self.reference_nodes.contains(peer)
-    }
-
     /// Gives the next rumor of this node its place, unless the group limits how far rumors travel, so that members miss some.
-    pub(super) fn placed(&mut self, message: Message, now: Duration) -> Message {
-        let (config, window) = (&self.options.config, &self.flow.own.get_or_insert_default().window);
-        let life = self.machine.incarnation();
-        // the first rumor of a later life stands behind the last one of the earlier life
-        let behind = window.mark(now, config).filter(|mark| mark.life < life);
-        let place = config.hop_limit.is_none().then(|| behind.unwrap_or_else(|| window.place(now, life, config)));
-        message.at(place).after(window.pause(now))
+    pub(super) fn placed(&self, message: Message, now: Duration) -> Message {
+        let config = &self.options.config;
+        let (place, pause) = self.flow.next_place(now, self.machine.incarnation(), config);
+        message.at(config.hop_limit.is_none().then_some(place)).after(pause)
     }
 
-    /// Returns the next step for the rumors of an origin that wait for their order.
-    pub(super) fn next_in_order(&mut self, origin: Nid, now: Duration) -> Option<Step<NewRumor>> {
-        self.flow.order.next_of(now, origin, &self.options.config, &mut self.machine)
+    pub(super) fn with_flow<T>(
+        &mut self,
+        entry: &Entry,
+        inbox: &Inbox,
+        liveness: &LivenessObserver,
+        act: impl FnOnce(&mut Flow, &mut flow::Context<'_, Nid, Shared, FlowHost<'_>>) -> T,
+    ) -> T {
+        let state = &inbox.pipeline.state;
+        let host = FlowHost {
+            entry,
+            state,
+            inbox,
+            liveness,
+            lives: &self.lives,
+            reference_nodes: &self.reference_nodes,
+            is_addressed: self.addressed,
+        };
+        act(&mut self.flow, &mut flow::Context { now: state.now(), gossip: &mut self.machine, host: &host })
     }
 
     pub(super) fn is_notice(&self, token: rumor::Token) -> bool {
@@ -318,11 +333,6 @@ impl GroupGossip {
 
     pub(super) fn handover(&self, token: rumor::Token) -> Option<Handover> {
         self.machine.handover(token).cloned()
-    }
-
-    /// Returns how long a rumor may be under way until it counts as missing.
-    pub(super) fn lateness(&self) -> Duration {
-        self.machine.lateness()
     }
 
     /// Reports that a peer has taken the arc of a request.
@@ -340,14 +350,6 @@ impl GroupGossip {
         self.machine.forget_offerer(peer);
     }
 
-    pub(super) fn note_age(&mut self, now: Duration, id: &RumorId, age: Duration) {
-        self.machine.note_age(now, id, age);
-    }
-
-    pub(super) fn knows(&self, id: &RumorId) -> bool {
-        self.machine.knows(id)
-    }
-
     /// Asks the origin of a rumor for it. Returns whether this node lacks the rumor.
     pub(super) fn seek(
         &mut self,
@@ -361,28 +363,31 @@ impl GroupGossip {
 
     /// Returns the place after the last own rumor, unless that rumor is confirmed or too old.
     pub(super) fn unconfirmed(&self, now: Duration) -> Option<Place> {
-        let mark = self.flow.own.as_ref()?.window.mark(now, &self.options.config)?;
-        (mark != self.flow.confirmed && mark.life == self.life).then_some(mark)
+        self.flow.mark(now, &self.options.config).filter(|mark| *mark != self.confirmed && mark.life == self.life)
     }
 
     /// Returns whether the group has had other members, and none of them has answered since the last own rumor.
     pub(super) fn is_unheard(&self, now: Duration) -> bool {
-        self.addressed && self.unconfirmed(now).is_some() && self.flow.own.as_ref().is_some_and(|own| !own.is_answered)
+        self.addressed && self.unconfirmed(now).is_some() && !self.flow.is_taken()
     }
 
     /// Returns the own rumors that no other member is known to have, each of them once.
     pub(super) fn take_unconfirmed(&mut self, now: Duration) -> Vec<rumor::Rumor<Nid, Shared>> {
-        let (confirmed, is_first) = (self.flow.confirmed, !std::mem::replace(&mut self.has_left_rumors, true));
+        let (confirmed, is_first) = (self.confirmed, !std::mem::replace(&mut self.has_left_rumors, true));
         let own = self.machine.own_after(now, if confirmed.life == self.life { confirmed.previous } else { 0 });
         let is_present =
             |id: &RumorId| matches!(id, RumorId::Numbered { incarnation, .. } if *incarnation == self.life);
         let own = own.filter(|rumor| rumor.message.place().is_some() && (is_first || is_present(&rumor.id))).collect();
-        self.flow.confirmed = self.unconfirmed(now).unwrap_or(confirmed);
+        self.confirmed = self.unconfirmed(now).unwrap_or(confirmed);
         own
     }
 
     pub(super) fn hold_again(&mut self, now: Duration, rumor: rumor::Rumor<Nid, Shared>) {
         self.machine.hold_again(now, rumor);
+    }
+
+    pub(super) fn come_again(&mut self, now: Duration) {
+        self.machine.come_again(now);
     }
 
     pub(super) fn comes_at(&mut self, now: Duration) {
@@ -469,7 +474,8 @@ impl GroupGossip {
         let members = entry.members.len();
         let fanout = self.fanout(members);
         let (reference_nodes, lives) = (&self.reference_nodes, &self.lives);
-        let limits = lives.limits(state.now());
+        let now = state.now();
+        let limits = lives.limits(now);
         let (stalled, none) = (state.paths.stalled(), BTreeSet::new());
         let view = GroupView {
             group: &entry.members,
@@ -486,7 +492,7 @@ impl GroupGossip {
             config: &self.options.config,
         };
         state.chance(|chance| {
-            let mut context = Context { now: state.now(), view: &view, fanout, chance };
+            let mut context = Context { now, view: &view, fanout, chance };
             act(&mut self.machine, &mut context)
         })
     }
@@ -527,7 +533,7 @@ impl GroupGossip {
         manner: Manner,
         out: &mut Vec<Output<Nid, Shared>>,
     ) -> Result<(RumorId, BroadcastReplies), CallError> {
-        let (size, place, (_, _, count)) = (message.size()?, message.place(), message.calls());
+        let size = message.size()?;
         let (broadcast, replies) = PendingBroadcast::new(message.is_bundle());
         let started = self
             .with_machine(entry, state, |machine, context| machine.broadcast_as(manner, context, message, size, out));
@@ -535,12 +541,6 @@ impl GroupGossip {
         let id = started.map_err(busy)?;
         if let RumorId::Numbered { incarnation, sequence, .. } = id {
             self.broadcasts.insert((incarnation, sequence), broadcast);
-            if let Some((own, place)) = self.flow.own.as_mut().zip(place) {
-                own.is_answered = false;
-                let place =
-                    if place.life == incarnation { place } else { Place { life: incarnation, ..Place::default() } };
-                own.window.started(state.now(), (place, sequence), count, size.memory);
-            }
         }
         Ok((id, replies))
     }
@@ -602,9 +602,9 @@ impl GroupGossip {
         }
     }
 
-    /// Returns the address of a sender that is not a member.
-    pub(super) fn external_address(&self, nid: &Nid) -> Option<NodeAddr> {
-        self.external_senders.get(nid).cloned()
+    /// Returns the address of a member, or of another node that has sent to the group.
+    pub(super) fn address_of(&self, nid: &Nid, members: &Group) -> Option<NodeAddr> {
+        members.by_nid(nid).map(|member| &member.node).or_else(|| self.external_senders.get(nid)).cloned()
     }
 
     /// Notes that a peer does not know offers.
@@ -617,12 +617,11 @@ impl GroupGossip {
 
     /// Describes the own rumors that wait for a member, and those of others that wait for an earlier one.
     pub(crate) fn waiting(&self, gid: &Gid, now: Duration) -> Vec<WaitingLine> {
-        let own = self.flow.own.as_ref().filter(|own| !own.waiting.is_empty()).and_then(|own| own.window.awaited());
-        let own = own.map(|(member, since)| {
+        let own = self.flow.awaited().map(|(member, since)| {
             WaitingLine::new(format!("the own rumors in {gid}"), format!("{} to catch up", member.sid()), now - since)
         });
-        let held_back = self.flow.order.origins().into_iter().filter_map(|origin| {
-            let (_, since) = self.flow.order.missing(origin).filter(|(id, _)| !self.knows(id))?;
+        let held_back = self.flow.order().origins().into_iter().filter_map(|origin| {
+            let (_, since) = self.flow.order().missing(origin).filter(|(id, _)| !self.machine.knows(id))?;
             Some(WaitingLine::new(format!("the rumors of {} in {gid}", origin.sid()), "an earlier one", now - since))
         });
         own.into_iter().chain(held_back).collect()
@@ -649,7 +648,7 @@ impl GroupGossip {
             ("gossip.wanted", Fill::new(load.wanted, config.wanted.max(1))),
             ("gossip.doubted", Fill::new(load.doubted, config.wanted.max(1))),
             ("gossip.queued", Fill::new(load.queued, config.queue_count.max(1))),
-            ("gossip.heldBack", Fill::new(self.flow.order.waiting(), 2 * config.queue_count.max(1) + config.origins)),
+            ("gossip.heldBack", Fill::new(self.flow.order().waiting(), 2 * config.queue_count.max(1) + config.origins)),
             ("gossip.queuedBytes", Fill::new(load.queued_bytes, 2 * largest)),
             ("gossip.requests", Fill::new(load.requests, requests)),
             ("gossip.ownInFlight", Fill::new(load.own_in_flight, config.own_in_flight.max(1))),

@@ -4,10 +4,10 @@ use std::{rc::Rc, time::Duration};
 
 use chinwag_protocol::{
     durable::{LeftRumor, Purpose},
-    rumor::Input,
+    rumor::{Id, Input, flow::Position},
 };
 
-use super::{actor::Gossip, state::GossipState};
+use super::{actor::Gossip, host::FlowInput, state::GossipState};
 use crate::{persistence::backlog::Backlog, wiring::state::NodeState};
 
 impl Gossip {
@@ -33,6 +33,18 @@ impl Gossip {
                     saving.record(|recorder| recorder.remove_rumor(number));
                     // a group that is gone has no members who lack the rumor
                     let _ = self.drive(&gid, |group, entry, state, out| {
+                        if let (&Id::Numbered { origin, incarnation, sequence }, Some(place)) =
+                            (&rumor.id, rumor.message.place())
+                            && place.life == incarnation
+                        {
+                            let place = place.after(sequence, rumor.message.calls().2);
+                            self.tell_flow(
+                                &gid,
+                                group,
+                                entry,
+                                FlowInput::Recalled(Position { origin, place, age: rumor.age }),
+                            );
+                        }
                         group.hold_again(state.now(), rumor);
                         group.input(entry, state, Input::Enter { through: None }, out);
                         Ok(())

@@ -4,7 +4,7 @@
 //! | method | answers | error |
 //! |---|---|---|
 //! | `recv({message, remote, mid, gid, …})` | the answer of the performed method | already received |
-//! | `progress` | used between chinwag nodes, see `window.rs` | |
+//! | `progress`, `positions` | used between chinwag nodes, see `questions.rs` | |
 //! | `offer`, `pull`, `compare`, `enter` | used between chinwag nodes, see [`peer`](chinwag_protocol::peer) | |
 //!
 //! ```text
@@ -42,20 +42,20 @@ mod fanout;
 mod flow;
 mod group;
 mod heard;
+mod host;
 mod leaving;
 mod links;
 mod liveness;
 mod options;
-mod ordering;
 mod outcomes;
 mod part;
 mod pending;
 mod performing;
+mod questions;
 mod receiving;
 mod sending;
 mod state;
 mod timers;
-mod window;
 mod writer;
 mod zones;
 

@@ -15,12 +15,12 @@ use chinwag_protocol::{
     path::Outcome,
     peer::Method,
     routing::DRAINING,
-    rumor::Place,
+    rumor::{Place, flow::Question},
 };
 use futures_util::future::{join_all, select_all};
 use rand::RngExt as _;
 
-use super::{state::GossipState, window::ask_for_progress};
+use super::{questions::ask, state::GossipState};
 use crate::{
     dispatch::inbox::Inbox,
     lifecycle::{Part, Progress},
@@ -130,7 +130,7 @@ impl GossipPart {
             if select_all(askers).await.0
                 && let Some(group) = self.gossip.groups.borrow_mut().get_mut(&gid)
             {
-                group.flow.confirmed = mark;
+                group.confirmed = mark;
             }
         }
     }
@@ -150,17 +150,15 @@ impl GossipPart {
             if let Some(member @ Member { nid, .. }) = member {
                 asking.borrow_mut().open.insert(nid);
                 // without an age, a newcomer fetches the rumors, too, and holds them for others
-                let is_unfit =
-                    match ask_for_progress((&self.state, &self.doors), &member, gid, (mark, Duration::ZERO), timeout)
-                        .await
-                    {
-                        Ok(answer) if answer.clone().into_value().as_f64().is_none() => return true,
-                        Ok(_) => false,
-                        // membership finds out whether the member has ended, or only the link is cut
-                        Err(why) if why.is_refusal() => !self.is_watched(&nid),
-                        // it stops, is not in the group, or cannot tell
-                        Err(why) => !Outcome::of_error(&why).may_pass(),
-                    };
+                let question = Question::Progress { mark, age: Duration::ZERO };
+                let is_unfit = match ask(&self.state, &self.doors, member, gid, question, timeout).await {
+                    Ok(answer) if answer.clone().into_value().as_f64().is_none() => return true,
+                    Ok(_) => false,
+                    // membership finds out whether the member has ended, or only the link is cut
+                    Err(why) if why.is_refusal() => !self.is_watched(&nid),
+                    // it stops, is not in the group, or cannot tell
+                    Err(why) => !Outcome::of_error(&why).may_pass(),
+                };
                 let Confirmations { open, unfit } = &mut *asking.borrow_mut();
                 open.remove(&nid);
                 unfit.extend(is_unfit.then_some(nid));

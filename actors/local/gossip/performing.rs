@@ -7,6 +7,7 @@
 use chinwag_protocol::{
     PeerId as _,
     call::{Call, CallError, Client, ErrorKind, Reply, Rights},
+    group::Group,
     identity::{Gid, Nid},
     link::posts::Letter,
     peer::{Bundle, Message, Shared},
@@ -17,19 +18,19 @@ use tokio::sync::oneshot;
 
 use super::{
     actor::Gossip,
-    flow::NewRumor,
-    group::{GroupGossip, origin},
+    group::GroupGossip,
+    host::{NewRumor, client_of, has_room_for_own},
     outcomes::PendingOutcome,
 };
 use crate::{
     dispatch::inbox::Accepted,
-    request::{Source, arguments},
+    request::{Source, arguments, value},
     telemetry::reports::MessageKind,
 };
 
 impl Gossip {
     /// Performs a rumor of another node.
-    pub(super) fn perform_received(&self, origin: Client, (gid, group): (&Gid, &mut GroupGossip), rumor: NewRumor) {
+    pub(super) fn perform_received(&self, gid: &Gid, group: &mut GroupGossip, members: &Group, rumor: NewRumor) {
         let NewRumor { id, message, outcome, held_back } = rumor;
         let (call, letters) = match to_call(&message, self.state.settings.rumors) {
             Ok(calls) => calls,
@@ -46,22 +47,30 @@ impl Gossip {
         // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still performed.
         if let Some(why) = self.caller.doors().check_admits(Source::Server, &call).err().filter(|_| held_back.is_none())
         {
-            return drop(outcome.send(Err(why)));
+            return tell(outcome, Err(why));
         }
+        let origin = client_of(id.origin(), members, self.state.nid);
         let accepted = accepted(origin, (sender(&id), gid), &message, call, letters);
-        self.inbox.add(accepted, backlog.map(|backlog| backlog.accept(gid, id, message, None)), sending(outcome));
+        if backlog.is_none() && self.inbox.hand_over_if_lone(&accepted) {
+            return tell(outcome, value(Value::Null));
+        }
+        self.inbox
+            .add(accepted, backlog.map(|backlog| backlog.accept(gid, id, message, None)), |reply| tell(outcome, reply));
     }
 
     /// Performs a message that this node has sent, which makes this call. A node that stops does so, too, because the other members do.
     pub(super) fn perform_own(
         &self,
-        (gid, id): (&Gid, Id<Nid>),
+        gid: &Gid,
+        group: &mut GroupGossip,
+        id: Id<Nid>,
         message: &Shared,
         call: Call,
         letters: Option<Vec<Letter>>,
     ) -> oneshot::Receiver<Reply> {
         let (outcome, receiver) = oneshot::channel();
-        if !call.is_protocol() && !self.has_room_for_own() {
+        let outcome = Some(outcome);
+        if !call.is_protocol() && !has_room_for_own(&self.inbox) {
             let why = "the actors of this node have made no progress with its own rumors";
             self.refuse(message, CallError::new(ErrorKind::Busy, why), outcome);
         } else {
@@ -70,11 +79,11 @@ impl Gossip {
             let receipt = backlog.map(|backlog| {
                 // no peer gives this rumor to the next process, so its count goes to the disk at once
                 let receipt = backlog.accept(gid, id, message.clone(), None);
-                receipt.mark();
+                receipt.mark_by(|gid, id| group.reserve_for_batch(gid, id, &self.state));
                 drop(backlog.saving.saved());
                 receipt
             });
-            self.inbox.add(accepted, receipt, sending(outcome));
+            self.inbox.add(accepted, receipt, |reply| tell(outcome, reply));
         }
         receiver
     }
@@ -83,26 +92,27 @@ impl Gossip {
     pub(super) fn perform_left(&self, gid: &Gid, Rumor { id, message, .. }: Rumor<Nid, Shared>, left: (u64, usize)) {
         let Some(backlog) = self.shared.backlog.get() else { return };
         let members = self.state.groups.borrow().get(gid).unwrap_or_default();
-        let (origin, sender) = (origin(&id, &members, self.state.nid), sender(&id));
+        let origin = client_of(id.origin(), &members, self.state.nid);
+        let sender = sender(&id);
         let rights = if origin == Client::NODE { Rights::ALL } else { self.state.settings.rumors };
-        let (receipt, (outcome, _)) = (backlog.accept(gid, id, message.clone(), Some(left)), oneshot::channel());
+        let receipt = backlog.accept(gid, id, message.clone(), Some(left));
         match to_call(&message, rights) {
             Ok((call, letters)) => {
                 self.inbox.add(accepted(origin, (sender, gid), &message, call, letters), Some(receipt), drop);
             }
             Err(why) => {
                 receipt.mark();
-                self.refuse(&message, why, outcome);
+                self.refuse(&message, why, None);
             }
         }
     }
 
     /// Reports a rumor that does not reach the inbox.
-    fn refuse(&self, message: &Message, why: CallError, outcome: oneshot::Sender<Reply>) {
+    fn refuse(&self, message: &Message, why: CallError, outcome: Option<oneshot::Sender<Reply>>) {
         let (service, method, count) = message.calls();
         let reports = &self.caller.doors().reports;
         reports.messages_failed(count as usize, MessageKind::Rumor, &format_args!("{service}.{method}"), &why);
-        drop(outcome.send(Err(why)));
+        tell(outcome, Err(why));
     }
 
     /// Keeps the outcomes of messages from reference nodes, until the sender's own request asks for them.
@@ -115,9 +125,11 @@ impl Gossip {
     }
 }
 
-/// Returns what passes the outcome of a rumor on. Most senders do not wait for it.
-fn sending(outcome: oneshot::Sender<Reply>) -> impl FnOnce(Reply) {
-    |reply| drop(outcome.send(reply))
+/// Passes the outcome of a rumor on, if its sender waits for it.
+pub(super) fn tell(outcome: Option<oneshot::Sender<Reply>>, reply: Reply) {
+    if let Some(outcome) = outcome {
+        drop(outcome.send(reply));
+    }
 }
 
 /// Returns what keeps a rumor in order with the others of its origin.

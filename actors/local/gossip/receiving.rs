@@ -13,6 +13,7 @@ use tokio::time::timeout_at;
 use super::{
     actor::Gossip,
     heard::{Hearing, Way},
+    host::FlowInput,
     outcomes::{PendingOutcome, not_finished},
 };
 use crate::{
@@ -22,7 +23,7 @@ use crate::{
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 6] = ["compare", "enter", "offer", "progress", "pull", "recv"];
+pub(crate) const METHODS: [&str; 7] = ["compare", "enter", "offer", "positions", "progress", "pull", "recv"];
 
 impl Gossip {
     fn receive(&self, FromPeer { request, arc, origin }: FromPeer) -> Result<Response<peer::Answer>, CallError> {
@@ -31,6 +32,7 @@ impl Gossip {
         let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, mut request }) = body else {
             return Err(unknown_method("gossip", method.name()));
         };
+        let now = self.state.now();
         let nid = from.as_ref().map(|from| from.nid);
         self.liveness.check_sender(&self.state, nid, &statement, &name)?;
         if let Some(nid) = nid {
@@ -41,7 +43,7 @@ impl Gossip {
                 && self.liveness.is_outdated(&nid, statement);
             if let Some(clock) = clock.filter(|_| !is_undated) {
                 let has_ended = self.liveness.has_ended(&nid, life);
-                let delay = self.shared.transits.borrow_mut().note(self.state.now(), (nid, life), has_ended, clock);
+                let delay = self.shared.transits.borrow_mut().note(now, (nid, life), has_ended, clock);
                 if let rumor::Request::Push(rumor) = &mut request {
                     rumor.age = rumor.age.saturating_add(delay);
                 }
@@ -66,7 +68,7 @@ impl Gossip {
             _ => None,
         };
         let hearing = match &request {
-            rumor::Request::Push(rumor) => Hearing::of(&gid, rumor, nid, self.state.now()),
+            rumor::Request::Push(rumor) => Hearing::of(&gid, rumor, nid, now),
             _ => None,
         };
         let bundle = match &request {
@@ -78,8 +80,10 @@ impl Gossip {
                 group.note_sender(nid, node, method, &entry.members);
                 if method == peer::Method::Enter {
                     state.paths.note_restart(nid);
+                    self.tell_flow(&gid, group, entry, FlowInput::PeerEntered(nid));
                 }
             }
+            group.is_outcome_awaited = !quiet;
             let answer = group.respond(entry, state, nid, (request, arc), out);
             Ok((answer, out.iter().any(|output| matches!(output, rumor::Output::Send { .. }))))
         })?;
@@ -100,10 +104,9 @@ impl Gossip {
                 false => Response::Later(Box::pin(let_woken_tasks_run().map(|()| Ok(peer::Answer::receipt())))),
             });
         }
-        let now = self.state.now();
         // Otherwise each bundle would wait until the one before it has spread.
         let is_ahead =
-            |id| self.shared.groups.borrow().get(&gid).is_some_and(|group| group.flow.order.is_slightly_ahead(id));
+            |id| self.shared.groups.borrow().get(&gid).is_some_and(|group| group.flow.order().is_slightly_ahead(id));
         let quiet = quiet || bundle.as_ref().is_some_and(is_ahead);
         // The second case: a relay brought the message before its own sender did.
         let (own, kept) = match (&answer, opaque_id) {

@@ -24,10 +24,9 @@ use tokio::{
 
 use super::{
     actor::{Gossip, left_group},
-    flow::NewRumor,
     group::GroupGossip,
     heard::{Hearing, Way},
-    ordering::{asks_for_missing, denies},
+    host::{FlowInput, NewRumor},
     outcomes::PendingOutcome,
     pending::{Awaited, PendingRequest, SentRequest},
     timers::Wait,
@@ -46,27 +45,34 @@ impl Gossip {
     ) -> Vec<PendingOutcome> {
         let mut performed = Vec::new();
         let mut writer = None;
+        let is_outcome_awaited = std::mem::take(&mut group.is_outcome_awaited);
         for output in outputs {
             match output {
                 // A node that sends to a group from outside obtains the rumors of others too, and does not perform them.
                 Output::Perform { .. } if !group.addressed && !entry.members.contains(&self.state.nid) => {}
                 Output::Perform { id, message } => {
-                    let (tell, outcome) = oneshot::channel();
-                    self.arrived(
-                        gid,
-                        group,
-                        entry,
-                        NewRumor { id: id.clone(), message, outcome: tell, held_back: None },
-                    );
-                    performed.push(PendingOutcome { id, outcome });
+                    // a reference node may ask for the outcome later
+                    let outcome = (is_outcome_awaited || id.origin().is_none()).then(|| {
+                        let (sender, outcome) = oneshot::channel();
+                        performed.push(PendingOutcome { id: id.clone(), outcome });
+                        sender
+                    });
+                    let arrived = FlowInput::Arrived {
+                        id: id.clone(),
+                        place: message.place(),
+                        messages: message.calls().2,
+                        bytes: message.memory_bytes(),
+                        is_news: message.is_news(),
+                        rumor: NewRumor { id, message, outcome, held_back: None },
+                    };
+                    self.tell_flow(gid, group, entry, arrived);
                 }
                 Output::Send { token, to, request } => {
                     self.shared.heard.borrow_mut().note_sent(&request);
                     let own_push = group.own_push(self.state.nid, (token, &to), &request, &entry.members);
-                    let address = entry.members.by_nid(&to).map(|member| member.node.clone());
-                    let address = address.or_else(|| group.external_address(&to));
+                    let address = group.address_of(&to, &entry.members);
                     let address = address.or_else(|| self.origin_address(to, &request));
-                    let missing = asks_for_missing(&mut group.flow, to, &request);
+                    let missing = group.flow.note_request(to, &request).map(Box::new);
                     // only a refused connection tells an origin that has ended from one that is cut off
                     let address = address.or_else(|| missing.as_ref().and_then(|_| self.liveness.last_address(&to)));
                     let writer = writer.get_or_insert_with(|| self.writer());
@@ -142,8 +148,12 @@ impl Gossip {
     /// node's view of the group.
     fn origin_address(&self, to: Nid, request: &rumor::Request<Nid, Shared>) -> Option<NodeAddr> {
         let rumor::Request::Pull(ids) = request else { return None };
+        self.address_in_cluster(to).filter(|_| ids.iter().all(|id| id.origin() == Some(to)))
+    }
+
+    pub(super) fn address_in_cluster(&self, node: Nid) -> Option<NodeAddr> {
         let all = self.state.groups.borrow().get(&Gid::all()).ok()?;
-        all.by_nid(&to).filter(|_| ids.iter().all(|id| id.origin() == Some(to))).map(|member| member.node.clone())
+        all.by_nid(&node).map(|member| member.node.clone())
     }
 
     /// Makes the actor poll the pending requests and the timers again.
@@ -202,10 +212,10 @@ impl Gossip {
         }
         let handled = self.drive(&gid, |group, entry, state, out| {
             if let Some(id) = missing.filter(|id| denies(&reply, id)) {
-                self.note_denial(group, entry, &id, reply.is_err());
+                self.tell_flow(&gid, group, entry, FlowInput::Denied { id: *id, is_refusal: reply.is_err() });
             }
-            if let Some(own) = group.flow.own.as_mut().filter(|_| is_taken) {
-                own.is_answered = true;
+            if is_taken {
+                self.tell_flow(&gid, group, entry, FlowInput::Taken);
             }
             // A node of the previous version knows every method but `enter`, so a failed `enter` proves nothing.
             if outcome == Outcome::Unsupported && !matches!(method, Method::Recv | Method::Enter) {
@@ -242,6 +252,17 @@ impl Gossip {
     }
 }
 
+/// Whether the reply of an origin shows that it no longer holds a rumor, or that its process has ended.
+fn denies(reply: &peer::Reply, id: &rumor::Id<Nid>) -> bool {
+    match reply {
+        Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, more })) => {
+            !more && rumors.iter().all(|rumor| rumor.id != *id)
+        }
+        Ok(_) => false,
+        Err(why) => why.is_refusal() || why.is_refused_as(&ErrorKind::UnknownGroup),
+    }
+}
+
 /// Handles answers and timers, for as long as the actor lives. It has the timer of the runtime.
 struct Polling(Option<Pin<Box<Sleep>>>);
 
@@ -251,7 +272,7 @@ impl ActorFuture<Gossip> for Polling {
     fn poll(
         mut self: Pin<&mut Self>,
         gossip: &mut Gossip,
-        context: &mut Context<Gossip>,
+        _: &mut Context<Gossip>,
         task: &mut task::Context<'_>,
     ) -> Poll<()> {
         // what this poll sets needs no further one
@@ -263,6 +284,12 @@ impl ActorFuture<Gossip> for Polling {
                 Poll::Ready(Some((sent, Some(reply)))) => gossip.complete(sent, reply),
                 Poll::Ready(Some((sent, None))) => gossip.note_sent(sent),
                 Poll::Ready(None) | Poll::Pending => {
+                    let answered =
+                        gossip.shared.questions.borrow_mut().as_mut().map(|open| Pin::new(open).poll_next(task));
+                    if let Some(Poll::Ready(Some((gid, instance, answer)))) = answered {
+                        gossip.report_to_flow(&gid, instance, answer);
+                        continue;
+                    }
                     let Some(first) = gossip.shared.timers.borrow().first() else { break };
                     let timer = self.0.get_or_insert_with(|| Box::pin(sleep_until(first)));
                     if timer.deadline() != first {
@@ -272,7 +299,9 @@ impl ActorFuture<Gossip> for Polling {
                         break;
                     }
                     let expired = gossip.shared.timers.borrow_mut().take_expired(first);
-                    expired.into_iter().for_each(|expired| gossip.expired(expired, context));
+                    if let Some((gid, instance, wait)) = expired {
+                        gossip.expired(&gid, instance, wait);
+                    }
                 }
             }
         }

@@ -13,11 +13,11 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     rumor::{self, Remembered, Transits},
 };
-use futures_util::stream::FuturesUnordered;
+use futures_util::{future::LocalBoxFuture, stream::FuturesUnordered};
 
 use super::{
-    deleted_groups::DeletedGroups, group::GroupGossip, heard::Heard, liveness::KnownLives, options::Options,
-    outcomes::Outcomes, pending::PendingRequest, timers::Timers,
+    deleted_groups::DeletedGroups, group::GroupGossip, heard::Heard, host::FlowInput, liveness::KnownLives,
+    options::Options, outcomes::Outcomes, pending::PendingRequest, timers::Timers,
 };
 use crate::{
     limits::load::Fill,
@@ -38,6 +38,9 @@ const MEMORY_LASTS: Duration = Duration::from_secs(610);
 /// old ones. A guess: what eight groups may hold.
 const MAX_RETAINED_BYTES: usize = 256 << 20;
 
+/// Resolves to its group, the instance of that group's state machine, and the answer.
+type PendingQuestion = LocalBoxFuture<'static, (Gid, u64, FlowInput)>;
+
 /// The gossip state of one node. It outlives the actor, so that a panic loses nothing.
 pub(crate) struct GossipState {
     /// The groups that the node has been in since their beginning.
@@ -45,6 +48,8 @@ pub(crate) struct GossipState {
     pub(super) groups: RefCell<BTreeMap<Gid, Box<GroupGossip>>>,
     /// The requests to peers that have not been answered yet.
     pub(super) requests: RefCell<FuturesUnordered<PendingRequest>>,
+    /// The questions of flows that have not been answered yet, once there has been one.
+    pub(super) questions: RefCell<Option<FuturesUnordered<PendingQuestion>>>,
     pub(super) timers: RefCell<Timers>,
     /// Wakes the future that polls the requests and the timers.
     pub(super) waker: RefCell<Option<Waker>>,
@@ -88,6 +93,7 @@ impl GossipState {
             founded,
             groups: RefCell::default(),
             requests: RefCell::default(),
+            questions: RefCell::default(),
             timers: RefCell::default(),
             waker: RefCell::default(),
             deleted_groups: RefCell::default(),
@@ -144,7 +150,9 @@ impl GossipState {
         if state.saving.is_some() {
             machine = machine.noting_changes();
         }
-        Box::new(GroupGossip::new(self.last_instance.get(), machine, options, lives))
+        let mut group = GroupGossip::new(self.last_instance.get(), machine, options, lives);
+        group.has_left = state.rosters.borrow().has_left_gossip(gid);
+        Box::new(group)
     }
 
     /// Returns how much memory the rumors of all groups take. The bound can be exceeded by what one group accepts at once.
@@ -160,11 +168,8 @@ impl GossipState {
 
     /// Makes a message that has waited part of the next batch. If its group was deleted, it was stored then.
     pub(super) fn reserve(&self, gid: &Gid, id: &rumor::Id<Nid>, state: &NodeState) {
-        if let Some((group, saving)) = self.groups.borrow_mut().get_mut(gid).zip(state.saving.as_ref()) {
-            group.reserve(id);
-            if saving.is_frozen() {
-                saving.record(|recorder| group.record(gid, recorder));
-            }
+        if let Some(group) = self.groups.borrow_mut().get_mut(gid) {
+            group.reserve_for_batch(gid, id, state);
         }
     }
 
@@ -195,6 +200,7 @@ impl GossipState {
         if let Some(saving) = state.saving.as_ref().filter(|saving| !saving.is_frozen()) {
             // its messages that wait are still performed, and this is the last chance to store them as seen
             group.reserve_all();
+            group.has_left = true;
             saving.record(|recorder| group.record(gid, recorder));
         }
         let deleted = group.instance;

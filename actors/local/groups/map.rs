@@ -76,7 +76,7 @@ impl GroupMap {
     }
 }
 
-/// Starts and ends the services of groups, and enters the gossip of those that this node has come into.
+/// Starts and ends the services of groups, and tells gossip of those that this node has come into or was removed from.
 pub(crate) async fn follow(
     doors: Arc<Doors>,
     changes: ServiceChanges,

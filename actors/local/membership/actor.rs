@@ -201,6 +201,7 @@ impl Membership {
         self.publish(membership);
         membership.bursts.get_mut().log_due(self.state.now());
         self.enter_all(membership);
+        self.notice_return(membership);
         self.hand_off(membership);
         self.compare_rosters(membership);
         self.schedule_timer(membership, context);

@@ -9,8 +9,11 @@ use chinwag_protocol::{
 };
 use futures_util::FutureExt as _;
 
-use super::actor::Membership;
-use crate::{runtime::task::spawn, wiring::messages::StatedHashes};
+use super::{actor::Membership, state::MembershipState};
+use crate::{
+    runtime::task::spawn,
+    wiring::messages::{Returned, StatedHashes},
+};
 
 /// The most groups that are checked for one probe. The next probe continues after them, so the cost of a probe does not
 /// depend on the number of groups.
@@ -44,6 +47,15 @@ impl Membership {
         let now = self.state.now();
         let of_gossip = listed.into_iter().map(|gid| (gid.clone(), self.gossip.hash(&gid, now)));
         of_gossip.chain(rosters.map(|hash| (Gid::local(), hash))).collect()
+    }
+
+    /// Tells gossip when this node has had to refute an accusation. No hash shows the rumors that members have dropped meanwhile.
+    pub(super) fn notice_return(&self, membership: &mut MembershipState) {
+        let incarnation = membership.swim.incarnation();
+        if membership.incarnation.replace(incarnation).is_some_and(|before| before != incarnation) {
+            // Delivery fails if the node has ended.
+            spawn(self.handle.caller.doors().gossip.deliver(Returned).map(drop));
+        }
     }
 
     /// Passes the hashes in the probe of a peer to gossip, and compares the rosters if theirs differs.

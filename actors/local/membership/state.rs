@@ -19,7 +19,7 @@ use chinwag_protocol::{
     member_list::{AddressBook, Collecting, Handoff, Known},
     peer::Entry,
     roster::{Comparisons, Rosters, Stamp},
-    swim::{self, Bulletin, ClusterId, Evidence, Input, Relation, Statement, Swim, Timer},
+    swim::{self, Bulletin, ClusterId, Evidence, Incarnation, Input, Relation, Statement, Swim, Timer},
 };
 use tokio::{
     sync::{Notify, broadcast, oneshot},
@@ -151,6 +151,8 @@ pub(crate) struct MembershipState {
     pub(super) warned_full: bool,
     /// Whether the log has said that no member reaches this node.
     pub(super) is_out_of_reach: bool,
+    /// The incarnation of this node at the last look.
+    pub(super) incarnation: Option<Incarnation>,
     /// Whether gossip was told to enter `all`.
     pub(super) entered_all: bool,
     /// The hash of the view and the cluster when this node last looked whether they have to be saved.
@@ -205,6 +207,7 @@ impl MembershipState {
             retirement: None,
             warned_full: false,
             is_out_of_reach: false,
+            incarnation: None,
             entered_all: false,
             saved: (0, None),
             joining: Joining::new(start_of(state), remembers),
@@ -316,7 +319,7 @@ impl MembershipState {
         {
             let mut peers: Vec<Nid> = all.iter().map(|(_, member)| member.nid).filter(|nid| nid != me).collect();
             peers.sort_unstable();
-            self.swim.acquaint(peers.into_iter(), swim::Incarnation::of_life(life));
+            self.swim.acquaint(peers.into_iter(), Incarnation::of_life(life));
             self.addresses.begin_with(all);
             return Vec::new();
         }
@@ -324,7 +327,7 @@ impl MembershipState {
             && let Some(Returning { lives, .. }) = &state.returning
         {
             let known = |nid: Nid| match lives.get(&nid) {
-                Some(life) => Input::Know(nid, swim::Incarnation::of_life(*life)),
+                Some(life) => Input::Know(nid, Incarnation::of_life(*life)),
                 None => Input::Add(nid),
             };
             let peers: BTreeSet<Nid> = all.iter().map(|(_, member)| member.nid).filter(|nid| nid != me).collect();
@@ -504,7 +507,7 @@ impl MembershipState {
     }
 
     /// Returns the peer of an event, or `None` if its address is not known.
-    pub(crate) fn peer(&self, nid: Nid, incarnation: swim::Incarnation) -> Option<Peer> {
+    pub(crate) fn peer(&self, nid: Nid, incarnation: Incarnation) -> Option<Peer> {
         let node = self.address(&nid)?.clone();
         Some(Peer { nid: node.nid(), node, incarnation })
     }

@@ -25,7 +25,7 @@ use crate::{cluster::hub::Hub, wiring::doors::Doors};
 pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid) -> Arc<Hub<Topics>> {
     let (hub, is_new) = doors.hubs.topics.find_or(gid, || {
         let topics = Topics::new(doors.me.key(), mix(doors.hubs.epoch) ^ doors.random.draw(), doors.hubs.config);
-        Hub::new(gid.clone(), topics.within(&doors.hubs.topic_bytes), doors.clock, doors.started)
+        Hub::new(gid.clone(), topics.within(&doors.hubs.topic_bytes), doors.uptime)
     });
     if is_new {
         // a node that has ended drops the task, which closes the hub

@@ -44,7 +44,7 @@ pub(crate) fn hub(doors: &Arc<Doors>, gid: &Gid, saved: Saved) -> Arc<Hub<Values
             schedule.resume();
         }
         let values = Values { replica, schedule, member_since: None, is_used: false };
-        Hub::new(gid.clone(), values, doors.clock, doors.started)
+        Hub::new(gid.clone(), values, doors.uptime)
     });
     if is_new {
         // a node that has ended drops the task, which closes the hub

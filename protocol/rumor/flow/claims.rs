@@ -1,0 +1,121 @@
+//! Judges the positions that witnesses claim.
+//!
+//! | the last rumor of a position | the member |
+//! |---|---|
+//! | is known | remembers the position |
+//! | is unknown, and its origin lives | asks the origin, and takes its word instead |
+//! | is older than the member | remembers the position, and stores that nothing of it is due |
+//! | was due to the member | seeks the rumor, and reports a gap if nobody has it |
+
+use std::time::Duration;
+
+use super::{
+    interface::{Context, Host, Output, Question, Reply},
+    machine::Flow,
+    ordering::{has_expired, is_believed},
+    positions::Record,
+    survey,
+};
+use crate::{peer_id::PeerId, rumor::Content};
+
+/// The least time between two surveys that have no other cause than the retention age. A guess.
+const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(30);
+
+impl<P: PeerId, T, W> Flow<P, T, W> {
+    pub(super) fn poll_survey<M: Content>(
+        &mut self,
+        context: &mut Context<'_, P, M, impl Host<P, T, W>>,
+    ) -> Option<Output<P, T, W>> {
+        let now = context.now;
+        if now > self.last_survey + context.gossip.config.retained_age.max(MIN_SURVEY_INTERVAL) {
+            self.last_survey = now;
+            if !self.positions.records().is_empty() {
+                self.survey().request_round(now);
+            }
+        }
+        let survey = self.survey.as_mut().filter(|_| context.gossip.has_entered())?;
+        if let Some((to, is_mutual)) = survey.next_peer(now, context.gossip.me, context.host) {
+            return Some(Output::Ask {
+                to,
+                question: Question::Positions { digest: self.positions.digest(), is_mutual },
+            });
+        }
+        while let Some(claim) = self.survey().next_claim(now) {
+            if !self.is_unknown(context, &claim) {
+                continue;
+            }
+            if context.host.can_ask(claim.origin) && !context.host.has_ended(claim.origin, claim.place.life) {
+                self.survey().await_origin(claim);
+                return Some(Output::Ask { to: claim.origin, question: Question::OwnPosition });
+            }
+            self.adopt(context, claim);
+        }
+        self.survey.take_if(|survey| survey.is_over(now));
+        None
+    }
+
+    pub(super) fn witness_answered<M: Content>(
+        &mut self,
+        context: &mut Context<'_, P, M, impl Host<P, T, W>>,
+        asked: Duration,
+        reply: Reply<P>,
+    ) {
+        self.survey().note_end(reply != Reply::Silent);
+        let Reply::Positions { positions, .. } = reply else { return };
+        for position in positions {
+            let claim = Record { is_hearsay: true, ..Record::stated(position, asked) };
+            if self.is_unknown(context, &claim) {
+                let wait = if has_expired(context, claim.born) { Duration::ZERO } else { survey::PAUSE };
+                self.survey().add_claim(claim, context.now + wait);
+            }
+        }
+    }
+
+    pub(super) fn origin_answered<M: Content>(
+        &mut self,
+        context: &mut Context<'_, P, M, impl Host<P, T, W>>,
+        origin: P,
+        asked: Duration,
+        reply: Reply<P>,
+    ) {
+        let Some(claim) = self.survey().take_awaited(origin) else { return };
+        let record = match reply {
+            Reply::Silent => return self.survey().add_claim(claim, context.now + survey::PAUSE),
+            Reply::Positions { life, positions } if life <= claim.place.life => {
+                let mut stated = positions.into_iter().map(|position| Record::stated(position, asked));
+                stated.find(|stated| stated.key() == claim.key())
+            }
+            _ => Some(claim),
+        };
+        if let Some(record) = record.filter(|record| self.is_unknown(context, record)) {
+            self.adopt(context, record);
+        }
+    }
+
+    /// Returns whether a position names a rumor that this node has not heard of. One that names a known rumor is remembered.
+    fn is_unknown<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, T, W>>, record: &Record<P>) -> bool {
+        let id = record.last_rumor();
+        if context.gossip.is_own(&id) || !self.positions.is_behind(record) || !context.host.takes_part() {
+            return false;
+        }
+        let is_of_former_life = record.origin == context.gossip.me && record.place.life < context.gossip.incarnation;
+        if is_of_former_life || context.gossip.knows(&id) {
+            self.positions.advance(*record);
+            return false;
+        }
+        is_believed(context, &id)
+    }
+
+    /// Takes a position whose last rumor this node lacks.
+    fn adopt<M: Content, H>(&mut self, context: &mut Context<'_, P, M, H>, record: Record<P>) {
+        if !context.gossip.is_due(record.born) {
+            // the next process would not know that it predates this member
+            context.gossip.pass(record.key(), record.place.previous);
+        } else if self.expect(context, &record) {
+            self.survey().request_round(context.now);
+        } else {
+            return self.survey().add_claim(record, context.now + survey::PAUSE);
+        }
+        self.positions.advance(record);
+    }
+}

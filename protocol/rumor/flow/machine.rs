@@ -1,0 +1,225 @@
+//! The state machine: one per node and group.
+
+use std::{collections::BTreeSet, ops::Bound, time::Duration};
+
+use super::{
+    interface::{Context, Host, Input, Output, Question, Reply},
+    positions::{Position, Positions, Record},
+    sending::Sending,
+    survey::{self, Survey},
+};
+use crate::{
+    peer_id::PeerId,
+    rumor::{Arrival, Content, GossipConfig, Id, Order, Place, Progress, Request, micros},
+};
+
+/// How soon a node looks again for room in its inbox, and whether members have to be asked.
+const SOON: Duration = Duration::from_millis(10);
+
+/// What waits in one group. `T` is what performs a rumor, and `W` an own rumor that has not started.
+#[derive(Debug)]
+pub struct Flow<P, T, W> {
+    pub(super) order: Order<P, T>,
+    /// The origin of the last step in the order, from which the next poll goes on.
+    pub(super) cursor: Bound<P>,
+    /// Whether an origin before the cursor waits for room in the node.
+    pub(super) lacks_room: bool,
+    pub(super) to_seek: Vec<Id<P>>,
+    /// The origins whose missing rumor has been sought, and has not been requested since.
+    pub(super) sought: BTreeSet<P>,
+    pub(super) last_sought: Duration,
+    pub(super) positions: Positions<P>,
+    /// Both are `None` until they are needed, so that an idle node is small.
+    sending: Option<Box<Sending<P, W>>>,
+    pub(super) survey: Option<Box<Survey<P>>>,
+    pub(super) last_survey: Duration,
+    timer: Option<Duration>,
+}
+
+impl<P, T, W> Default for Flow<P, T, W> {
+    fn default() -> Self {
+        Flow {
+            order: Order::default(),
+            cursor: Bound::Unbounded,
+            lacks_room: false,
+            to_seek: Vec::new(),
+            sought: BTreeSet::new(),
+            last_sought: Duration::ZERO,
+            positions: Positions::default(),
+            sending: None,
+            survey: None,
+            last_survey: Duration::ZERO,
+            timer: None,
+        }
+    }
+}
+
+impl<P: PeerId, T, W> Flow<P, T, W> {
+    /// Takes an input, and returns what follows from it before all else.
+    pub fn handle<M: Content>(
+        &mut self,
+        context: &mut Context<'_, P, M, impl Host<P, T, W>>,
+        input: Input<P, T, W>,
+    ) -> Option<Output<P, T, W>> {
+        let now = context.now;
+        match input {
+            Input::Arrived { id, place, messages, bytes, is_news, rumor } => {
+                if let Some(sending) = &mut self.sending {
+                    sending.window.received(bytes);
+                }
+                let has_place =
+                    |place: &Place| matches!(id, Id::Numbered { incarnation, .. } if place.life <= incarnation);
+                if let Some(place) = place.filter(has_place) {
+                    let arrival = Arrival { place, messages, bytes, rumor: Some(rumor) };
+                    return self.arrived(context, &id, arrival).map(Output::Perform);
+                }
+                if let Some(origin) = id.origin().filter(|_| !is_news) {
+                    self.order.passed(origin);
+                }
+                return Some(Output::Perform(rumor));
+            }
+            Input::Submitted { rumor, due } => return self.sending().submit(rumor, due).err().map(Output::Refuse),
+            Input::Started { id, place, messages, bytes } => {
+                let Id::Numbered { origin, incarnation, sequence } = id else { return None };
+                let place =
+                    if place.life == incarnation { place } else { Place { life: incarnation, ..Place::default() } };
+                self.sending().is_taken = false;
+                self.sending().window.started(now, (place, sequence), messages, bytes);
+                self.positions.advance(Record::new(origin, place.after(sequence, messages), micros(now)));
+            }
+            Input::Taken => self.sending.as_mut()?.is_taken = true,
+            Input::Recalled(position) => self.positions.advance(Record::stated(position, now)),
+            Input::Denied { id, is_refusal } => self.denied(context, &id, is_refusal),
+            Input::Answered { from, question: Question::Progress { mark, .. }, reply, .. } => {
+                let progress = match reply {
+                    Reply::Behind(number) => Progress::Behind(number),
+                    Reply::Silent => Progress::Silent,
+                    Reply::Reached | Reply::Unable | Reply::Positions { .. } => Progress::Reached,
+                };
+                self.sending().has_changed = true;
+                let is_left_behind =
+                    self.sending().window.answered(now, (from, mark), progress, context.host.stall_time());
+                return is_left_behind.then_some(Output::LeftBehind(from));
+            }
+            Input::Answered { question: Question::Positions { .. }, asked, reply, .. } => {
+                self.witness_answered(context, asked, reply);
+            }
+            Input::Answered { from, question: Question::OwnPosition, asked, reply } => {
+                self.origin_answered(context, from, asked, reply);
+            }
+            Input::PeerEntered(_) if self.positions.records().is_empty() => {}
+            Input::PeerEntered(peer) => self.survey().request_question(peer, true),
+            Input::Returned => self.survey().note_return(now),
+            Input::Timer => {
+                self.timer = None;
+                self.seek_missing(context);
+                self.sending.as_mut()?.has_changed = true;
+            }
+        }
+        None
+    }
+
+    /// Answers the question of a peer.
+    pub fn respond<M: Content>(
+        &mut self,
+        context: &mut Context<'_, P, M, impl Host<P, T, W>>,
+        from: P,
+        question: Question,
+    ) -> Reply<P> {
+        let life = context.gossip.incarnation;
+        let records = match question {
+            Question::Progress { mark, age } => {
+                return self.progress(context, Position { origin: from, place: mark, age });
+            }
+            Question::OwnPosition => {
+                self.positions.get((context.gossip.me, life)).map_or(&[][..], std::slice::from_ref)
+            }
+            Question::Positions { digest, .. } if digest == self.positions.digest() => &[],
+            Question::Positions { is_mutual, .. } => {
+                if is_mutual {
+                    self.survey().request_question(from, false);
+                }
+                self.positions.records()
+            }
+        };
+        Reply::Positions { life, positions: records.iter().map(|record| record.position(context.now)).collect() }
+    }
+
+    /// Returns the next thing to do now.
+    pub fn poll<M: Content>(&mut self, context: &mut Context<'_, P, M, impl Host<P, T, W>>) -> Option<Output<P, T, W>> {
+        let sought = self.to_seek.pop().map(Output::Seek);
+        sought
+            .or_else(|| self.poll_survey(context))
+            .or_else(|| self.poll_order(context))
+            .or_else(|| self.sending.as_mut()?.poll(context))
+            .or_else(|| self.poll_timer(context))
+    }
+
+    /// Returns the missing rumor that a request of the spreading asks its origin for. Of the requests within one tick, only the first counts.
+    pub fn note_request<M>(&mut self, to: P, request: &Request<P, M>) -> Option<Id<P>> {
+        let Request::Pull(ids) = request else { return None };
+        let (id, _) = self.order.missing(to)?;
+        (ids.contains(&id) && self.sought.remove(&to)).then_some(id)
+    }
+
+    /// Returns the place of an own rumor that starts now, and the time since the one before it.
+    pub fn next_place(&self, now: Duration, life: u64, config: &GossipConfig) -> (Place, Duration) {
+        let Some(sending) = &self.sending else { return (Place { life, ..Place::default() }, now) };
+        // the first rumor of a later life stands behind the last one of the earlier life
+        let behind = sending.window.mark(now, config).filter(|mark| mark.life < life);
+        (behind.unwrap_or_else(|| sending.window.next_in(life)), sending.window.pause(now))
+    }
+
+    /// Returns the place after the last own rumor, while members can still get that rumor.
+    pub fn mark(&self, now: Duration, config: &GossipConfig) -> Option<Place> {
+        self.sending.as_ref()?.window.mark(now, config)
+    }
+
+    /// Returns whether a peer has [taken](Input::Taken) an own rumor since the last one was started.
+    pub fn is_taken(&self) -> bool {
+        self.sending.as_ref().is_some_and(|sending| sending.is_taken)
+    }
+
+    /// Returns a member for which own rumors wait, and since when it has been asked.
+    pub fn awaited(&self) -> Option<(P, Duration)> {
+        self.sending.as_ref().filter(|sending| sending.has_waiting())?.window.awaited()
+    }
+
+    /// Returns the rumors of other origins that wait.
+    pub fn order(&self) -> &Order<P, T> {
+        &self.order
+    }
+
+    /// Returns these rumors in order, because the group ends.
+    pub fn into_rumors(self) -> impl Iterator<Item = T> {
+        self.order.into_rumors()
+    }
+
+    fn sending(&mut self) -> &mut Sending<P, W> {
+        self.sending.get_or_insert_default()
+    }
+
+    pub(super) fn survey(&mut self) -> &mut Survey<P> {
+        self.survey.get_or_insert_default()
+    }
+
+    fn poll_timer<M: Content, H>(&mut self, context: &Context<'_, P, M, H>) -> Option<Output<P, T, W>> {
+        let now = context.now;
+        let is_pacing =
+            self.sending.as_ref().is_some_and(|sending| sending.window.is_asking() || sending.has_waiting());
+        let after = if std::mem::take(&mut self.lacks_room) || is_pacing {
+            SOON
+        } else if self.order.waiting() > 0 {
+            context.gossip.config.tick
+        } else if self.survey.as_ref().is_some_and(|survey| survey.needs_timer()) && context.gossip.has_entered() {
+            survey::PAUSE
+        } else {
+            return None;
+        };
+        if self.timer.is_some_and(|due| due <= now + after) {
+            return None;
+        }
+        self.timer = Some(now + after);
+        Some(Output::Timer(after))
+    }
+}

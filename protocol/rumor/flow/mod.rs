@@ -1,0 +1,27 @@
+//! [`Flow`]: when the rumors of a group start and are performed, and which ones are lost.
+//!
+//! | part | decides |
+//! |---|---|
+//! | [`Order`](super::Order) | whether a rumor waits for an earlier one of its origin, and when that one counts as a *gap* |
+//! | [`Window`](super::Window) | whether an own rumor waits for a slow member |
+//! | `positions.rs` | how far each origin has come, which a member remembers for longer than the rumors |
+//! | `survey.rs` | whom a member asks for positions, so that it notices the loss of an origin's last rumors |
+//! | `claims.rs` | which of these positions it believes |
+//!
+//! The driver gives each [`Input`] to [`handle`](Flow::handle), and each [`Question`] of a peer to [`respond`](Flow::respond). After that,
+//! and after each call of the [spreading](super::Gossip), it takes outputs from [`poll`](Flow::poll) until there is none. They come one at
+//! a time, because each rumor that is performed or started takes room from the next.
+
+mod claims;
+mod interface;
+mod machine;
+mod ordering;
+mod positions;
+mod sending;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+pub use interface::{Context, Host, Input, Output, Question, Reply};
+pub use machine::Flow;
+pub use positions::{MAX_POSITIONS, Position};

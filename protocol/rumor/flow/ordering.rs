@@ -1,0 +1,204 @@
+//! Passes the rumors of other origins on in their order, and seeks those that are missing.
+
+use std::ops::Bound;
+
+use super::{
+    interface::{Context, Host, Output, Reply},
+    machine::Flow,
+    positions::{Position, Record},
+};
+use crate::{
+    peer_id::PeerId,
+    rumor::{Arrival, Content, Id, Step, micros, seen::Birth},
+};
+
+/// For how many ticks an origin is asked once per tick for a missing rumor. It is then asked ten times less often. A guess.
+const EAGER_TICKS: u32 = 50;
+
+impl<P: PeerId, T, W> Flow<P, T, W> {
+    /// Takes a rumor that has a place. Returns it if nothing is ahead of it.
+    pub(super) fn arrived<M: Content>(
+        &mut self,
+        context: &mut Context<'_, P, M, impl Host<P, T, W>>,
+        id: &Id<P>,
+        mut arrival: Arrival<T>,
+    ) -> Option<T> {
+        let Id::Numbered { origin, incarnation, sequence } = *id else { return arrival.rumor };
+        let place = arrival.place;
+        // an origin that has had to take a later life gives one more rumor a place in the earlier one
+        let sequence = if place.life == incarnation { sequence } else { place.previous + 1 };
+        let held = context.gossip.store.get(id);
+        let pause = held.and_then(|held| held.message.predecessor()).map(|(_, pause)| pause);
+        let born = held.map_or(micros(context.now), |held| held.born);
+        let mut record = Record::new(origin, place.after(sequence, arrival.messages), born);
+        let is_next = !context.host.is_stopping()
+            && context.host.has_room_for(origin)
+            && self.order.pass_if_next(origin, sequence, &arrival, context.gossip);
+        if !is_next {
+            self.revoke_if_disproved(context, &record);
+            if place.previous > 0 && !context.gossip.knows(&record.rumor(place.previous)) {
+                let earlier = pause.map(|pause| born - micros(pause)).filter(|born| has_expired(context, *born));
+                match earlier {
+                    Some(born) if context.gossip.is_due(born) => record.expired = place.previous,
+                    Some(_) => {
+                        arrival.place.previous = 0;
+                        self.order.passed(origin);
+                    }
+                    None => {}
+                }
+                if arrival.place.previous > 0 {
+                    self.count_from_position(context, record.key());
+                }
+            }
+        }
+        if place.life == incarnation {
+            self.positions.advance(record);
+        }
+        if is_next {
+            return arrival.rumor;
+        }
+        context.gossip.postpone(id);
+        let is_awaited = || self.order.missing(origin).is_some_and(|(missing, _)| *id <= missing);
+        if let Some(rumor) = arrival.rumor.as_mut().filter(|_| !context.host.is_stopping() || is_awaited()) {
+            context.host.promise(rumor);
+        }
+        self.order.add(context.now, origin, sequence, arrival);
+        None
+    }
+
+    /// Undoes what a witness has claimed, if the origin has started an earlier rumor since. A lie can thus silence no origin.
+    fn revoke_if_disproved<M, H>(&mut self, context: &mut Context<'_, P, M, H>, actual: &Record<P>) {
+        let is_disproved = self.positions.get(actual.key()).is_some_and(|claimed| {
+            let is_younger = actual.born > claimed.born.saturating_add(micros(context.gossip.config.transit));
+            claimed.is_hearsay && actual.place.previous <= claimed.place.previous && is_younger
+        });
+        if is_disproved {
+            self.positions.forget(actual.key());
+            self.order.revoke(actual.origin, actual.place.life);
+            context.gossip.seen.revoke_pass(actual.key());
+        }
+    }
+
+    /// Lets the order count lost messages from the position of a life, if this node knows nothing after that.
+    fn count_from_position<M: Content, H>(&mut self, context: &Context<'_, P, M, H>, key: (P, u64)) {
+        if let Some(known) = self.positions.get(key)
+            && !context.gossip.knows(&known.rumor(known.place.previous + 1))
+        {
+            self.order.count_from(known.origin, known.place, &context.gossip.config);
+        }
+    }
+
+    /// Makes the order wait for the last rumor of a position, and report a gap if that does not come. Returns whether it has room.
+    pub(super) fn expect<M: Content, H>(&mut self, context: &Context<'_, P, M, H>, record: &Record<P>) -> bool {
+        if self.order.refuses(&record.last_rumor(), &context.gossip.config) {
+            return false;
+        }
+        self.count_from_position(context, record.key());
+        let arrival = Arrival { place: record.place, messages: 0, bytes: 0, rumor: None };
+        self.order.add(context.now, record.origin, record.place.previous + 1, arrival);
+        true
+    }
+
+    /// Answers an origin that has come so far.
+    pub(super) fn progress<M: Content>(
+        &mut self,
+        context: &mut Context<'_, P, M, impl Host<P, T, W>>,
+        position: Position<P>,
+    ) -> Reply<P> {
+        let record = Record::stated(position, context.now);
+        let id = record.last_rumor();
+        let mut lacks = false;
+        if !context.gossip.knows(&id) {
+            self.to_seek.push(id.clone());
+            if context.gossip.has_entered() && is_believed(context, &id) {
+                context.gossip.note_age(context.now, &id, position.age);
+                lacks = !context.gossip.knows(&id);
+            }
+        }
+        if lacks {
+            self.expect(context, &record);
+        }
+        if lacks || self.order.holds_up_to(&id) {
+            Reply::Behind(self.order.progress(position.origin))
+        } else {
+            Reply::Reached
+        }
+    }
+
+    pub(super) fn poll_order<M: Content>(
+        &mut self,
+        context: &mut Context<'_, P, M, impl Host<P, T, W>>,
+    ) -> Option<Output<P, T, W>> {
+        while let Some(origin) = self.order.first_origin(self.cursor) {
+            self.cursor = Bound::Included(origin);
+            if context.host.has_room_for(origin) {
+                let config = context.gossip.config.clone();
+                match self.order.next_of(context.now, origin, &config, context.gossip) {
+                    Some(Step::Perform(rumor)) => return Some(Output::Perform(rumor)),
+                    Some(Step::Gap(missed)) => return Some(Output::Gap { origin, missed }),
+                    Some(Step::Skip(rumor)) => return Some(Output::Skip(rumor)),
+                    None => {}
+                }
+            } else {
+                self.lacks_room = true;
+            }
+            self.cursor = Bound::Excluded(origin);
+        }
+        self.cursor = Bound::Unbounded;
+        None
+    }
+
+    /// Asks origins for the rumors that their later ones have waited for since a tick or longer.
+    pub(super) fn seek_missing<M: Content, H>(&mut self, context: &Context<'_, P, M, H>) {
+        let tick = context.gossip.config.tick;
+        if context.now < self.last_sought + tick {
+            return;
+        }
+        self.last_sought = context.now;
+        self.sought.retain(|origin| self.order.missing(*origin).is_some());
+        for origin in self.order.origins().into_iter().rev() {
+            let Some((id @ Id::Numbered { incarnation, sequence, .. }, since)) = self.order.missing(origin) else {
+                continue;
+            };
+            let position = self.positions.get((origin, incarnation));
+            let is_expired = |known: &Record<P>| {
+                sequence <= known.expired || sequence <= known.place.previous && has_expired(context, known.born)
+            };
+            // no member may send it any more, so it needs no answer of its origin
+            if position.is_some_and(is_expired) {
+                self.order.denied(&id);
+            }
+            let waited = context.now.saturating_sub(since);
+            let ticks = waited.div_duration_f64(tick) as u32;
+            // each rumor takes its own path, so one that is overtaken may still come
+            if waited >= context.gossip.lateness() && (ticks < EAGER_TICKS || ticks.is_multiple_of(10)) {
+                self.to_seek.push(id);
+                self.sought.insert(origin);
+            }
+        }
+    }
+
+    pub(super) fn denied<M>(&mut self, context: &Context<'_, P, M, impl Host<P, T, W>>, id: &Id<P>, is_refusal: bool) {
+        let Id::Numbered { origin, incarnation, .. } = *id else { return };
+        let has_ended = is_refusal || context.host.has_ended(origin, incarnation);
+        let since = context.now.saturating_sub(context.gossip.config.retained_age);
+        if has_ended && context.host.misses_another(origin, since) {
+            self.order.denied_in_partition(id);
+        } else {
+            self.order.denied(id);
+        }
+    }
+}
+
+/// Whether a rumor of this birth is older than members retain rumors.
+pub(super) fn has_expired<P, M, H>(context: &Context<'_, P, M, H>, born: Birth) -> bool {
+    born < micros(context.now) - micros(context.gossip.config.retained_age)
+}
+
+/// Whether another node can have started this rumor.
+pub(super) fn is_believed<P: PeerId, M: Content, T, W>(
+    context: &Context<'_, P, M, impl Host<P, T, W>>,
+    id: &Id<P>,
+) -> bool {
+    id.origin() != Some(context.gossip.me) && context.gossip.disbelieves(context.host, id).is_none()
+}

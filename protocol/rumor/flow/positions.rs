@@ -1,0 +1,157 @@
+//! [`Positions`]: how far each life of each origin has come.
+//!
+//! A later rumor shows a member that it lacks an earlier one. Only a position shows that it lacks the last one, once nobody retains that.
+
+use std::time::Duration;
+
+use crate::{
+    peer_id::{PeerId, mix},
+    rumor::{Id, Place, micros, seen::Birth},
+};
+
+/// The most positions that a member remembers of a group. It forgets those of the oldest rumors. A guess: they fit into one answer.
+pub const MAX_POSITIONS: usize = 4_096;
+
+/// How far one life of an origin has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position<P> {
+    /// The origin.
+    pub origin: P,
+    /// The place after its last rumor.
+    pub place: Place,
+    /// The age of that rumor.
+    pub age: Duration,
+}
+
+/// A position as a member remembers it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Record<P> {
+    pub origin: P,
+    pub place: Place,
+    pub born: Birth,
+    /// The sequence up to which the rumors of this life are known to be older than members retain them.
+    pub expired: u64,
+    /// Whether only a third member vouches for it.
+    pub is_hearsay: bool,
+}
+
+impl<P: Copy> Record<P> {
+    pub(super) fn new(origin: P, place: Place, born: Birth) -> Record<P> {
+        Record { origin, place, born, expired: 0, is_hearsay: false }
+    }
+
+    /// Takes a position that was stated at this time or later.
+    pub(super) fn stated(position: Position<P>, at: Duration) -> Record<P> {
+        Record::new(position.origin, position.place, micros(at).saturating_sub(micros(position.age)))
+    }
+
+    pub(super) fn key(&self) -> (P, u64) {
+        (self.origin, self.place.life)
+    }
+
+    pub(super) fn rumor(&self, sequence: u64) -> Id<P> {
+        Id::Numbered { origin: self.origin, incarnation: self.place.life, sequence }
+    }
+
+    pub(super) fn last_rumor(&self) -> Id<P> {
+        self.rumor(self.place.previous)
+    }
+
+    pub(super) fn position(&self, now: Duration) -> Position<P> {
+        let age = Duration::from_micros(micros(now).saturating_sub(self.born).max(0).unsigned_abs());
+        Position { origin: self.origin, place: self.place, age }
+    }
+}
+
+/// Sorted by origin and life. Most groups have few origins, for which a map would take many times the memory.
+#[derive(Debug)]
+pub(super) struct Positions<P>(Vec<Record<P>>);
+
+impl<P> Default for Positions<P> {
+    fn default() -> Self {
+        Positions(Vec::new())
+    }
+}
+
+impl<P: PeerId> Positions<P> {
+    pub(super) fn records(&self) -> &[Record<P>] {
+        &self.0
+    }
+
+    fn search(&self, key: (P, u64)) -> Result<usize, usize> {
+        self.0.binary_search_by_key(&key, Record::key)
+    }
+
+    pub(super) fn get(&self, key: (P, u64)) -> Option<&Record<P>> {
+        self.0.get(self.search(key).ok()?)
+    }
+
+    pub(super) fn is_behind(&self, record: &Record<P>) -> bool {
+        self.get(record.key()).is_none_or(|known| known.place.previous < record.place.previous)
+    }
+
+    /// Remembers a position, unless a later one of its life is known.
+    pub(super) fn advance(&mut self, record: Record<P>) {
+        match self.search(record.key()) {
+            Ok(at) => {
+                let known = &mut self.0[at];
+                let expired = known.expired.max(record.expired);
+                if known.place.previous <= record.place.previous {
+                    *known = record;
+                }
+                known.expired = expired;
+            }
+            Err(_) if self.0.is_empty() => self.0 = vec![record],
+            Err(at) => self.0.insert(at, record),
+        }
+        if self.0.len() > MAX_POSITIONS
+            && let Some(oldest) = self.0.iter().min_by_key(|record| record.born)
+        {
+            self.forget(oldest.key());
+        }
+    }
+
+    pub(super) fn forget(&mut self, key: (P, u64)) {
+        if let Ok(at) = self.search(key) {
+            self.0.remove(at);
+        }
+    }
+
+    /// Returns a number that is equal on members with the same positions.
+    pub(super) fn digest(&self) -> u64 {
+        let numbers = self.0.iter().flat_map(|record| [record.origin.bits(), record.place.life, record.place.previous]);
+        numbers.fold(0, |digest, number| mix(digest ^ number))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(origin: u32, previous: u64) -> Record<u32> {
+        Record::new(origin, Place { life: 1, previous, number: previous }, origin.into())
+    }
+
+    #[test]
+    fn positions_only_advance_in_any_order() {
+        let digest_of = |records: &[(u32, u64)]| {
+            let mut positions = Positions::default();
+            for (origin, previous) in records {
+                positions.advance(record(*origin, *previous));
+            }
+            positions.digest()
+        };
+        assert_eq!(digest_of(&[(1, 5), (2, 1), (1, 3)]), digest_of(&[(2, 1), (1, 5)]));
+        assert_ne!(digest_of(&[(1, 5), (2, 1)]), digest_of(&[(1, 1), (2, 5)]));
+    }
+
+    #[test]
+    fn the_oldest_positions_are_forgotten() {
+        let mut positions = Positions::default();
+        for origin in 0..MAX_POSITIONS as u32 + 2 {
+            positions.advance(record(origin, 1));
+        }
+        assert_eq!(positions.records().len(), MAX_POSITIONS);
+        assert_eq!(positions.records()[0].origin, 2);
+    }
+}
