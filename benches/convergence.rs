@@ -52,14 +52,14 @@ fn measure(options: Options) -> Report {
         sums.extend([sum(nodes, false), sum(nodes, true)]);
     }
     let mut report = Report::new("convergence");
-    report.line(
-        "a rumor of 4 kB to 100 nodes; the time is the median of the complete runs; requests and payload bytes by node",
-    );
-    report.table(
-        "protocols",
-        &["loss", "protocol", "reached %", "complete", "latencies", "requests", "payload kB"],
-        &protocols(2 * runs),
-    );
+    for (name, bytes) in [("protocols-short", 200), ("protocols", 4_096)] {
+        report.line(format!("a rumor of {bytes} bytes to 100 nodes, without TCP; the time is the median of all runs; requests and payload bytes by node"));
+        report.table(
+            name,
+            &["loss", "protocol", "reached %", "complete", "latencies", "requests", "payload kB"],
+            &protocols(2 * runs, bytes),
+        );
+    }
     report.line("one rumor to 100 realistic nodes, 25 ms a message; latencies until the last living node has it");
     report.table(
         "faults",
@@ -77,7 +77,7 @@ fn measure(options: Options) -> Report {
     report
 }
 
-fn protocols(runs: u64) -> Vec<Vec<Cell>> {
+fn protocols(runs: u64, bytes: usize) -> Vec<Vec<Cell>> {
     type Runner = fn(&Spread, u64) -> Result<Run, SimulationError>;
     let protocols: [(&str, Runner); 6] = [
         ("chinwag", |spread, run| spread.run(run, false)),
@@ -94,14 +94,19 @@ fn protocols(runs: u64) -> Vec<Vec<Cell>> {
     let row = |loss: f64, (name, runner): (&str, Runner)| {
         let mut spread = Spread::new(100);
         spread.loss = loss;
+        spread.payload_bytes = bytes;
         let done: Vec<Run> = (0..runs).map(|run| runner(&spread, run).expect("a network that can be")).collect();
         let report = spread.report(&done, Duration::ZERO);
+        // a run that has missed a node is slower than any other
+        let mut times = Vec::from_iter(done.iter().filter_map(|run| run.convergence));
+        times.sort();
+        let median = times.get(done.len() / 2).map(|time| time.as_secs_f64() * 1_000.0 / spread.latency.mean());
         vec![
             words(format!("{:.0}%", loss * 100.0)),
             words(name),
             figure(report.coverage * 100.0, 2),
             words(format!("{} of {runs}", report.runs - report.incomplete_runs)),
-            report.convergence_latencies.map_or_else(none, |times| figure(times.p50, 0)),
+            median.map_or_else(|| words("never"), |median| figure(median, 0)),
             figure(report.requests_per_node, 1),
             figure(report.payloads_per_node * spread.payload_bytes as f64 / 1_000.0, 1),
         ]

@@ -22,6 +22,7 @@ use std::collections::VecDeque;
 pub use self::world::{MOST_MESSAGES, Peer, Protocol};
 #[cfg(doc)]
 use crate::spread::Spread;
+use crate::spread::TIMEOUT;
 
 /// Each node passes the rumor on once, to as many random neighbours as the fan-out says. This is the protocol of the course's handout.
 #[derive(Clone, Copy, Debug)]
@@ -81,15 +82,16 @@ impl Protocol for Mongering {
 }
 
 /// Plumtree (Leitão, Pereira and Rodrigues, 2007), on the tree that an earlier rumor of the same origin has formed. A node pushes the rumor
-/// along the tree, and announces it to its other neighbours. One that has only announcements asks their senders in turn.
+/// along the tree, and announces it to its other neighbours. One that has only announcements asks their senders in turn. The
+/// tree and each sender get the [timeout](TIMEOUT) that the requests of chinwag have.
 ///
 /// Where all nodes know each other, each has one random neighbour more than the fan-out.
 #[derive(Clone, Debug, Default)]
 pub struct Plumtree {
     /// The senders of announcements, in the order in which they are asked.
     announcers: VecDeque<u32>,
-    /// Whether a round has begun since the first announcement. The tree gets one whole round to bring the rumor.
-    has_waited: bool,
+    /// How many rounds have begun since the first announcement.
+    rounds: u32,
 }
 
 impl Protocol for Plumtree {
@@ -110,10 +112,12 @@ impl Protocol for Plumtree {
         if node.has_rumor() {
             return;
         }
-        if std::mem::replace(&mut self.has_waited, true) {
+        // a round is two latencies long
+        if self.rounds > 0 && self.rounds.is_multiple_of(TIMEOUT as u32 / 2) {
             self.announcers.front().into_iter().for_each(|peer| node.ask(*peer));
             self.announcers.rotate_left(1);
         }
+        self.rounds += 1;
         node.wait_for_round();
     }
 }

@@ -472,7 +472,8 @@ impl Cluster {
     async fn call(&self) -> f64 {
         let (all, mut times) = (self.actor::<Work>("work").all(), Vec::new());
         tokio::time::sleep(SETTLE).await;
-        for _ in 0..101 {
+        for _ in 0..SINGLES {
+            tokio::time::sleep(BETWEEN).await;
             let began = Instant::now();
             let errors = all.send(Work { text: "x".repeat(100), ..Work::default() }).await.unwrap().errors;
             assert!(errors.is_empty(), "{errors:?}");

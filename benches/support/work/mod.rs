@@ -10,7 +10,7 @@
 //! by spread         the same two from one loop of `spread`
 //! one-way messages  the same messages, told to one actor of another process for 2 s
 //! one message       the median time until the last process has it, from 8 s after the group has formed; or after 200 others and a minute
-//! a call on all     the median time until all have answered, from 8 s after the group has formed
+//! a call on all     the median time until all have answered, from the same moment and at the same pace
 //! ```
 //!
 //! Erlang needs `erl` and `erlc`, of which the newest on the path are taken, and NATS `nats-server`. Each is left out if it is not there.

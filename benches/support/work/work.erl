@@ -81,7 +81,10 @@ one(Nodes) ->
 -spec call(pos_integer()) -> no_return().
 call(Nodes) ->
     Sinks = sinks(Nodes),
-    say(median(101, fun() -> element(1, timer:tc(fun() -> ask(Sinks, {work, self(), work(text)}) end)) end)).
+    say(median(21, fun() ->
+        timer:sleep(150),
+        element(1, timer:tc(fun() -> ask(Sinks, {work, self(), work(text)}) end))
+    end)).
 
 -spec ask([{sink, node()}], tuple()) -> [integer()].
 ask(Sinks, Message) ->
