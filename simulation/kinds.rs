@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
-use chinwag_protocol::overlay::Overlay;
+use chinwag_protocol::{overlay::Overlay, rumor::GossipConfig};
 use rand::{
     RngExt as _,
     rngs::ChaCha8Rng,
@@ -116,6 +116,9 @@ pub enum Kind {
     Backlogs,
     /// A scenario of its own, in which a group is put, changed and deleted among joins, spawns, cuts and restarts.
     Edits,
+    /// A member that sleeps, is stopped or is cut off at the end of a day, mostly for longer than rumors are retained. It misses the last
+    /// rumors of an origin.
+    Absences,
 }
 
 /// Every kind up to [`Kind::Secrets`].
@@ -169,6 +172,7 @@ impl Kind {
         Kind::Streams,
         Kind::Backlogs,
         Kind::Edits,
+        Kind::Absences,
     ];
 
     fn name(self) -> &'static str {
@@ -209,6 +213,7 @@ impl Kind {
             Kind::Streams => "streams",
             Kind::Backlogs => "backlogs",
             Kind::Edits => "edits",
+            Kind::Absences => "absences",
         }
     }
 
@@ -236,7 +241,7 @@ impl Kind {
 
     /// Whether the kind has clients of its own, which test chinwag and no application.
     pub(super) fn has_streams(self) -> bool {
-        matches!(self, Kind::Streams | Kind::Backlogs)
+        matches!(self, Kind::Streams | Kind::Backlogs | Kind::Absences)
     }
 
     /// Whether the kind replaces a limit of the nodes.
@@ -252,7 +257,7 @@ impl Kind {
             Kind::Silent | Kind::Restarts | Kind::Clocks | Kind::Puts | Kind::LatePuts | Kind::Early => 3,
             Kind::Lies | Kind::Disks | Kind::Sharing | Kind::Zones | Kind::Streams => 3,
             Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds | Kind::Slow => 4,
-            Kind::Lists | Kind::Backlogs => 5,
+            Kind::Lists | Kind::Backlogs | Kind::Absences => 5,
             Kind::Retention => 8,
             Kind::Takeovers | Kind::Merges | Kind::Limits | Kind::Lags => 2,
             _ => 1,
@@ -299,6 +304,7 @@ impl Kind {
             Kind::Lags if !scenario.seeds.is_empty() => uneven_links(scenario, &mut rng),
             Kind::Streams if !scenario.seeds.is_empty() => streams(scenario, &mut rng),
             Kind::Backlogs if !scenario.seeds.is_empty() => backlogs(scenario, &mut rng),
+            Kind::Absences if !scenario.seeds.is_empty() => absences(scenario, &mut rng),
             Kind::Lists if !scenario.seeds.is_empty() || scenario.has_joins() => {
                 scenario.absent_seeds = rng.random_range(20..=60)
             }
@@ -435,13 +441,10 @@ fn streams(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     }
 }
 
-/// Begins once the cluster has recovered from its day, so that the checks have nothing to excuse.
 fn backlogs(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     /// A flood is 80 rumors, so its origin has to wait for the members.
     const RETAINED: u32 = 64;
     scenario.bandwidth = scenario.bandwidth.map(|_| 100 * MEGABIT);
-    let end = |event: &ScenarioEvent| event.at + if let Action::Client { lasts, .. } = event.what { lasts } else { 0 };
-    let healed = scenario.events.iter().map(end).max().unwrap_or(0);
     let node = rng.random_range(0..scenario.nodes);
     let next = (node + 1) % scenario.nodes;
     let stream = |what| (0, Action::Client { node, what, every: 1, lasts: 0 });
@@ -466,6 +469,42 @@ fn backlogs(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
             vec![(0, Action::Sever { sides }), stream(Operation::Flood), (30_000, Action::Heal {})]
         }
     };
+    after_the_day(scenario, events);
+}
+
+fn absences(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
+    /// Each node is idle for minutes, which takes the simulator too long in a large cluster.
+    const MAX_NODES: usize = 8;
+    if scenario.nodes > MAX_NODES {
+        return;
+    }
+    let node = rng.random_range(0..scenario.nodes);
+    let mut origin = (node + rng.random_range(1..scenario.nodes)) % scenario.nodes;
+    let retained = GossipConfig::default().retained_age.as_millis() as u64;
+    let lasts = if rng.random_ratio(1, 4) { retained / 3 } else { retained + rng.random_range(10_000..60_000) };
+    let mut events = match rng.random_range(0..4) {
+        0 => vec![(0, Action::Sleep { node }), (lasts, Action::Resume { node })],
+        1 => vec![(0, Action::Stop { node }), (lasts, Action::Restart { node })],
+        way => {
+            origin = if way == 2 { origin } else { node };
+            vec![(0, Action::Partition { sides: vec![vec![node]] }), (lasts, Action::Heal {})]
+        }
+    };
+    let gossip = |lasts| Action::Client { node: origin, what: Operation::Gossip, every: 1_000, lasts };
+    events.push((rng.random_range(1..20_000), gossip(rng.random_range(0..3_000))));
+    match rng.random_range(0..4) {
+        0 => events.push((lasts - 1_000, gossip(0))),
+        1 if origin != node => events.push((30_000, Action::Roll { nodes: vec![origin], down: 0, rest: 0 })),
+        2 if origin != node => events.push((30_000, Action::Vanish { node: origin })),
+        _ => {}
+    }
+    after_the_day(scenario, events);
+}
+
+/// Adds events that begin once the cluster has recovered from its day, so that the checks have nothing to excuse.
+fn after_the_day(scenario: &mut Scenario, events: Vec<(u64, Action)>) {
+    let end = |event: &ScenarioEvent| event.at + if let Action::Client { lasts, .. } = event.what { lasts } else { 0 };
+    let healed = scenario.events.iter().map(end).max().unwrap_or(0);
     scenario.events.push(ScenarioEvent { at: healed, what: Action::Check {} });
     let begin = healed + 20_000;
     scenario.events.extend(events.into_iter().map(|(after, what)| ScenarioEvent { at: begin + after, what }));

@@ -442,6 +442,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         Action::Pause { node } => {
             net.pause(*node);
         }
+        Action::Sleep { node } => net.sleep(*node),
         Action::Resume { node } => net.resume(*node),
         Action::Slow { nodes, each } => nodes.iter().for_each(|node| net.slow(*node, Duration::from_millis(*each))),
         Action::Partition { sides } => {

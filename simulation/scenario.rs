@@ -435,6 +435,11 @@ pub enum Action {
         #[serde(default, skip_serializing_if = "is_false")]
         blank: bool,
     },
+    /// The machine of a node sleeps until the node is resumed. It is paused, and its connections are lost.
+    Sleep {
+        /// The node.
+        node: usize,
+    },
 }
 
 /// A change of a group.
@@ -481,6 +486,7 @@ impl Action {
             | Action::Stop { node }
             | Action::Restart { node }
             | Action::Pause { node }
+            | Action::Sleep { node }
             | Action::Resume { node }
             | Action::Drain { node }
             | Action::Leave { node }

@@ -167,13 +167,6 @@ pub(super) fn missing_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFut
                 if is_own_loss || !(origin.ended == Duration::MAX || was_handed_over || (0..net.len()).any(holds)) {
                     return None;
                 }
-                // only a later rumor of the origin shows a member that it lacks those that nobody retains
-                let mut later = journal.entries.iter().filter(|later| later.start > entry.start);
-                let newer: usize = later.clone().map(|later| later.what.most_rumors()).sum();
-                let is_last = !later.any(|later| later.process == entry.process && has.contains(&later.number));
-                if is_last && newer >= net.0.settings.retained_rumors {
-                    return None;
-                }
                 if excused > 0 {
                     excused -= 1;
                     return None;

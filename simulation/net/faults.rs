@@ -169,6 +169,13 @@ impl Net {
         self.note(Fault::Pause(index), self.lives(index));
     }
 
+    /// Lets the machine of a node sleep until [`resume`](Net::resume). The node is paused, and its connections are lost. Unlike on a real
+    /// machine, timers that come due meanwhile fire as soon as it wakes, because tokio has one clock for all nodes.
+    pub fn sleep(&self, index: usize) {
+        self.pause(index);
+        self.break_links(index);
+    }
+
     /// Resumes a paused node, which then receives all calls that wait for it.
     pub fn resume(&self, index: usize) {
         self.0.network.event(format_args!("resume {index}"));

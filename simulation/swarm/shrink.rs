@@ -267,6 +267,7 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             | Action::Stop { node }
             | Action::Restart { node }
             | Action::Pause { node }
+            | Action::Sleep { node }
             | Action::Drain { node }
             | Action::Leave { node }
             | Action::Rejoin { node }

@@ -25,6 +25,7 @@ mod facts;
 mod figures;
 mod forming;
 mod frames;
+mod gaps;
 mod gossip;
 mod incidents;
 mod jobs;
