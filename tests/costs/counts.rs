@@ -1,7 +1,9 @@
-//! What a typed message and a rumor cost between real nodes, in system calls and allocations.
+//! What a typed message and a rumor cost, in allocations, frames and system calls.
 //!
 //! This program counts its own allocations, and puts counting functions in the place of three of the C library. The nodes are in this process,
 //! so a count covers both ends. Each limit holds for a short run and for a long one.
+//!
+//! Counts are exact in the simulator, and are taken once. Real nodes are used only for what it lacks: sockets, and other threads.
 #![allow(unsafe_code, reason = "an allocator and functions of the C library")]
 
 use std::{
@@ -13,7 +15,8 @@ use std::{
 };
 
 use actix::{Actor, Context, Handler, Message};
-use chinwag::{Node, Offer};
+use chinwag::{GroupActor, Node, Offer, RemoteRecipient, Topic};
+use chinwag_simulation::{Net, Simulation};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
@@ -82,21 +85,52 @@ impl Handler<Note> for Sink {
     }
 }
 
-/// Checks the allocations, writes, reads and connections for each of the operations that `run` makes. What happens once, probes, and
-/// batches that a busy machine cuts short only add to a count, so a count that is too high is taken again.
-async fn check(what: &str, operations: u64, most: [f64; 4], run: impl AsyncFn(u64)) {
-    let counts = || [&ALLOCATIONS, &WRITES, &READS, &CONNECTS].map(|count| count.load(Relaxed) as f64);
-    let is_within = |each: [f64; 4]| each.iter().zip(most).all(|(each, most)| *each <= most);
+/// Checks the allocations and frames for each of the operations that `run` makes, after a run that opens the links.
+async fn check_exactly(net: &Net, what: &str, operations: u64, most: [f64; 2], run: impl AsyncFn(u64)) {
+    run(operations).await;
     for operations in [operations, 3 * operations] {
-        let (mut each, mut attempts) = ([f64::MAX; 4], 0..50);
-        while !is_within(each) && attempts.next().is_some() {
-            let before = counts();
-            run(operations).await;
-            each = std::array::from_fn(|kind| each[kind].min((counts()[kind] - before[kind]) / operations as f64));
-        }
-        println!("{what}, {operations} times: {each:.2?} allocations, writes, reads and connections");
-        assert!(each[1] > 0.0 && is_within(each), "{what}, {operations} times: {each:.2?}, and at most {most:?}");
+        let counts = || [ALLOCATIONS.load(Relaxed), net.counts().frames];
+        let each = count_each(operations, counts, &run).await;
+        assert_within(&format!("{what}, {operations} times: allocations and frames"), each, most);
     }
+}
+
+/// Checks the allocations, writes, reads and connections of real nodes. A busy machine cuts batches short, which only adds to a count, so
+/// this takes the least of several runs. It thus finds only the costs that come each time.
+async fn check(what: &str, operations: u64, most: [f64; 4], run: impl AsyncFn(u64)) {
+    let counts = || [&ALLOCATIONS, &WRITES, &READS, &CONNECTS].map(|count| count.load(Relaxed));
+    for operations in [operations, 3 * operations] {
+        let mut least = [f64::MAX; 4];
+        for _ in 0..50 {
+            let each = count_each(operations, counts, &run).await;
+            least = std::array::from_fn(|kind| least[kind].min(each[kind]));
+            if is_within(least, most) {
+                break;
+            }
+        }
+        assert_within(&format!("{what}, {operations} times: allocations, writes, reads and connections"), least, most);
+    }
+}
+
+fn is_within<const KINDS: usize>(each: [f64; KINDS], most: [f64; KINDS]) -> bool {
+    each.iter().zip(most).all(|(each, most)| *each <= most)
+}
+
+async fn count_each<const KINDS: usize>(
+    operations: u64,
+    counts: impl Fn() -> [u64; KINDS],
+    run: &impl AsyncFn(u64),
+) -> [f64; KINDS] {
+    let before = counts();
+    run(operations).await;
+    let after = counts();
+    std::array::from_fn(|kind| (after[kind] - before[kind]) as f64 / operations as f64)
+}
+
+fn assert_within<const KINDS: usize>(what: &str, each: [f64; KINDS], most: [f64; KINDS]) {
+    println!("{what}: {each:.2?}");
+
+    assert!(each[1] > 0.0 && is_within(each, most), "{what}: {each:.2?}, and at most {most:?}");
 }
 
 async fn until(mut holds: impl AsyncFnMut() -> bool) {
@@ -108,38 +142,91 @@ async fn until(mut holds: impl AsyncFnMut() -> bool) {
     tokio::time::timeout(Duration::from_secs(60), waiting).await.unwrap();
 }
 
+fn note() -> Note {
+    Note("x".repeat(100))
+}
+
+async fn send_each(sink: &RemoteRecipient<Note>, count: u64) {
+    for _ in 0..count {
+        sink.send(note()).await.unwrap();
+    }
+}
+
+async fn send_by(way: &str, one: &RemoteRecipient<Note>, all: &GroupActor<Note>, topic: &Topic<Note>) {
+    match way {
+        "tell" => one.tell(note()).await.unwrap(),
+        "spread" => all.spread(note()).await.unwrap(),
+        _ => topic.publish(note()).await.unwrap(),
+    }
+}
+
 // one test, because the counts are those of the process
-#[actix::test]
-async fn messages_and_rumors_take_few_system_calls_and_allocations() {
-    let builder = || Node::builder().port(0).offer(Offer::supervised("sink", |_| Sink).handles::<Note>("note"));
-    let mut nodes = vec![builder().start().await.unwrap()];
-    let (note, all) = (|| Note("x".repeat(100)), nodes[0].group("all").actor::<Note>("sink", "note"));
-    let join = async |nodes: &mut Vec<Node>, size: usize| {
-        while nodes.len() < size {
-            nodes.push(builder().join(nodes[0].addr().to_string()).start().await.unwrap());
-        }
-        for node in &*nodes {
-            let sinks = node.group("all").actor::<Note>("sink", "note");
-            until(async || sinks.providers().await.unwrap().len() == size).await;
-        }
-    };
-    join(&mut nodes, 2).await;
-    let sink = all.on(nodes[1].addr());
-    let send = async |count| {
-        for _ in 0..count {
-            sink.send(note()).await.unwrap();
-        }
-    };
-    check("a request", 100, [30.0, 2.1, 2.1, 0.0], &send).await;
-    check("a request of 64 in flight", 640, [16.0, 0.2, 0.2, 0.0], async |count| {
-        drop(join_all((0..64).map(|_| send(count / 64))).await)
-    })
-    .await;
+#[test]
+fn messages_and_rumors_take_few_system_calls_and_allocations() {
+    for size in [4, 8] {
+        Simulation::realistic(1).nodes(size).with_membership().run(in_the_simulator).unwrap();
+    }
+    actix::System::new().block_on(on_real_nodes());
+}
+
+async fn in_the_simulator(net: Net) {
+    let size = net.len();
+    for node in 0..size {
+        net.node(node).offer(Offer::supervised("sink", |_| Sink).handles::<Note>("note")).await.unwrap();
+    }
+    net.advance(Duration::from_secs(30)).await;
+    let all = net.node(0).group(net.group()).actor::<Note>("sink", "note");
+    let sink = all.on(&net.addr(1));
+    check_exactly(&net, "a request", 100, [30.0, 2.1], async |count| send_each(&sink, count).await).await;
+    let side_by_side = async |count| drop(join_all((0..64).map(|_| send_each(&sink, count / 64))).await);
+    check_exactly(&net, "a request of 64 in flight", 640, [16.0, 0.2], side_by_side).await;
     let tell = async |count| {
-        (0..count).for_each(|_| sink.do_send(note()).unwrap());
-        send(1).await;
+        for _ in 0..count {
+            sink.do_send(note()).unwrap();
+        }
+        send_each(&sink, 1).await;
     };
-    check("a one-way message", 1_000, [8.5, 0.1, 0.1, 0.0], tell).await;
+    check_exactly(&net, "a one-way message", 1_000, [8.5, 0.1], tell).await;
+    let topic = |node| net.node(node).group(net.group()).topic::<Note>("notes");
+    // an actor that the test starts would not run among the tasks of its node
+    let (started, subscriber) = std::sync::mpsc::channel();
+    let start = move |_: &_| {
+        started.send(Sink.start()).unwrap();
+        Sink
+    };
+    net.node(1).offer(Offer::supervised("starter", start).handles::<Note>("note")).await.unwrap();
+    net.advance(Duration::from_secs(5)).await;
+    let _subscription = topic(1).subscribe(subscriber.try_recv().unwrap().recipient()).await.unwrap();
+    let topic = topic(0);
+    for (what, receivers, most) in [("tell", 1, 9.0), ("spread", size as u64, 9.5), ("publish", 1, 8.5)] {
+        let stream = async |count| {
+            let heard = HEARD.load(Relaxed) + count;
+            for _ in 0..count / receivers {
+                send_by(what, &sink, &all, &topic).await;
+            }
+            until(async || HEARD.load(Relaxed) >= heard).await;
+        };
+        check_exactly(&net, &format!("a delivery by {what}"), 2_000, [most, 0.1], stream).await;
+    }
+    let gossip = async |count| {
+        for _ in 0..count {
+            let heard = HEARD.load(Relaxed) + size as u64;
+            all.gossip(note()).await.unwrap();
+            until(async || HEARD.load(Relaxed) >= heard).await;
+        }
+    };
+    check_exactly(&net, &format!("a rumor to {size}"), 20, [75.0, 2.0].map(|most| most * size as f64), gossip).await;
+}
+
+async fn on_real_nodes() {
+    let first = Node::builder().port(0).start().await.unwrap();
+    let offer = Offer::supervised("sink", |_| Sink).handles::<Note>("note");
+    let second = Node::builder().port(0).offer(offer).join(first.addr().to_string()).start().await.unwrap();
+    let nodes = [first, second];
+    let all = nodes[0].group("all").actor::<Note>("sink", "note");
+    all.offered().await.unwrap();
+    let sink = all.on(nodes[1].addr());
+    check("a request", 100, [30.0, 2.1, 2.1, 0.0], async |count| send_each(&sink, count).await).await;
     // as the README has it: the actor runs on the program's thread
     let here = Sink.start();
     nodes[1].offer(Offer::new("here", here.clone()).handles::<Note>("note")).await.unwrap();
@@ -152,26 +239,10 @@ async fn messages_and_rumors_take_few_system_calls_and_allocations() {
         let stream = async |count| {
             let heard = HEARD.load(Relaxed) + count;
             for _ in 0..count {
-                match what {
-                    "tell" => address.tell(note()).await.unwrap(),
-                    "spread" => actor.spread(note()).await.unwrap(),
-                    _ => topic.publish(note()).await.unwrap(),
-                }
+                send_by(what, &address, &actor, &topic).await;
             }
             until(async || HEARD.load(Relaxed) >= heard).await;
         };
         check(&format!("{what} for another thread"), 2_000, [most, 0.1, 0.1, 0.0], stream).await;
-    }
-    for size in [4, 8] {
-        join(&mut nodes, size).await;
-        let gossip = async |count| {
-            for _ in 0..count {
-                let heard = HEARD.load(Relaxed) + size as u64;
-                all.gossip(note()).await.unwrap();
-                until(async || HEARD.load(Relaxed) >= heard).await;
-            }
-        };
-        gossip(20).await;
-        check(&format!("a rumor to {size}"), 9, [85.0, 2.5, 2.5, 0.1].map(|most| most * size as f64), gossip).await;
     }
 }
