@@ -208,6 +208,9 @@ impl Rosters {
         if *nid == self.me || !stamp.is_possible(clock) {
             return;
         }
+        if self.declarations.of(nid).is_some_and(|declaration| declaration.started > stamp.time / 1_000) {
+            self.share_late_retirement(nid, stamp, groups);
+        }
         for side in [Side::Shared, Side::Private] {
             let seats = |layer: &Layer| layer.seats(nid) && layer.latest(Some(nid)) != Stamp::GIVEN;
             // members that compare a locally put group anyway also pass this on
@@ -218,6 +221,19 @@ impl Rosters {
             for gid in Vec::from_iter(seating.map(|roster| roster.gid.clone())) {
                 self.write(&gid, side, Layer::of_mark(*nid, Mark::out(stamp)), groups);
             }
+        }
+    }
+
+    /// The next process of such a node may have copied locally put groups from this one. It hears only of marks that members compare.
+    fn share_late_retirement(&mut self, nid: &Nid, stamp: Stamp, groups: &mut Groups) {
+        let copied = self.rosters.values().filter_map(|roster| {
+            let put = roster.founding_put().filter(|put| put.stamp != Stamp::GIVEN && put.stamp < stamp)?;
+            let is_seated = !roster.gid.is_all() && roster.private.seats(nid) && roster.shared().is_empty();
+            is_seated.then_some((roster.gid.clone(), put.set()?.digest()))
+        });
+        for (gid, digest) in Vec::from_iter(copied) {
+            let layer = Layer { local_sets: [digest].into(), ..Layer::of_mark(*nid, Mark::out(stamp)) };
+            self.write(&gid, Side::Shared, layer, groups);
         }
     }
 }
