@@ -5,7 +5,6 @@ mod calling;
 mod outgoing;
 mod serving;
 mod socket;
-mod spinning;
 #[cfg(test)]
 mod tests;
 

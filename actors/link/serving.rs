@@ -28,7 +28,6 @@ use futures_util::{
 };
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::spinning::Spinning;
 use crate::request::Response;
 
 /// The most calls of a link that are under way. The node's limiters refuse most calls earlier. A guess.
@@ -51,12 +50,6 @@ pub trait Host {
     /// Returns whether the sender of the last batch may call the node. A stranger cannot replace the link of another caller.
     fn is_admitted(&self) -> bool {
         true
-    }
-
-    /// Returns whether an answer can come while this thread runs on, which it cannot in a simulation.
-    #[doc(hidden)]
-    fn has_threads(&self) -> bool {
-        false
     }
 
     /// Begins a call. A typed message is in its actor's mailbox, or on its way there, when this returns. The answer is bytes of either form.
@@ -129,9 +122,6 @@ pub struct Serving {
     fresh: Vec<(u32, Answering)>,
     slow: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, PackedReply)>>>,
     handles: BTreeMap<u32, AbortHandle>,
-    spinning: Spinning,
-    /// Whether the last call was a typed message of the application.
-    is_typed: bool,
     /// Whether the turn is over, so that the actors run before the link goes on.
     has_to_yield: bool,
     callers: Callers,
@@ -176,8 +166,6 @@ impl Serving {
             succession,
             has_read,
             unreported: None,
-            spinning: Spinning::default(),
-            is_typed: false,
             has_ended,
         }
     }
@@ -196,7 +184,7 @@ impl Serving {
     /// keeps this from being polled, so that no further call of it is read either.
     pub fn poll(&mut self, host: &mut impl Host, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
         if !self.has_to_yield {
-            self.collect(self.is_typed && self.under_way() == 1 && host.has_threads(), task);
+            self.collect(task);
             self.answers.write_receipts(self.has_ended, task);
             if self.has_ended || self.answers.frames.unsent() > 0 {
                 return Poll::Ready(self.answers.frames.next_batch());
@@ -224,10 +212,9 @@ impl Serving {
     }
 
     /// Writes the answers that are there.
-    fn collect(&mut self, may_spin: bool, task: &mut Context<'_>) {
+    fn collect(&mut self, task: &mut Context<'_>) {
         for (id, mut answering) in self.fresh.drain(..) {
-            let mut poll = || (&mut answering).now_or_never();
-            match poll().or_else(|| may_spin.then(|| self.spinning.wait(poll))?) {
+            match (&mut answering).now_or_never() {
                 Some(answer) => self.answers.add(id, answer),
                 None => {
                     let (handle, registration) = AbortHandle::new_pair();
@@ -319,10 +306,7 @@ impl Serving {
                 let full = format!("this link has {MOST_UNDER_WAY} calls under way");
                 (id, Response::Now(Err(CallError::new(ErrorKind::Busy, full))))
             }
-            Request::Call(id, Ok(parcel)) => {
-                self.is_typed = parcel.is_packed && !matches!(&*parcel.call.service, "gossip" | "comm");
-                (id, host.perform(parcel))
-            }
+            Request::Call(id, Ok(parcel)) => (id, host.perform(parcel)),
             Request::Call(id, Err(why)) => (id, Response::Now(Err(why))),
         };
         // the first poll gives a service its call, so that most answers are there in the next turn

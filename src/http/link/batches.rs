@@ -39,10 +39,6 @@ pub(super) struct WebSocket {
 pub(super) struct Reading<'a, S>(pub &'a mut WebSocket, pub &'a mut S);
 
 impl<S: Source> Host for Reading<'_, S> {
-    fn has_threads(&self) -> bool {
-        true
-    }
-
     fn poll_batch(&mut self, task: &mut Context<'_>) -> Poll<Option<Bytes>> {
         let Reading(socket, source) = self;
         // Anybody can repeat a recorded request that opens a link. The link ends once the first batch has been refused.
