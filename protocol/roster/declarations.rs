@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::stamp::Stamp;
 use crate::{
     group::{Groups, Table},
     identity::{Gid, Nid, NodeAddr},
@@ -56,6 +57,10 @@ impl Declaration {
             remembered: None,
             is_partial: true,
         }
+    }
+
+    pub(super) fn has_started_after(&self, edit: Stamp) -> bool {
+        self.started > edit.time / 1_000
     }
 
     pub(super) fn starts_in(&self, gid: &Gid) -> bool {

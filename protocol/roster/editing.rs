@@ -115,6 +115,7 @@ impl Rosters {
         if is_relayed { Stamp::relayed(self.last_time) } else { Stamp::by(&self.me, self.last_time) }
     }
 
+    /// Returns whether a private edit hides a live member from this node's view.
     fn is_narrowed(&self, gid: &Gid, groups: &Groups) -> bool {
         let Some(roster) = self.rosters.get(gid).filter(|roster| !roster.private.is_empty()) else { return false };
         let shared = roster.shared();
@@ -148,7 +149,11 @@ impl Rosters {
         let members = roster.into_iter().flat_map(|roster| roster.candidates(&self.declarations));
         let remembering = members.filter_map(|nid| self.declarations.of(&nid)).filter(|said| said.remembers(gid));
         let meant = self.declarations.all_naming(gid).chain(remembering).filter(|said| is_meant(&said.nid));
-        meant.map(|declaration| (declaration.nid, declaration.started)).collect()
+        let declared = meant.map(|declaration| (declaration.nid, declaration.started));
+        // after a restart, an edit can come before a member's declaration, which would then undo it
+        let is_seated = |nid: &Nid| self.rosters.get(gid).is_some_and(|roster| roster.assigned_seat(nid).is_some());
+        let undeclared = self.undeclared.iter().filter(|(nid, _)| !gid.is_all() && is_meant(nid) && is_seated(nid));
+        undeclared.map(|(nid, life)| (*nid, *life)).chain(declared).collect()
     }
 
     /// Returns the seat of the member, dead or alive, that a key names.

@@ -55,7 +55,7 @@ impl Roster {
     pub(super) fn was_lost_by(&self, declaration: &Declaration) -> bool {
         self.is_stored
             && declaration.remembered.is_none()
-            && self.founding_put().is_some_and(|base| declaration.started > base.stamp.time / 1_000)
+            && self.founding_put().is_some_and(|base| declaration.has_started_after(base.stamp))
             && self.private.seats(&declaration.nid)
     }
 
@@ -63,7 +63,7 @@ impl Roster {
     fn has_set_for(&self, nid: &Nid, declarations: &Declarations) -> bool {
         self.founding_put().is_some_and(|base| {
             let has_restarted =
-                declarations.of(nid).is_some_and(|declaration| declaration.started > base.stamp.time / 1_000);
+                declarations.of(nid).is_some_and(|declaration| declaration.has_started_after(base.stamp));
             (!self.private.mentions(nid) || has_restarted && self.private.seats(nid))
                 && self.shares(nid, declarations)
                 && base.nodes().any(|member| !self.shares(&member, declarations))

@@ -24,6 +24,8 @@ pub struct Rosters {
     pub(super) is_watching: bool,
     pub(super) rosters: BTreeMap<Gid, Box<Roster>>,
     pub(super) declarations: Declarations,
+    /// The lives that a former process has stored, of the peers whose whole declarations have yet to arrive.
+    pub(super) undeclared: BTreeMap<Nid, u64>,
     /// The nodes that have failed or left. One that is neither here, nor expelled, nor in the view of `all` counts as gone, too.
     pub(super) absent: BTreeMap<Nid, Absence>,
     /// The nodes that the roster of `all` expels. They stay in their other groups.
@@ -93,6 +95,7 @@ impl Rosters {
             is_watching,
             rosters: given.collect(),
             declarations: Declarations::in_table(table),
+            undeclared: BTreeMap::new(),
             absent: BTreeMap::new(),
             expelled: BTreeSet::new(),
             last_time: 0,

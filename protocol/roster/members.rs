@@ -125,6 +125,9 @@ impl Rosters {
 
     fn replace_declaration(&mut self, mut declaration: Declaration, groups: &mut Groups) {
         let nid = declaration.nid;
+        if !declaration.is_partial {
+            self.undeclared.remove(&nid);
+        }
         let held = self.declarations.of(&nid);
         if let Some(held) = held.filter(|held| held.life == declaration.life && **held != declaration) {
             declaration = declaration.unite(held);
@@ -208,7 +211,7 @@ impl Rosters {
         if *nid == self.me || !stamp.is_possible(clock) {
             return;
         }
-        if self.declarations.of(nid).is_some_and(|declaration| declaration.started > stamp.time / 1_000) {
+        if self.declarations.of(nid).is_some_and(|declaration| declaration.has_started_after(stamp)) {
             self.share_late_retirement(nid, stamp, groups);
         }
         for side in [Side::Shared, Side::Private] {

@@ -91,6 +91,7 @@ impl Rosters {
     pub fn restore(&mut self, stored: StoredGroups<'_>, clock: u64, groups: &mut Groups) -> Vec<(Gid, CallError)> {
         let StoredGroups { views, mut rosters, left, lives, written_at } = stored;
         let written = Stamp::relayed(written_at.unwrap_or(0).min(clock)).max(Stamp::UNDATED);
+        self.undeclared.clone_from(lives);
         let mut names = BTreeSet::from_iter(rosters.keys().cloned());
         let mut refused = Vec::new();
         let mut all = Arc::default();

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use proptest::{collection::vec, prelude::*};
 
 use super::{
+    Edit, MemberTable, NodeSet, Rosters, StoredGroups,
+    declarations::Declaration,
     layer::{Base, Layer, MAX_REMOVALS, Mark},
     snapshot::Snapshot,
     stamp::Stamp,
 };
 use crate::{
-    group::GroupConfig,
+    group::{Group, GroupConfig, Groups},
     identity::{Gid, NodeAddr},
 };
 
@@ -114,5 +116,30 @@ fn a_snapshot_that_no_edit_could_exceed_or_write_is_refused() {
     for shared in [rem(Stamp::relayed(u64::MAX), 0), misplaced] {
         let written = Snapshot { shared, ..Snapshot::new(town()) }.to_value().unwrap();
         assert!(Snapshot::from_value(&written, 0).is_err());
+    }
+}
+
+#[test]
+fn a_removal_just_after_an_upgrade_outlasts_the_declaration_that_arrives_later() {
+    const LIFE: u64 = 1_000;
+    const CLOCK: u64 = 9_000_000;
+    let members = Group::from_iter([0, 1].map(node));
+    let put = Edit::Put(GroupConfig::new(town()), NodeSet::Nodes([node(0)].into_iter().collect()));
+    for removal in [Edit::Rem(town(), node(1).sid().as_str().into()), put] {
+        let mut groups = Groups::new(node(0));
+        let mut rosters = Rosters::new(node(0).key(), true, &groups, &MemberTable::default());
+        let stored = StoredGroups {
+            views: [Gid::all(), town()].map(|gid| (GroupConfig::new(gid), members.clone())).into(),
+            rosters: [].into(),
+            left: &[].into(),
+            lives: &[(node(1).key(), LIFE)].into(),
+            written_at: None,
+        };
+        assert_eq!(rosters.restore(stored, CLOCK, &mut groups), []);
+        rosters.edit_locally(removal, true, CLOCK, &mut groups).unwrap();
+        for (life, is_listed) in [(LIFE, false), (10 * LIFE, true)] {
+            rosters.merge_declaration(Declaration::partial(node(1), life, town()), &mut groups);
+            assert_eq!(groups.lists(&town(), &node(1).key()), is_listed, "{life}");
+        }
     }
 }
