@@ -16,7 +16,7 @@ const TIMELY: Duration = Duration::from_millis(50);
 /// suspended machine does. A guess.
 const BURST: Duration = Duration::from_secs(1);
 
-/// The longest delay that is believed: the longest pause between two retransmissions of TCP.
+/// The longest delay that is believed if the sender's clock may have stood still: the longest pause between two retransmissions of TCP.
 const LONGEST: Duration = Duration::from_secs(120);
 
 /// The clocks of the peers that have sent requests. Each life has its own, because a socket delivers after its process has ended.
@@ -60,7 +60,7 @@ impl<P: Copy + Ord> Transits<P> {
         let passed = now.saturating_sub(last.arrived);
         // clocks are rounded, and their rates differ by less than a thousandth
         let delay = (last.clock + passed).saturating_sub(clock + passed / 1_000 + Duration::from_millis(1));
-        if delay > LONGEST || clock > last.clock && delay <= TIMELY {
+        if clock > last.clock && delay <= TIMELY {
             *last = new;
             return Duration::ZERO;
         }
@@ -70,7 +70,7 @@ impl<P: Copy + Ord> Transits<P> {
         let (since, least) = last.delayed.map_or((now, delay), |(since, least)| (since, least.min(delay)));
         last.delayed = Some((since, least));
         if now.saturating_sub(since) <= BURST {
-            return delay;
+            return delay.min(LONGEST);
         }
         // The clock has stood still for at most the least delay. A long push may have taken the rest.
         *last = Reading { clock, arrived: now.saturating_sub(delay - least), delayed: Some((now, delay - least)) };
@@ -112,6 +112,11 @@ mod tests {
             delay(35, 8, false, 2),
         ];
         assert_eq!(delays, [0.0, 0.0, 28.0, 28.0, 9.0]);
+    }
+
+    #[test]
+    fn a_request_that_was_stuck_for_ten_minutes_does_not_look_new() {
+        assert_eq!(delays([(0, 0), (600_000, 1_000), (600_100, 600_100)]), [0, 1_200, 0]);
     }
 
     #[test]
