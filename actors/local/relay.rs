@@ -6,7 +6,7 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, FromArguments as _, Reply, Rights},
     identity::{Gid, NodeAddr},
     packed::Packed,
-    tree::{Answer, Gathered, Members, Reduce, Request, Task, Work},
+    tree::{Answer, Gathered, Members, Reduce, Repeats, Request, Task, Work},
     value::Value,
 };
 use futures_util::{
@@ -32,7 +32,10 @@ type Kept = Shared<LocalBoxFuture<'static, Result<Gathered, CallError>>>;
 
 /// The answers that this node keeps, by the id of their call and the size of their part. Its own answer is that of a part of one.
 #[derive(Clone, Default)]
-pub(super) struct Relay(Rc<RefCell<BTreeMap<(String, usize), Kept>>>);
+pub(super) struct Relay {
+    answers: Rc<RefCell<BTreeMap<(String, usize), Kept>>>,
+    repeats: Rc<RefCell<Repeats>>,
+}
 
 impl Relay {
     pub(super) async fn answer(self, caller: Caller, arguments: Vec<Value>) -> Reply {
@@ -47,7 +50,7 @@ impl Relay {
             // a read can be repeated, so its answer need not outlive this request
             task.lasts = task.lasts.min(caller.origin().time_left());
         }
-        let kept = self.0.borrow().get(&(id.clone(), count)).cloned();
+        let kept = self.answers.borrow().get(&(id.clone(), count)).cloned();
         let kept = match (kept, work) {
             (None, None) => return value(Answer::Lacks.into_value()),
             (Some(kept), None) if kept.peek().is_none() => return value(Answer::Working.into_value()),
@@ -66,13 +69,22 @@ impl Relay {
         value(Answer::Done(kept.await?).into_value())
     }
 
-    /// Performs the task on this node, unless it has done so.
+    /// Performs the task on this node, unless it may have done so.
     fn perform(&self, caller: &Caller, id: String, task: Task) -> Result<Kept, CallError> {
-        let (own, lasts) = (caller.clone(), task.lasts);
-        self.keep(caller, (id, 1), lasts, async move {
-            let reply = call_here(&own, &task, &task.remote.method, task.arguments.clone()).await;
+        let own = caller.clone();
+        let doors = caller.doors();
+        let is_new = self.repeats.borrow().check(&id, task.lasts, doors.now(), doors.time_of_day());
+        let kept = self.keep(caller, (id.clone(), 1), task.lasts, async move {
+            let reply = match is_new {
+                Ok(()) => call_here(&own, &task, &task.remote.method, task.arguments.clone()).await,
+                Err(why) => Err(why),
+            };
             Ok(Gathered::of_one(0, reply, task.reduce))
-        })
+        })?;
+        if caller.rights().has(Rights::CALL) {
+            self.repeats.borrow_mut().note(&id);
+        }
+        Ok(kept)
     }
 
     async fn gather(
@@ -117,20 +129,20 @@ impl Relay {
         lasts: Duration,
         work: impl Future<Output = Result<Gathered, CallError>> + 'static,
     ) -> Result<Kept, CallError> {
-        if let Some(kept) = self.0.borrow().get(&key) {
+        if let Some(kept) = self.answers.borrow().get(&key) {
             return Ok(kept.clone());
         }
         let (budgets, client, clock) = (caller.doors().budgets.clone(), caller.client(), caller.doors().clock);
         let full = |why| CallError::new(ErrorKind::Busy, format!("this node keeps too many answers for groups: {why}"));
         let place = budgets.answers.take(client, defaults::TASK_BYTES).map_err(full)?;
         let (kept, all) = (work.boxed_local().shared(), self.clone());
-        self.0.borrow_mut().insert(key.clone(), kept.clone());
+        self.answers.borrow_mut().insert(key.clone(), kept.clone());
         let running = kept.clone();
         spawn(async move {
             let bytes = running.await.map_or(0, |gathered| gathered.memory_bytes());
             let _held = (place, budgets.answers.charge(client, bytes));
             clock.sleep(lasts).await;
-            all.0.borrow_mut().remove(&key);
+            all.answers.borrow_mut().remove(&key);
         });
         Ok(kept)
     }

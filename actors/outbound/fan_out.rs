@@ -157,7 +157,7 @@ async fn bring(
     let unheard = (!unreachable.is_empty()).then(|| directly(group.only(|member| unreachable.contains(&member.nid))));
     let in_tree = group.in_key_order(..).filter(|(_, member)| !unreachable.contains(&member.nid));
     let (sids, members): (Vec<Sid>, Vec<_>) = in_tree.map(|(sid, member)| (sid.clone(), member.node.clone())).unzip();
-    let id = format!("{}-{name}", doors.me.sid());
+    let id = chinwag_protocol::tree::call_id(&doors.me.sid(), &name.to_string(), doors.time_of_day());
     let group = group.clone();
     let parts = Branches { caller: caller.clone(), id, task, members, end }.gather(0, false).map(move |gathered| {
         let replies = gathered.replies.into_iter();

@@ -21,12 +21,15 @@
 
 mod asking;
 mod reduce;
+mod repeats;
 #[cfg(test)]
 mod tests;
 mod wire;
 
 use std::ops::Range;
 
+#[doc(hidden)]
+pub use self::repeats::{Repeats, call_id};
 pub use self::{
     asking::{Asking, Form, Step, Verdict},
     reduce::Reduce,
