@@ -7,10 +7,64 @@ import { Ring, WORDS, timed } from "./ring.js";
 Object.assign(WORDS, { failed: "down", suspect: "paused", unreachable: "host gone" });
 
 // What an event of the test makes of a node.
-const STATES = { crash: "failed", stopped: "failed", vanish: "unreachable", restart: "alive", join: "alive", pause: "suspect", resume: "alive" };
+const STATES = { crash: "failed", stopped: "failed", vanish: "unreachable", restart: "alive", join: "alive", arrive: "alive", pause: "suspect", resume: "alive" };
 
 // Messages of the same colour belong together; what was lost has a colour of its own.
 const COLOURS = { payload: "--blue", other: "--node", lost: "--bad" };
+
+// The methods by which nodes keep their cluster together.
+const BUILT_IN = /^local\.(gossip|comm|membership|status)\./;
+
+// The faults of each node as {node, kind, label, from, to}. The kind is "down", "paused" or "cut".
+function faults(events, nodes) {
+  const all = [];
+  const open = new Map();
+  for (const [at, event] of events) {
+    const [what, subject = "", amount] = event.split(" ");
+    const [node, peer] = subject.split(">").map(Number);
+    const end = (prefix) => {
+      for (const [key, fault] of open) {
+        if (!key.startsWith(prefix)) continue;
+        fault.to = at;
+        open.delete(key);
+      }
+    };
+    const begin = (key, node, kind, label) => {
+      if (open.get(key)?.label === label) return;
+      end(key);
+      all.push({ node, kind, label, from: at, to: Infinity });
+      open.set(key, all.at(-1));
+    };
+    const state = `node ${node};`;
+    const link = `network ${what === "lag" ? "lag" : "cut"} ${subject};`;
+    if (what === "arrive") all.push({ node, kind: "down", label: "not there yet", from: -Infinity, to: at });
+    else if (["pause", "resume"].includes(what) && open.get(state)?.kind === "down") continue;
+    else if (STATES[what] === "alive") end(state);
+    else if (STATES[what]) begin(state, node, what === "pause" ? "paused" : "down", WORDS[STATES[what]]);
+    else if (what === "heal") end("network");
+    else if (what === "mend" || (what === "lag" && amount === "0")) end(link);
+    else if (what === "cut" || what === "lag") begin(link, node, "cut", `${what} to ${peer}`);
+    else if (what === "partition") {
+      // the first side has the nodes that the partition does not name
+      const sides = subject.split("|").map((side) => side.split(",").map(Number));
+      const named = sides.length === nodes ? sides : sides.slice(1);
+      for (let member = 0; member < nodes; member++) {
+        const side = named.find((side) => side.includes(member));
+        if (side) begin(`network side ${member};`, member, "cut", side.length === 1 ? "cut off" : `side ${side}`);
+        else end(`network side ${member};`);
+      }
+    }
+  }
+  return all;
+}
+
+// What clients and operators have done on each node.
+function actions(events) {
+  return events.flatMap(([at, event]) => {
+    const [, name, node] = event.match(/^act (.*) (\d+)$/s) ?? event.match(/^(tell|drain|stop|leave|rejoin|jump|client) (\d+)/) ?? [];
+    return node === undefined ? [] : [{ at, name, node: Number(node) }];
+  });
+}
 
 async function unpacked(base64) {
   const packed = Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
@@ -31,13 +85,15 @@ function read({ messages, events, heard, names: sids, begun = 0, log = [], viola
   }
   for (const timed of [...events, ...log, ...violations]) timed[0] -= begun;
   for (const rumor of heard.flat()) rumor.at -= begun;
-  return { messages: all, events, heard, names: sids, log, violations };
+  return { messages: all, events, heard, names: sids, log, violations, faults: faults(events, heard.length), actions: actions(events) };
 }
 
 class Diagram {
   constructor(canvas, run, pick) {
     [this.canvas, this.run, this.pick] = [canvas, run, pick];
     this.methods = new Set(run.messages.map(({ method }) => method));
+    const own = [...this.methods].filter((method) => !BUILT_IN.test(method));
+    if (own.length && run.violations.length) this.methods = new Set(own);
     const last = run.messages.reduce((last, { arrived, returned, sent }) => Math.max(last, arrived ?? sent, returned ?? 0), Math.max(1, ...run.violations.map(([at]) => at)));
     this.whole = [(run.messages[0]?.sent ?? 0) - 0.5, last + 0.5];
     [this.from, this.to] = this.whole;
@@ -61,6 +117,7 @@ class Diagram {
       this.held = undefined;
     });
     new ResizeObserver(() => this.draw()).observe(canvas.parentElement);
+    addEventListener("resize", () => this.draw());
   }
 
   look(from, to) {
@@ -85,7 +142,8 @@ class Diagram {
     const space = canvas.parentElement.clientWidth;
     [this.margin, this.top] = [30, 20];
     this.width = space - this.margin - 8;
-    this.row = Math.max(6, Math.min(26, 640 / nodes));
+    const room = innerHeight - canvas.getBoundingClientRect().top - scrollY - 90;
+    this.row = Math.max(6, Math.max(240, room) / nodes);
     const height = this.top + nodes * this.row + 4;
     const scale = devicePixelRatio || 1;
     [canvas.width, canvas.height] = [space * scale, height * scale];
@@ -110,15 +168,17 @@ class Diagram {
     pen.beginPath();
     pen.rect(this.margin, 0, this.width, height);
     pen.clip();
+    this.shade(pen, colour);
     for (const kind of ["other", "payload", "lost"]) {
       pen.beginPath();
       for (const message of run.messages) if (message.kind === kind && this.methods.has(message.method)) this.line(pen, message);
       pen.strokeStyle = colour(COLOURS[kind]);
-      pen.globalAlpha = kind === "other" ? 0.3 : 0.75;
+      pen.globalAlpha = kind === "other" || run.violations.length ? 0.3 : 0.75;
       pen.setLineDash(kind === "lost" ? [3, 3] : []);
       pen.stroke();
     }
     pen.globalAlpha = 1;
+    this.label(pen, colour);
     pen.fillStyle = colour("--bad");
     for (const [at] of run.violations) pen.fillRect(this.x(at) - 1.5, 0, 3, height);
     if (this.chosen) {
@@ -132,6 +192,54 @@ class Diagram {
     }
     pen.restore();
     this.mark();
+  }
+
+  // The rectangle of a fault: around the node's line, or below it for a fault of the network.
+  band({ node, kind, from, to }) {
+    const height = Math.min(22, this.row / 2.5);
+    const left = this.x(Math.max(from, this.from));
+    const width = Math.max(3, this.x(Math.min(to, this.to)) - left);
+    return [left, this.y(node) + (kind === "cut" ? height / 2 : -height / 2), width, height];
+  }
+
+  visibleFaults = () => this.run.faults.filter(({ from, to }) => from <= this.to && to >= this.from);
+
+  shade(pen, colour) {
+    for (const fault of this.visibleFaults()) {
+      pen.globalAlpha = fault.kind === "cut" ? 0.25 : 0.5;
+      pen.fillStyle = colour({ down: "--ink", paused: "--warn", cut: "--bad" }[fault.kind]);
+      pen.fillRect(...this.band(fault));
+    }
+  }
+
+  // Marks the actions, and names them and the faults where there is room.
+  label(pen, colour) {
+    const labels = this.visibleFaults().map((fault) => {
+      const [x, y, , height] = this.band(fault);
+      return [fault.label, x + 5, y + height / 2];
+    });
+    pen.fillStyle = colour("--ink");
+    for (const { at, name, node } of this.run.actions) {
+      pen.beginPath();
+      pen.arc(this.x(at), this.y(node), Math.min(4, this.row / 3), 0, 2 * Math.PI);
+      pen.fill();
+      labels.push([name, this.x(at) - 4, this.y(node) - 19]);
+    }
+    if (this.row < 56) return;
+    pen.save();
+    pen.font = pen.font.replace("10px", "12px");
+    pen.textAlign = "left";
+    pen.strokeStyle = colour("--ground");
+    pen.lineWidth = 3;
+    pen.setLineDash([]);
+    const taken = new Map();
+    for (const [name, x, y] of labels) {
+      if (x < taken.get(y)) continue;
+      taken.set(y, x + pen.measureText(name).width + 6);
+      pen.strokeText(name, x, y);
+      pen.fillText(name, x, y);
+    }
+    pen.restore();
   }
 
   // Lines at round times, about 100 pixels apart.
@@ -221,7 +329,7 @@ class Page {
     });
   }
 
-  // One box for each method, with how many of its messages there were. The page begins with those that carry something.
+  // One box for each method, with how many of its messages there were. The page of a failure begins with those of the application.
   filters() {
     const counts = new Map();
     for (const { method } of this.run.messages) counts.set(method, (counts.get(method) ?? 0) + 1);
@@ -232,7 +340,7 @@ class Page {
       this.diagram.draw();
     };
     const box = ([method, count]) =>
-      h("label", {}, h("input", { type: "checkbox", value: method, checked: true, onchange: change }), ` ${method.replace(/^local\./, "")} `, h("span", { class: "note" }, whole(count)));
+      h("label", {}, h("input", { type: "checkbox", value: method, checked: this.diagram.methods.has(method), onchange: change }), ` ${method.replace(/^local\./, "")} `, h("span", { class: "note" }, whole(count)));
     $("#methods").replaceChildren(...rows.map(box));
   }
 
@@ -321,8 +429,10 @@ class Page {
 
   showStory() {
     const lines = [...this.run.events, ...this.run.log.map(([at, node, line]) => [at, `${node === null ? "" : `node ${node}: `}${line}`])];
+    lines.push(...this.run.violations.map(([at, check, what]) => [at, `fails: ${check}: ${what}`]));
     const story = lines.sort(([one], [other]) => one - other).map(([at, line]) => `${at} ms  ${line}`);
     this.show("Click on a message or on a node", [], [["Events and log", story.join("\n")]]);
+    $("#content pre").scrollTop = $("#content pre").scrollHeight;
   }
 
   showNode() {
