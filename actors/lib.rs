@@ -100,7 +100,7 @@ mod wiring;
 #[doc(hidden)]
 pub use self::{
     group::backup::check_record,
-    runtime::{task, watch},
+    runtime::{guest, task, watch},
 };
 pub use self::{
     handle::crossing,

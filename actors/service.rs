@@ -44,6 +44,7 @@ use crate::{
     request::{Invoke, ReplyFuture, Request, Response, ready, span::Span},
     runtime::{
         errors::{crashed, unknown_method},
+        guest,
         supervise::{Deliver as _, Supervised},
     },
     wiring::{caller::Caller, messages::Install},
@@ -358,7 +359,7 @@ impl<S: 'static> Service<S> {
             Err(error) => ready(Err(error)),
             Ok(arguments) => {
                 let future = method(state, scope, arguments);
-                Box::pin(async move { reply_of(Ok::<R, CallError>(future.await?)) })
+                guest::future(Box::pin(async move { reply_of(Ok::<R, CallError>(future.await?)) }))
             }
         })
     }
@@ -465,13 +466,13 @@ impl<S: 'static> Definition for Service<S> {
         let instance = Rc::new(Instance { definition: self.clone(), scope, state: RefCell::default(), actor });
         let (made, closed) = (instance.clone(), instance.clone());
         instance.actor.start(move || {
-            let state = (made.definition.make)(&made.scope);
+            let state = guest::run(|| (made.definition.make)(&made.scope));
             made.state.replace(Some(Box::new(state)));
             ServiceActor(made.clone())
         });
         let close = move || {
             closed.actor.close();
-            closed.state.take();
+            guest::discard(closed.state.take());
         };
         (instance, Box::new(close))
     }
@@ -519,7 +520,7 @@ impl<S: 'static> Instance<S> {
         let response = match self.definition.methods.get(request.call.method.as_str()) {
             Some(method) => {
                 let (scope, span) = (self.scope.answering(&request), Span::of(&request.call));
-                span.around(|| method(&mut state, scope, request.call.arguments, &request.call.method))
+                span.around(|| guest::run(|| method(&mut state, scope, request.call.arguments, &request.call.method)))
             }
             None => Response::Now(Err(unknown_method(&request.call.service, &request.call.method))),
         };
@@ -529,6 +530,12 @@ impl<S: 'static> Instance<S> {
 
     fn crashed(&self, method: &str) -> CallError {
         crashed(&format_args!("{}.{}.{method}", self.scope.gid, self.definition.name))
+    }
+}
+
+impl<S: 'static> Drop for Instance<S> {
+    fn drop(&mut self) {
+        guest::discard(self.state.take());
     }
 }
 

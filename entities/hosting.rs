@@ -352,7 +352,7 @@ impl Part for HostPart {
         if self.obstacle.borrow().is_none() {
             self.obstacle.send_replace(Some("its store".to_owned()));
             // A task of its own goes on if an operator declares the node ready. An error means that the node has ended.
-            let _ = self.setup.sender.node.spawn_task(self.clone().run());
+            let _ = self.setup.sender.node.spawn_own_task(self.clone().run());
         }
         let (mut offered, mut obstacle) = (self.offered.subscribe(), self.obstacle.subscribe());
         loop {

@@ -168,7 +168,7 @@ impl Peer {
     fn start_pings(self: &Arc<Peer>, node: &NodeHandle, hosts: &watch::Sender<Arc<Hosts>>) {
         if !self.is_pinged.swap(true, Ordering::SeqCst) {
             // an error means that the node has ended
-            let _ = node.spawn_task(ping(Arc::downgrade(self), hosts.clone()));
+            let _ = node.spawn_own_task(ping(Arc::downgrade(self), hosts.clone()));
         }
     }
 }

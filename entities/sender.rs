@@ -65,7 +65,7 @@ impl Sender {
         let (hosts, numbers) = (watch::Sender::default(), numbers(node));
         let sender = Arc::new(Sender { node: node.clone(), gid: gid.clone(), kind: kind.to_owned(), hosts, numbers });
         // an error means that the node has ended, which each call then finds
-        let _ = node.spawn_task(sender.clone().follow_hosts());
+        let _ = node.spawn_own_task(sender.clone().follow_hosts());
         groups.entry(gid.clone()).or_default().insert(kind.to_owned(), sender.clone());
         sender
     }
@@ -101,7 +101,7 @@ impl Sender {
         }
         // a thread without a runtime has no timers
         let (node, (answer, answered)) = (self.node.clone(), oneshot::channel());
-        node.spawn_task(async move { drop(answer.send(self.finish(call, time, None).await)) })?;
+        node.spawn_own_task(async move { drop(answer.send(self.finish(call, time, None).await)) })?;
         answered.await.unwrap_or_else(|_| Err(CallError::new(ErrorKind::Interrupted, "this node has ended")))
     }
 

@@ -7,10 +7,12 @@ use chinwag_protocol::{
     lifecycle::{Input, Lifecycle, Phase},
     value::Text,
 };
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 
 use super::NodeHandle;
 use crate::{
     lifecycle::Part,
+    runtime::guest,
     wiring::messages::{AddPart, Advance},
 };
 
@@ -108,9 +110,24 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn spawn_task(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<(), CallError> {
-        let (doors, task) = (self.doors().clone(), Box::pin(task));
+        self.spawn_marked(Box::pin(task), guest::future)
+    }
+
+    /// Does the same for a task that callers wait for. The simulator drops it when it kills the node, which ends their wait.
+    #[doc(hidden)]
+    pub fn spawn_own_task(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<(), CallError> {
+        self.spawn_marked(Box::pin(task), |task| task)
+    }
+
+    fn spawn_marked(
+        &self,
+        task: BoxFuture<'static, ()>,
+        mark: fn(LocalBoxFuture<'static, ()>) -> LocalBoxFuture<'static, ()>,
+    ) -> Result<(), CallError> {
+        let doors = self.doors().clone();
         // a task of its own, so that its panic ends nothing else
         self.doors().post(Box::pin(async move {
+            let task = mark(task);
             crate::runtime::task::spawn(async move {
                 tokio::select! {
                     biased;

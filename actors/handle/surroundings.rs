@@ -61,6 +61,13 @@ impl NodeHandle {
         SystemTime::UNIX_EPOCH + Duration::from_micros(self.doors().time_of_day())
     }
 
+    /// Waits until this node's clock has advanced by some time. On a real node, this is `tokio::time::sleep`. In a simulation, it also
+    /// follows the rate of the node's clock, which the timers of tokio and actix do not.
+    pub fn sleep(&self, time: Duration) -> tokio::time::Sleep {
+        // a slow clock must not make the longest duration overflow
+        tokio::time::sleep(self.doors().clock.to_real(time.min(Duration::MAX / 16)))
+    }
+
     /// Draws a number that depends on the node's seed alone. It is not fit for secrets.
     pub fn random(&self) -> u64 {
         self.doors().random.draw()

@@ -6,6 +6,7 @@ use chinwag_protocol::{call::CallError, value::Text};
 use futures_util::future::LocalBoxFuture;
 
 use super::report::PartReport;
+use crate::runtime::guest;
 
 /// Something that holds state on a node. The node is ready only when each part has caught up, and a drain waits until each has handed over.
 /// Gossip, topics and shared values are parts, and [`NodeHandle::add_part`](crate::handle::NodeHandle::add_part) adds one of yours.
@@ -63,7 +64,7 @@ pub trait Part: 'static {
 
 /// Lets a [`Part`] say what it waits for.
 pub struct Progress {
-    report: Box<dyn Fn(String)>,
+    report: Rc<dyn Fn(String)>,
     is_last: bool,
 }
 
@@ -75,7 +76,11 @@ impl fmt::Debug for Progress {
 
 impl Progress {
     pub(crate) fn new(is_last: bool, report: impl Fn(String) + 'static) -> Progress {
-        Progress { report: Box::new(report), is_last }
+        Progress { report: Rc::new(report), is_last }
+    }
+
+    fn share(&self) -> Progress {
+        Progress { report: self.report.clone(), is_last: self.is_last }
     }
 
     /// Says what the part waits for, in words that can follow "waits for". `chinwag doctor` shows them, and so does the log if a drain runs
@@ -99,6 +104,33 @@ pub(crate) trait AnyPart {
 
     fn hand_over<'a>(&'a self, progress: &'a Progress) -> LocalBoxFuture<'a, Result<(), CallError>>;
     fn report(&self) -> PartReport;
+}
+
+/// A part of the application, which is [marked](guest) as such.
+pub(crate) struct GuestPart(pub Rc<dyn AnyPart>);
+
+impl AnyPart for GuestPart {
+    fn catch_up<'a>(&'a self, progress: &'a Progress) -> LocalBoxFuture<'a, ()> {
+        let part = self.0.clone();
+        let progress = progress.share();
+        guest::future(Box::pin(async move { part.catch_up(&progress).await }))
+    }
+
+    fn hand_over<'a>(&'a self, progress: &'a Progress) -> LocalBoxFuture<'a, Result<(), CallError>> {
+        let part = self.0.clone();
+        let progress = progress.share();
+        guest::future(Box::pin(async move { part.hand_over(&progress).await }))
+    }
+
+    fn report(&self) -> PartReport {
+        self.0.report()
+    }
+}
+
+impl Drop for GuestPart {
+    fn drop(&mut self) {
+        guest::discard(self.0.clone());
+    }
 }
 
 impl<P: Part> AnyPart for P {

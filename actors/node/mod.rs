@@ -71,6 +71,7 @@ use crate::{
     request::{Invoke, Request, Response},
     runtime::{
         extensions::Extensions,
+        guest,
         owner::{Owner, Published},
         random::SharedRandom,
         supervise::{Deliver as _, StartOnDemand, Supervised},
@@ -163,6 +164,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         wall_clock: state.wall_clock.clone(),
         fanout_rights: state.settings.rumors.and(Rights::TOOL),
         most_direct: state.settings.most_direct,
+        tree_width: state.settings.tree_width,
         routes: routes_door,
         pipeline: OnceLock::new(),
         comm: Arc::new(comm.clone()),
@@ -341,7 +343,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         }
     }
     for NewPart { name, make } in environment.parts {
-        if let Err(why) = phases.add(name, make(node.clone())) {
+        if let Err(why) = phases.add(name, guest::run(|| make(node.clone()))) {
             log::error!(target: "chinwag::node", cause:% = why; "this node starts without a part: {why}");
         }
     }

@@ -26,7 +26,7 @@ use super::draining::{self, Acknowledged};
 use crate::{
     lifecycle::{
         Progress,
-        part::{AnyPart, Parts},
+        part::{AnyPart, GuestPart, Parts},
     },
     request::{Invoke, Request, Response},
     runtime::{errors::stopping, owner::Owner, task::spawn},
@@ -97,7 +97,7 @@ impl Phases {
         if self.doors.stage.borrow().has_part(&name) {
             return Err(CallError::new(ErrorKind::Reserved, format!("this node already has a part named {name:?}")));
         }
-        self.parts.borrow_mut().push((name.clone(), part));
+        self.parts.borrow_mut().push((name.clone(), Rc::new(GuestPart(part))));
         self.give(Input::Add(name));
         Ok(())
     }

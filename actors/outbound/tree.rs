@@ -5,7 +5,7 @@ use std::{collections::VecDeque, sync::Arc};
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
     identity::{Gid, NodeAddr},
-    tree::{Answer, Asking, Form, Gathered, Members, Part, Request, Step, Task, Verdict, WIDTH, Work, cut},
+    tree::{Answer, Asking, Form, Gathered, Members, Part, Request, Step, Task, Verdict, Work, cut},
 };
 use futures_util::{
     Stream, StreamExt as _,
@@ -33,7 +33,7 @@ impl Branches {
     pub(crate) fn gather(self, first: usize, is_repeated: bool) -> impl Stream<Item = Gathered> + Send + use<> {
         let (at_once, spent) = calls_at_once(&self.caller, &self.task.arguments, self.members.len());
         // A part with a silent member takes nearly all the time, so none may wait for another. Large arguments make the tree deeper.
-        let width = at_once.clamp(NARROWEST, WIDTH);
+        let width = at_once.max(NARROWEST).min(self.caller.doors().tree_width);
         let at_once = at_once.max(width + NARROWEST);
         let waiting: VecDeque<Part> = cut(first..self.members.len(), width, is_repeated).collect();
         let state = (Arc::new(self), waiting, FuturesUnordered::new(), spent);

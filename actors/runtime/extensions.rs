@@ -34,6 +34,6 @@ impl Extensions {
 
     pub(crate) fn close(&self) {
         let values = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
-        drop(values);
+        super::guest::discard(values);
     }
 }

@@ -5,6 +5,7 @@ pub mod clock;
 pub(crate) mod errors;
 pub(crate) mod extensions;
 pub(crate) mod forwarding;
+pub mod guest;
 pub(crate) mod hedge;
 pub(crate) mod home;
 mod instance;

@@ -37,7 +37,9 @@ use tokio::{
 use super::{
     backoff::Backoff,
     errors::crashed,
+    guest,
     instance::{ActorInstance, InstanceEnd},
+    task::spawn_boxed,
     work::WeakWork,
 };
 
@@ -254,7 +256,9 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
         // The mailbox has no bound of its own, as admission bounds the calls. actix's bound holds back no sender for long (each clone of
         // an address has a place beside it), makes a sender past it wait in a queue of wakers, and lets messages overtake each other.
         let (addr, mailbox) = channel(0);
-        let running = crate::runtime::task::spawn(self.clone().supervise(Box::new(make), mailbox));
+        let supervising = Box::pin(self.clone().supervise(Box::new(make), mailbox));
+        let is_offered = self.0.observer.is_some();
+        let running = spawn_boxed(if is_offered { guest::future(supervising) } else { supervising });
         // this cannot fail: only the node's thread asks for actors to start
         let _ = self.0.instance.set(Mutex::new(Instance {
             addr,

@@ -14,8 +14,14 @@ use tokio::{sync::oneshot, task::JoinHandle};
 /// Spawns a task on this thread. The future is boxed, so that the runtime's code for tasks is compiled once, and not again for
 /// each task: that is a sixth of the code of this crate.
 pub fn spawn(task: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
-    let task: Pin<Box<dyn Future<Output = ()>>> = Box::pin(task);
-    actix::spawn(task)
+    spawn_boxed(Box::pin(task))
+}
+
+pub(crate) fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()>>>) -> JoinHandle<()> {
+    match super::guest::current() {
+        Some(process) => process.spawn_task(task),
+        None => actix::spawn(task),
+    }
 }
 
 /// Lets the tasks run that have been woken so far. Unlike tokio's `yield_now`, this does not ask the system for events.

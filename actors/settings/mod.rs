@@ -56,6 +56,9 @@ pub struct Settings {
     /// The largest group whose members this node calls itself. A call on a larger one travels down a tree, which takes more round trips
     /// and fewer requests of this node. Default 512.
     pub most_direct: usize,
+    /// The most relays that a node asks in such a call. The simulator lowers it, so that small groups have deep trees.
+    #[doc(hidden)]
+    pub tree_width: usize,
     /// The longest time that a caller from outside can set for a call. A longer one is shortened, and the error says so if the call then
     /// fails. A call that waits for something that never happens keeps its place among the calls under way for this long. Range: up to the
     /// default of 10 minutes.
@@ -160,6 +163,7 @@ impl Default for Settings {
             retained_age: gossip.retained_age,
             stall_time: defaults::STALL_TIME,
             most_direct: MOST_DIRECT,
+            tree_width: chinwag_protocol::tree::WIDTH,
             longest_deadline: MAX_DEADLINE,
             drain_delay: Duration::ZERO,
             children: defaults::CHILDREN,

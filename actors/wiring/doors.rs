@@ -128,6 +128,7 @@ pub(crate) struct Doors {
     pub fanout_rights: Rights,
     /// The largest group whose members the node calls itself.
     pub most_direct: usize,
+    pub tree_width: usize,
     pub routes: Arc<dyn RoutesDoor>,
     /// Set once the actor of the route table has started.
     pub pipeline: OnceLock<ThreadBound<dyn Ingress>>,

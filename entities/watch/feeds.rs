@@ -63,7 +63,7 @@ impl Feeds {
             let (turns, memory) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(bytes)));
             let feeds = Arc::new(Feeds { sender: sender.clone(), open: Mutex::default(), turns, memory });
             // an error means that the node has ended, which each watch then finds
-            let _ = sender.node.spawn_task(feeds.clone().run());
+            let _ = sender.node.spawn_own_task(feeds.clone().run());
             feeds
         };
         let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
@@ -94,7 +94,7 @@ impl Feeds {
         }
         let feed = Arc::<Feed>::default();
         let latest = feed.latest.subscribe();
-        self.sender.node.spawn_task(self.clone().follow(name.clone(), Closing(feed.clone())))?;
+        self.sender.node.spawn_own_task(self.clone().follow(name.clone(), Closing(feed.clone())))?;
         open.insert(name, feed.clone());
         Ok((feed, latest))
     }
