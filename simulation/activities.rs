@@ -12,7 +12,11 @@ use std::{
 use futures_util::{FutureExt as _, StreamExt as _, future::LocalBoxFuture, stream::FuturesUnordered};
 use tokio::sync::Notify;
 
-use super::moment::{Moment, Seconds, on_node};
+use super::{
+    moment::{Moment, Seconds, on_node},
+    remains::{IDLE_TIME, unless_idle},
+    runtime,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Activity {
@@ -59,10 +63,6 @@ impl Drop for Closing {
     }
 }
 
-fn now() -> Duration {
-    Moment::now().map(|now| now.at).unwrap_or_default()
-}
-
 impl Activities {
     /// Notes that an activity begins, and returns the future that performs it.
     pub(super) fn run<'a, T: 'a>(
@@ -72,14 +72,37 @@ impl Activities {
     ) -> LocalBoxFuture<'a, Option<T>> {
         let node = if let Activity::Start(node) | Activity::Action(_, node) = activity { Some(node) } else { None };
         let closing = Closing(self.clone(), self.count.replace(self.count.get() + 1));
-        self.open.borrow_mut().insert(closing.1, Open { activity, began: now(), ran: now() });
+        self.open.borrow_mut().insert(closing.1, Open { activity, began: Moment::elapsed(), ran: Moment::elapsed() });
         let noted = poll_fn(move |task| {
             let Closing(activities, number) = &closing;
-            activities.open.borrow_mut().entry(*number).and_modify(|open| open.ran = now());
+            activities.open.borrow_mut().entry(*number).and_modify(|open| open.ran = Moment::elapsed());
             on_node(node, || work.poll_unpin(task))
         });
         // this polls the work only when it was woken, even in the main future, which tokio polls whenever any task runs
         FuturesUnordered::from_iter([noted]).into_future().map(|(result, _)| result).boxed_local()
+    }
+
+    /// Runs an activity in a task of its own. Whenever it has been idle for long, `is_orphaned` says whether it may wait for a killed
+    /// process. If it stays idle after that, nobody waits for it any more.
+    pub(super) fn spawn(
+        self: &Rc<Self>,
+        activity: Activity,
+        work: LocalBoxFuture<'static, ()>,
+        is_orphaned: impl Fn() -> bool + 'static,
+    ) {
+        let closing = Closing(self.clone(), self.count.get());
+        let mut work = self.run(activity, work);
+        runtime::spawn(async move {
+            let mut was_orphaned = false;
+            while unless_idle(IDLE_TIME, work.as_mut()).await.is_none() {
+                if was_orphaned {
+                    drop(closing);
+                    work.await;
+                    return;
+                }
+                was_orphaned = is_orphaned();
+            }
+        });
     }
 
     /// Returns when the oldest of some activities began.

@@ -6,11 +6,13 @@ use futures_util::{FutureExt as _, future::LocalBoxFuture};
 
 use crate::{
     Net,
+    action_tasks::ActionTasks,
     activities::Activity,
     checks::{CheckFuture, Property},
     history::History,
     net::Setup,
-    runtime,
+    process::Ending,
+    remains::IDLE_TIME,
     trial::within,
     witness::{Witness, expectation},
 };
@@ -118,37 +120,52 @@ impl Application {
     /// Begins an action once the application has started on its node, unless that is not up.
     pub(super) fn begin(&self, net: &Net, name: &str, node: usize) {
         let Some(act) = self.actions.get(name).filter(|_| net.is_up(node)).cloned() else { return };
-        let (activities, activity) = (&net.0.activities, Activity::Action(name.to_owned(), node));
-        let (net, name, life) = (net.clone(), name.to_owned(), net.life(node));
-        let acting = async move {
-            net.until_started(node).await;
-            if net.is_up(node) && net.life(node) == life {
-                net.0.network.event(format_args!("act {name} {node}"));
-                act(net, node).await;
+        let tasks = ActionTasks::new(net.process(node), net.0.network.tasks.clone());
+        let acting = {
+            let net = net.clone();
+            let name = name.to_owned();
+            let tasks = tasks.clone();
+            async move {
+                net.until_started(node).await;
+                if net.is_up(node) && tasks.process.ending().is_none() {
+                    net.0.network.event(format_args!("act {name} {node}"));
+                    tasks.run(Box::pin(async move { act(net, node).await })).await;
+                }
             }
         };
-        runtime::spawn(activities.run(activity, acting.boxed_local()));
+        let is_orphaned = move || {
+            let was_killed = tasks.process.ending() == Some(Ending::Kill);
+            if was_killed {
+                tasks.cancel();
+            }
+            was_killed
+        };
+        net.0.activities.spawn(Activity::Action(name.to_owned(), node), acting.boxed_local(), is_orphaned);
     }
 
     /// Begins a run of the checks that must always or sometimes hold. It does not wait for them, because they can wait for a paused node.
     pub(super) fn look(&self, net: &Net, witness: &Rc<Witness>) -> u64 {
+        if net.is_in_first_start() {
+            return 0;
+        }
         let is_due = |check: &&OwnCheck| match check.when {
             When::Eventually => false,
             When::Always => true,
             When::Sometimes => !witness.findings.borrow().happened.contains(check.name),
         };
-        let begin = |check: &OwnCheck| {
-            let &OwnCheck { name, when, .. } = check;
-            let (found, witness) = (check.run(net), witness.clone());
-            runtime::spawn(async move {
-                match (when, found.await) {
-                    (When::Sometimes, None) => witness.note_happened(name.to_owned()),
-                    (When::Always, Some(what)) => witness.report(name, what),
-                    _ => {}
-                }
-            })
-        };
-        self.checks.iter().filter(is_due).map(begin).count() as u64
+        let mut begun = 0;
+        for &OwnCheck { name, when, ref find } in self.checks.iter().filter(is_due) {
+            let witness = witness.clone();
+            let checking = find(net.clone()).map(move |found| match (when, found) {
+                (When::Sometimes, Ok(())) => witness.note_happened(name.to_owned()),
+                (When::Always, Err(what)) => witness.report(name, what),
+                _ => {}
+            });
+            let remains = net.0.network.remains.clone();
+            net.0.activities.spawn(Activity::Check(name), checking.boxed_local(), move || !remains.is_empty());
+            begun += 1;
+        }
+        begun
     }
 
     /// Runs those checks again and again, and counts their runs.
@@ -194,6 +211,10 @@ impl Property for Eventual {
     }
 
     fn find<'a>(&'a self, net: &'a Net, _: &'a History) -> CheckFuture<'a> {
-        Box::pin(within(self.limit, (net, &self.witness), self.check.run(net)))
+        Box::pin(within(
+            self.limit,
+            (net, &self.witness),
+            net.0.network.remains.unblocking(IDLE_TIME, self.check.run(net)),
+        ))
     }
 }

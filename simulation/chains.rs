@@ -92,7 +92,7 @@ impl Chains {
         is_onward: bool,
         send: impl FnOnce(usize) -> Result<(), CallError>,
     ) {
-        let at = Moment::now().map(|now| now.at).unwrap_or_default();
+        let at = Moment::elapsed();
         let legs = &mut self.record().legs;
         let refusal = send(legs.len()).err().map(|why| why.kind);
         legs.push(Leg { from, to: to.and_then(address::index), at, is_onward, refusal, runs: 0 });

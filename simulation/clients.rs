@@ -5,7 +5,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
-use chinwag_protocol::call::{CallError, ErrorKind, Remote};
+use chinwag_protocol::call::{CallError, ErrorKind, GroupReply, Remote};
 use serde::{Deserialize, Serialize};
 use tokio::{task::JoinHandle, time::timeout};
 
@@ -14,12 +14,15 @@ use super::{
     net::Net,
     runtime,
     sharing::{self, Ledger, Share},
-    streams,
+    singletons, streams,
     timeline::Process,
 };
 
 /// The topic of clients.
 pub(super) const TOPIC: &str = "news";
+
+/// The map of replicated writes.
+const REPLICATED: &str = "replicated";
 
 /// How long clients write to one key until they take the next, so that many keys have their last writes during a fault.
 const KEY_TIME: Duration = Duration::from_secs(3);
@@ -62,6 +65,14 @@ pub enum Operation {
     Flood,
     /// It sends 40 messages through actors that forward them and sometimes panic. The replies go to an actor that stops.
     Chain,
+    /// It calls an actor on any member.
+    Any,
+    /// It calls a service on all members, through relays.
+    Poll,
+    /// It calls a singleton.
+    Lead,
+    /// It sets a new key of a replicated map.
+    Replicate,
 }
 
 impl Operation {
@@ -90,7 +101,7 @@ impl Operation {
     /// The actor that the nodes need for it.
     pub(super) const fn handler(self) -> Option<Handler> {
         match self {
-            Operation::Stream | Operation::Call => Some(Handler::Quick),
+            Operation::Stream | Operation::Call | Operation::Any => Some(Handler::Quick),
             Operation::Backlog => Some(Handler::Slow),
             Operation::Late => Some(Handler::Late),
             _ => None,
@@ -98,7 +109,12 @@ impl Operation {
     }
 
     pub(super) const fn is_write(self) -> bool {
-        matches!(self, Operation::Set | Operation::Add | Operation::Replace)
+        matches!(self, Operation::Set | Operation::Add | Operation::Replace | Operation::Replicate)
+    }
+
+    /// Whether it calls one member.
+    pub(super) const fn is_call(self) -> bool {
+        matches!(self, Operation::Call | Operation::Any | Operation::Lead)
     }
 }
 
@@ -111,6 +127,10 @@ pub(super) enum Seen {
     Replaced(Option<usize>),
     /// The number of messages that its process has published so far.
     Published(u32),
+    /// The answer of each member.
+    Replies(GroupReply),
+    /// The other processes that held its write when that was acknowledged.
+    Holders(Vec<Process>),
 }
 
 /// What a node has of the map and the counter that only grow. A key, and its value, is the number of an operation.
@@ -254,6 +274,16 @@ async fn operate(net: Net, ledger: Rc<RefCell<Ledger>>, entry: Entry) -> Result<
             share(&net, &ledger, entry.process, Share::Publish).await?;
             return Ok(Seen::Published(ledger.borrow().publishers[&(TOPIC.to_owned(), entry.process)].published));
         }
+        Operation::Any => actor.any().send(Work(message)).await?,
+        Operation::Lead => group.actor(singletons::ACTOR, singletons::METHOD).any().send(Work(message)).await?,
+        Operation::Poll => {
+            return group.comm().send((message,), &Remote::new(service, method)).await.map(Seen::Replies);
+        }
+        Operation::Replicate => {
+            group.map::<String, u32>(REPLICATED).replicated().set(message, number).await?;
+            let holds = |node: &usize| *node != entry.process.0 && net.lives(*node) && has_replica(&net, *node, &entry);
+            return Ok(Seen::Holders((0..net.len()).filter(holds).map(|node| (node, net.life(node))).collect()));
+        }
         Operation::Subscribe => {}
         Operation::Chain => crate::chains::send(&net, entry.process).await?,
         Operation::Spread | Operation::Tell | Operation::Flood => {
@@ -274,4 +304,10 @@ pub(super) async fn read(net: &Net, node: usize) -> Result<Values, CallError> {
 /// Reads which operation has written the value of each key that clients replace.
 pub(super) async fn read_replaced(net: &Net, node: usize) -> Result<BTreeMap<String, usize>, CallError> {
     net.node(node).group(net.group()).call("maps", "entries", ("replaced",)).await
+}
+
+/// Returns whether a node holds a replicated write.
+pub(super) fn has_replica(net: &Net, node: usize, write: &Entry) -> bool {
+    let map = net.node(node).group(net.group()).map::<String, u32>(REPLICATED);
+    map.get(write.message()).is_ok_and(|value| value.is_some())
 }

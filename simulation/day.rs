@@ -11,7 +11,9 @@ use rand::{
 use super::{
     Disk, Latency, Zones,
     clients::Operation,
-    scenario::{Action, Scenario, ScenarioEvent},
+    scenario::{Action, Damage, Scenario, ScenarioEvent, Target},
+    seeds::pick,
+    storm,
 };
 
 /// When the first episode begins. The first writes have spread by then.
@@ -91,6 +93,12 @@ pub(super) fn draw(seed: u64, episodes: &[Episode], sizes: RangeInclusive<usize>
     if rng.random() {
         add_chains(&mut scenario, &mut rng);
     }
+    for what in [Operation::Any, Operation::Poll, Operation::Lead, Operation::Replicate] {
+        if rng.random_ratio(1, 4) {
+            let what = Action::Client { node: rng.random_range(0..nodes), what, every: now / 24, lasts: now };
+            scenario.events.insert(0, ScenarioEvent { at: 0, what });
+        }
+    }
     scenario
 }
 
@@ -99,6 +107,7 @@ fn add_chains(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
     let ends = scenario.events.iter().filter_map(|event| match &event.what {
         Action::Roll { nodes, .. } => Some((event.at, *nodes.first()?)),
         Action::Stop { node } | Action::Restart { node } | Action::Crash { node } => Some((event.at, *node)),
+        Action::Strike { target: Target::Node(node), damage: Damage::Drain, .. } => Some((event.at, *node)),
         _ => None,
     });
     for (at, ending) in Vec::from_iter(ends.take(2)) {
@@ -112,7 +121,7 @@ fn add_chains(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 
 impl Day {
     fn pick<T: Copy>(&mut self, of: &[T]) -> T {
-        of[self.rng.random_range(0..of.len())]
+        pick(of, &mut self.rng)
     }
 
     fn one_in(&mut self, count: u32) -> bool {
@@ -327,6 +336,15 @@ impl Day {
         }
         let lasts = self.pick(&[2_000, 4_000, 8_000]);
         self.add(lasts, Action::Heal {});
+        lasts
+    }
+
+    /// Many faults overlap.
+    pub(super) fn storm(&mut self) -> u64 {
+        let (events, lasts) = storm::draw(self.order.len(), &mut self.rng);
+        for ScenarioEvent { at, what } in events {
+            self.add(at, what);
+        }
         lasts
     }
 

@@ -96,7 +96,7 @@ pub(super) struct Record {
 }
 
 impl Record {
-    fn write(&self, message: String) {
+    pub(super) fn write(&self, message: String) {
         self.recorder.hear(self.node, self.life, &[Value::from(message)]);
     }
 }

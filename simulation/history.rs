@@ -12,6 +12,7 @@ use chinwag_protocol::swim::Status;
 use super::{
     Net,
     clients::Journal,
+    exemptions::Exemption,
     handlers::{Handler, Sending},
     scenario::Demand,
     sharing::Ledger,
@@ -32,6 +33,8 @@ pub(super) struct History {
     pub journal: Rc<RefCell<Journal>>,
     /// The nodes that a check after the last event has found without a probe for another node.
     pub seen_without_relays: RefCell<BTreeSet<usize>>,
+    /// The exemptions that the check has applied which runs at the moment.
+    pub exemptions: RefCell<BTreeSet<Exemption>>,
     /// The longest mean latency.
     pub latency: Duration,
     /// Whether a clock runs at a wrong rate.
@@ -154,6 +157,19 @@ impl History {
         let sizes = std::iter::once(&nodes).chain(beside);
         let clusters = (0..).zip(sizes).flat_map(|(cluster, size)| std::iter::repeat_n(cluster, *size)).collect();
         History { watched, demands, clusters, merged: (0..=beside.len()).collect(), ..History::default() }
+    }
+
+    /// Returns the time of some round trips.
+    pub(super) fn trips(&self) -> Duration {
+        10 * self.latency
+    }
+
+    /// Notes an exemption if it applies, and returns whether it does. Ask only once there is something to excuse.
+    pub(super) fn exempts(&self, exemption: Exemption, applies: bool) -> bool {
+        if applies {
+            self.exemptions.borrow_mut().insert(exemption);
+        }
+        applies
     }
 
     pub(super) fn put(&mut self, net: &Net, group: &str, on: usize, members: &[usize]) {

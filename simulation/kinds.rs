@@ -119,6 +119,13 @@ pub enum Kind {
     /// A member that sleeps, is stopped or is cut off at the end of a day, mostly for longer than rumors are retained. It misses the last
     /// rumors of an origin.
     Absences,
+    /// Days of crashes, drains, pauses, partitions, cuts and lags that overlap, and last from a millisecond to minutes. They often hit
+    /// the node that sends the most, or one that has just answered.
+    Storms,
+    /// A node that starts only during a day. It is drawn on request.
+    Arrivals,
+    /// A node that vanishes during a day, and never returns. It is drawn on request.
+    Departures,
 }
 
 /// Every kind up to [`Kind::Secrets`].
@@ -128,9 +135,13 @@ pub const KINDS: [Kind; 15] = match Kind::ALL.first_chunk() {
     None => unreachable!(),
 };
 
-/// The kinds that are drawn by default: all whose scenarios do not take minutes.
+/// The kinds that are drawn by default: all but [`Kind::LargeJoins`], [`Kind::Arrivals`] and [`Kind::Departures`].
 pub fn usual() -> BTreeSet<Kind> {
-    Kind::ALL.iter().copied().filter(|kind| *kind != Kind::LargeJoins).collect()
+    Kind::ALL
+        .iter()
+        .copied()
+        .filter(|kind| !matches!(kind, Kind::LargeJoins | Kind::Arrivals | Kind::Departures))
+        .collect()
 }
 
 impl Kind {
@@ -173,6 +184,9 @@ impl Kind {
         Kind::Backlogs,
         Kind::Edits,
         Kind::Absences,
+        Kind::Storms,
+        Kind::Arrivals,
+        Kind::Departures,
     ];
 
     fn name(self) -> &'static str {
@@ -214,6 +228,9 @@ impl Kind {
             Kind::Backlogs => "backlogs",
             Kind::Edits => "edits",
             Kind::Absences => "absences",
+            Kind::Storms => "storms",
+            Kind::Arrivals => "arrivals",
+            Kind::Departures => "departures",
         }
     }
 
@@ -230,13 +247,16 @@ impl Kind {
             Kind::Lags => Day::lag,
             Kind::Losses => Day::lose,
             Kind::Borders => Day::sever,
+            Kind::Storms => Day::storm,
             _ => return None,
         })
     }
 
     /// Whether a day can have the kind.
     pub(super) fn fits_day(self) -> bool {
-        self.episode().is_some() || self.has_streams() || matches!(self, Kind::Zones | Kind::Lists | Kind::Retention)
+        self.episode().is_some()
+            || self.has_streams()
+            || matches!(self, Kind::Zones | Kind::Lists | Kind::Retention | Kind::Arrivals | Kind::Departures)
     }
 
     /// Whether the kind has clients of its own, which test chinwag and no application.
@@ -259,7 +279,7 @@ impl Kind {
             Kind::Joins | Kind::Clusters | Kind::Secrets | Kind::Applications | Kind::Seeds | Kind::Slow => 4,
             Kind::Lists | Kind::Backlogs | Kind::Absences => 5,
             Kind::Retention => 8,
-            Kind::Takeovers | Kind::Merges | Kind::Limits | Kind::Lags => 2,
+            Kind::Takeovers | Kind::Merges | Kind::Limits | Kind::Lags | Kind::Arrivals | Kind::Departures => 2,
             _ => 1,
         }
     }
@@ -308,6 +328,8 @@ impl Kind {
             Kind::Lists if !scenario.seeds.is_empty() || scenario.has_joins() => {
                 scenario.absent_seeds = rng.random_range(20..=60)
             }
+            Kind::Arrivals => turnover(scenario, |node| Action::Arrive { node }, &mut rng),
+            Kind::Departures => turnover(scenario, |node| Action::Depart { node }, &mut rng),
             Kind::Limits => limits(scenario, &mut rng),
             // a day is a scenario of its own, and so are edits
             _ => {}
@@ -503,11 +525,24 @@ fn absences(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {
 
 /// Adds events that begin once the cluster has recovered from its day, so that the checks have nothing to excuse.
 fn after_the_day(scenario: &mut Scenario, events: Vec<(u64, Action)>) {
-    let end = |event: &ScenarioEvent| event.at + if let Action::Client { lasts, .. } = event.what { lasts } else { 0 };
+    let end = |event: &ScenarioEvent| {
+        event.at + if let Action::Client { lasts, .. } | Action::Strike { lasts, .. } = event.what { lasts } else { 0 }
+    };
     let healed = scenario.events.iter().map(end).max().unwrap_or(0);
     scenario.events.push(ScenarioEvent { at: healed, what: Action::Check {} });
     let begin = healed + 20_000;
     scenario.events.extend(events.into_iter().map(|(after, what)| ScenarioEvent { at: begin + after, what }));
+}
+
+/// Lets a node come or go during a day. It is no seed then.
+fn turnover(scenario: &mut Scenario, action: fn(usize) -> Action, rng: &mut ChaCha8Rng) {
+    let node = rng.random_range(0..scenario.nodes);
+    if scenario.seeds.iter().all(|seed| *seed == node) || scenario.latecomers().any(|late| late == node) {
+        return;
+    }
+    scenario.seeds.retain(|seed| *seed != node);
+    let last = scenario.events.last().map_or(0, |event| event.at);
+    scenario.events.push(ScenarioEvent { at: rng.random_range(0..=last.max(WITHIN)), what: action(node) });
 }
 
 fn restarts(scenario: &mut Scenario, rng: &mut ChaCha8Rng) {

@@ -45,6 +45,7 @@
 
 #![forbid(unsafe_code)]
 
+mod action_tasks;
 mod activities;
 mod address;
 mod application;
@@ -58,6 +59,7 @@ pub mod disk;
 mod edits;
 mod encoding;
 mod error;
+mod exemptions;
 #[cfg(test)]
 #[path = "../tests/support/form.rs"]
 mod form;
@@ -85,6 +87,7 @@ mod process;
 pub mod protocols;
 mod recorder;
 mod recording;
+mod remains;
 pub mod run;
 mod runtime;
 pub mod scenario;
@@ -93,12 +96,16 @@ mod seeds;
 mod server;
 mod sharing;
 mod shuffle;
+mod singletons;
 pub mod skew;
 mod slot;
 pub mod spread;
 mod standstill;
+mod storm;
 mod streams;
+mod strike;
 pub mod swarm;
+mod targets;
 mod testbed;
 mod testing;
 pub mod theory;
@@ -194,6 +201,8 @@ pub struct Simulation {
     /// The nodes through which those of the overlay join, or `None` for the default.
     seeds: Option<Vec<usize>>,
     absent_seeds: u16,
+    /// The nodes that start only when they arrive.
+    latecomers: Vec<usize>,
     /// Whether the test begins before nodes with seeds are one cluster.
     is_early: bool,
     /// Whether the nodes have the handlers that a swarm draws.
@@ -236,6 +245,7 @@ impl Simulation {
             acquainted: false,
             seeds: Some(Vec::new()),
             absent_seeds: 0,
+            latecomers: Vec::new(),
             is_early: false,
             has_handlers: false,
             has_edits: false,
@@ -635,12 +645,17 @@ impl Simulation {
     where
         F: Future<Output = T>,
     {
-        let (neighbours, runtime) = (self.check()?, Runtime::new(self.seed)?);
+        self.run_main(async |net| net.0.network.remains.unblocking(remains::IDLE_TIME_OF_TEST, test(net.clone())).await)
+    }
+
+    /// Runs a test as the main future of the runtime.
+    fn run_main<T>(self, test: impl AsyncFnOnce(Net) -> T) -> Result<T, SimulationError> {
+        let neighbours = self.check()?;
+        let runtime = Runtime::new(self.seed)?;
         Ok(runtime.block_on(async {
             let net = self.start(neighbours, &runtime).await;
             let result = test(net.clone()).await;
-            // breaks the reference cycle between the nodes and the network
-            net.0.network.slots.borrow_mut().clear();
+            net.0.network.shut_down();
             net.0.states.take();
             result
         }))
@@ -684,6 +699,7 @@ impl Simulation {
                 disks,
                 seeded: if seeds.is_empty() { 0 } else { self.nodes },
                 absent_seeds: self.absent_seeds,
+                missing: RefCell::new(self.latecomers.into_iter().collect()),
                 timeline: RefCell::new(Timeline::new(seeds)),
                 states: RefCell::default(),
                 building: Default::default(),

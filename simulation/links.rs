@@ -173,7 +173,15 @@ impl Host for Called {
 
     fn perform(&mut self, parcel: Parcel) -> Response<Packed> {
         self.0.network.note_arrival((self.0.peer, self.0.me), &parcel);
-        self.1.perform(&self.2, parcel)
+        let method = self.0.network.targets.note_request(self.0.peer, &parcel.call);
+        let response = self.1.perform(&self.2, parcel);
+        let Some(method) = method else { return response };
+        let network = self.0.network.clone();
+        let me = self.0.me;
+        response.map(move |answer| {
+            network.targets.note_answer(me, method);
+            answer
+        })
     }
 }
 
@@ -269,7 +277,16 @@ impl Network {
             let living = all.len();
             all.reserve(living);
         }
-        all.extend(pipes.iter().map(|pipe| (nodes, Rc::downgrade(pipe))));
+        all.extend([nodes, [nodes[1], nodes[0]]].into_iter().zip(pipes.iter().map(Rc::downgrade)));
+    }
+
+    /// Drops the bytes that a host has yet to send again, because their way is cut.
+    pub(super) fn drop_unsent(&self, host: usize) {
+        let pipes = self.pipes.borrow();
+        let blocked = pipes.iter().filter(|([from, to], _)| *from == host && !self.carries_bytes(*from, *to));
+        for pipe in blocked.filter_map(|(_, pipe)| pipe.upgrade()) {
+            pipe.borrow_mut().under_way.clear();
+        }
     }
 
     /// Ends the connections of a node at once. What is under way on them is lost.

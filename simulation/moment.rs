@@ -34,6 +34,11 @@ impl Moment {
     pub fn now() -> Option<Moment> {
         STARTED.get().map(|started| Moment { at: started.elapsed(), node: NODE.get() })
     }
+
+    /// Returns the virtual time since the start, or zero outside of a simulation.
+    pub(super) fn elapsed() -> Duration {
+        Moment::now().map(|now| now.at).unwrap_or_default()
+    }
 }
 
 impl fmt::Display for Moment {

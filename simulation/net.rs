@@ -10,7 +10,7 @@ mod waiting;
 use std::{
     any::Any,
     cell::{Cell, Ref, RefCell},
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     rc::Rc,
     sync::Arc,
@@ -42,12 +42,14 @@ use super::{
     disk::Contents,
     edits::chronicle::{Chronicle, Occurrence},
     network::{Network, NodeTransport, Watched},
+    process::Process,
     recorder::{Counts, Delivery, Reach, Recorder},
     recording::Recording,
+    remains::IDLE_TIME,
     runtime,
     skew::Skew,
     slot::{NodeSlot, NodeState},
-    timeline::{Fault, Timeline},
+    timeline::{Fault, Losses, Timeline},
     transport::RealisticTransport,
 };
 
@@ -106,10 +108,16 @@ impl Setup {
 pub(super) struct Overrides {
     pub retained_rumors: Option<usize>,
     pub max_members: Option<u32>,
+    /// The most members that a node calls itself, and the most relays.
+    pub tree_width: Option<usize>,
 }
 
 impl Overrides {
     pub(super) fn apply(self, settings: &mut Settings) {
+        if let Some(width) = self.tree_width {
+            settings.most_direct = width;
+            settings.tree_width = width;
+        }
         settings.retained_rumors = self.retained_rumors.unwrap_or(settings.retained_rumors);
         settings.membership.detection.members = self.max_members.unwrap_or(settings.membership.detection.members);
     }
@@ -169,6 +177,8 @@ pub(super) struct Inner {
     pub seeded: usize,
     /// How many addresses without a node are in a list with the seeds.
     pub absent_seeds: u16,
+    /// The nodes that have yet to arrive, or have departed. Nothing restarts them.
+    pub missing: RefCell<BTreeSet<usize>>,
     pub timeline: RefCell<Timeline>,
     /// What the application keeps during this run, one value of each type.
     pub states: RefCell<Vec<Rc<dyn Any>>>,
@@ -198,7 +208,11 @@ impl Net {
         for index in 0..net.len() {
             let slot = net.boot(index, 0, &[], &[]);
             net.0.network.slots.borrow_mut().push(slot);
-            net.attend(index);
+            if net.is_missing(index) {
+                net.0.network.end(index, NodeState::Crashed);
+            } else {
+                net.attend(index);
+            }
         }
         net
     }
@@ -207,6 +221,9 @@ impl Net {
         let (life, has_stopped) = self.slot(index, |slot| (slot.life, slot.has_stopped));
         self.0.timeline.borrow_mut().end(self.now(), (index, life), !has_stopped);
         self.chronicle(Occurrence::End { node: index, is_clean: has_stopped });
+        if self.lives(index) && self.0.seeded > 0 {
+            self.0.timeline.borrow_mut().losses.insert((index, life), Losses::of(&self.node(index)));
+        }
         self.0.network.end(index, state);
     }
 
@@ -220,7 +237,20 @@ impl Net {
         index: usize,
         task: impl Future<Output = T> + 'static,
     ) -> Option<tokio::task::JoinHandle<T>> {
-        self.slot(index, |slot| slot.process.clone()).spawn(task)
+        self.process(index).spawn(task)
+    }
+
+    pub(crate) fn process(&self, index: usize) -> Rc<Process> {
+        self.slot(index, |slot| slot.process.clone())
+    }
+
+    pub(crate) fn is_missing(&self, index: usize) -> bool {
+        self.0.missing.borrow().contains(&index)
+    }
+
+    /// Iterates over the nodes that have arrived, and have not departed.
+    pub(crate) fn present(&self) -> impl Iterator<Item = usize> {
+        (0..self.len()).filter(|index| !self.is_missing(*index))
     }
 
     pub(crate) fn timeline(&self) -> Ref<'_, Timeline> {
@@ -306,7 +336,7 @@ impl Net {
     pub(super) fn spread(&self, from: usize, message: String, remote: Remote) {
         let (node, gid) = (self.node(from), self.group().to_owned());
         self.0.network.event(format_args!("tell {from}"));
-        runtime::spawn(async move {
+        self.0.network.spawn(async move {
             let told = node.group(&gid).gossip().send((message,), &remote).await;
             if let Err(why) = told {
                 log::debug!(target: "chinwag::simulation", "{node:?} could not send the message: {why}");
@@ -405,7 +435,14 @@ impl Net {
 
     /// Lets virtual time pass, in whole milliseconds.
     pub async fn advance(&self, time: Duration) {
-        sleep(time).await;
+        // a wait in steps never looks like one for a killed process
+        let step = IDLE_TIME / 2;
+        let mut left = time;
+        while left > step {
+            sleep(step).await;
+            left -= step;
+        }
+        sleep(left).await;
     }
 
     /// Lets virtual time pass until a condition holds, at most `most`. It checks the condition each millisecond, and
@@ -460,7 +497,11 @@ impl Net {
             for index in 0..self.0.seeded {
                 self.until_ready(index, most).await;
                 let group = self.node(index).group(self.group());
-                while group.members().await.is_ok_and(|members| members.len() < self.0.seeded) {
+                while group
+                    .members()
+                    .await
+                    .is_ok_and(|members| members.len() + self.0.missing.borrow().len() < self.0.seeded)
+                {
                     sleep(LONGEST_PAUSE).await;
                 }
             }

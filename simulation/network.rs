@@ -21,7 +21,7 @@
 //! Events of one moment are sorted by node, and by departure for each node: the memory of all nodes together exceeds
 //! every cache, and is then loaded once per node.
 //!
-//! A paused node does nothing until it resumes ([`Process`](super::process::Process)), and calls to it wait.
+//! A paused node does nothing until it resumes ([`Process`]), and calls to it wait.
 //!
 //! Among realistic nodes, every message is encoded, and takes a link (`transport.rs`). Among others, requests of gossip and
 //! membership pass from node to node unchanged, and only typed messages take links, if the network has a bandwidth.
@@ -74,11 +74,14 @@ use super::{
     payloads::Payloads,
     pending_calls::{CallInfo, Key, PendingCalls},
     pipe::Pipes,
+    process::{Ending, Process},
     recorder::Recorder,
     recording::Recording,
+    remains::Remains,
     schedule::{EventKind, NetworkEvent, Schedule},
     shuffle::Shuffle,
     slot::{NodeSlot, NodeState},
+    targets::Targets,
     trace::{Direction, Outcome, Trace, Tracing},
     zones::{Places, Zones},
 };
@@ -119,7 +122,7 @@ pub(super) struct Network {
     pub lost_calls: RefCell<Vec<(usize, String)>>,
     /// The address of each node if the test chooses them. It is empty if they follow from the nodes' numbers.
     pub addresses: RefCell<Vec<NodeAddr>>,
-    /// Notified when a node ends or resumes.
+    /// Notified when a node ends, pauses or resumes.
     pub changed: Notify,
     pub watched: RefCell<Option<Watched>>,
     pub keys: Keys,
@@ -127,6 +130,8 @@ pub(super) struct Network {
     /// Notified when a way or a node may have begun to take bytes again.
     pub mended: Notify,
     pub payloads: Payloads,
+    pub remains: Rc<Remains>,
+    pub targets: Targets,
     pub shuffle: Option<Rc<Shuffle>>,
     /// The connections that nodes keep open after a membership ping.
     kept: Connections,
@@ -134,7 +139,7 @@ pub(super) struct Network {
     schedule: Schedule,
     rng: RefCell<ChaCha8Rng>,
     /// The task set of the network's own tasks, which continue when nodes end.
-    tasks: Weak<LocalSet>,
+    pub tasks: Weak<LocalSet>,
 }
 
 /// The number of events after which the tasks of the nodes get a turn. It bounds the memory for messages that have
@@ -186,6 +191,8 @@ impl Network {
             pipes: Pipes::default(),
             mended: Notify::new(),
             payloads: Payloads::default(),
+            remains: Rc::default(),
+            targets: Targets::default(),
             shuffle: shuffle.map(Rc::new),
             kept: Connections::default(),
             calls: Rc::default(),
@@ -221,17 +228,36 @@ impl Network {
         self.slots.borrow().get(index).into_iter().for_each(|slot| slot.process.work(messages));
     }
 
+    /// Starts a process, whose first code is `begin`.
+    pub(super) fn start_process<T>(&self, index: usize, begin: impl FnOnce() -> T) -> (Rc<Process>, T) {
+        let process = Process::new(index, self.shuffle.clone(), self.remains.clone());
+        let begun = process.enter(begin);
+        self.spawn(process.clone().drive());
+        (process, begun)
+    }
+
     /// Ends the process of a node.
     pub(super) fn end(&self, index: usize, state: NodeState) {
-        let process = self.slots.borrow_mut().get_mut(index).map(|slot| {
+        let ended = self.slots.borrow_mut().get_mut(index).map(|slot| {
             slot.state = state;
-            slot.process.clone()
+            (slot.process.clone(), if slot.has_stopped { Ending::Exit } else { Ending::Kill })
         });
-        if let Some(process) = process {
-            process.kill();
+        if let Some((process, ending)) = ended {
+            process.end(ending);
         }
         self.changed.notify_waiters();
         self.mended.notify_waiters();
+    }
+
+    /// Drops all nodes after a run. Their destructors can still use the network.
+    pub(super) fn shut_down(&self) {
+        let processes = Vec::from_iter(self.slots.borrow().iter().map(|slot| slot.process.clone()));
+        for process in processes {
+            process.end(Ending::Exit);
+        }
+        self.remains.clear();
+        // breaks the reference cycle between the nodes and the network
+        drop(self.slots.take());
     }
 
     /// Whether the node is in this life.
@@ -242,6 +268,13 @@ impl Network {
     /// Waits until the node is not paused.
     async fn running(&self, index: usize) {
         while self.state(index) == NodeState::Paused {
+            self.changed.notified().await;
+        }
+    }
+
+    /// Waits until this life of the node is paused or has ended.
+    pub(super) async fn interrupted(&self, index: usize, life: u32) {
+        while self.lives(index, life) && self.state(index) == NodeState::Up {
             self.changed.notified().await;
         }
     }

@@ -22,5 +22,5 @@ impl Pipe {
     }
 }
 
-/// The connections of a network, each with its two nodes.
+/// The pipes of a network, each with its sender and its receiver.
 pub(super) type Pipes = RefCell<Vec<([usize; 2], Weak<RefCell<Pipe>>)>>;

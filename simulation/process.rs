@@ -1,43 +1,66 @@
 //! The tasks of one node, controlled as an operating system controls a process.
 //!
 //! ```text
-//! run    -> every task that the node's actors spawn belongs to the process
-//! stop   -> no task runs; timers that come due meanwhile fire late, all at once   (SIGSTOP)
-//! resume -> the tasks run again                                                  (SIGCONT)
+//! run    -> every task that the node or its application spawns belongs to the process
+//! stop   -> no task runs; timers that come due meanwhile fire late, all at once                   (SIGSTOP)
+//! resume -> the tasks run again                                                                  (SIGCONT)
 //! slow   -> after the tasks have run, none runs for a time for each message that arrived
-//! kill   -> all tasks are dropped at once, timers included                       (SIGKILL)
+//! exit   -> all tasks are dropped, so actors stop and destructors run
+//! kill   -> the node's tasks are dropped; those of the application never run again, and are kept (SIGKILL)
 //! ```
 //!
-//! Each node has a task set of its own, which one task of the simulation drives. Messages under way belong to the
-//! network and not to their sender, so that they arrive after the sender has ended.
+//! One task of the simulation drives the task sets of a process. Messages under way belong to the network and not to their sender, so
+//! that they arrive after the sender has ended.
 
 use std::{
+    any::Any,
     cell::{Cell, RefCell},
     fmt,
-    future::{Future, poll_fn},
+    future::{Future, pending, poll_fn},
     pin::{Pin, pin},
     rc::Rc,
     task::{Context, Poll, Waker, ready},
     time::Duration,
 };
 
+use chinwag_actors::guest::{self, SimulatedProcess};
+use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use tokio::{
-    task::{JoinHandle, LocalSet},
+    task::{JoinHandle, LocalEnterGuard, LocalSet, spawn_local},
     time::{Instant, Sleep, sleep},
 };
 
-use super::{moment::on_node, shuffle::Shuffle};
+use super::{
+    moment::on_node,
+    remains::{Remains, drop_in_isolation},
+    shuffle::Shuffle,
+};
+
+/// How a process ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    Exit,
+    Kill,
+}
+
+/// A set of tasks, until its process has ended.
+type Tasks = RefCell<Option<Rc<LocalSet>>>;
 
 /// One life of a node.
 pub(super) struct Process {
     node: usize,
-    /// `None` after the process was killed.
-    tasks: RefCell<Option<LocalSet>>,
+    /// The tasks of the node itself.
+    tasks: Tasks,
     /// In a shuffled run, the tasks that read links, which run before or after the others.
-    readers: RefCell<Option<LocalSet>>,
+    readers: Tasks,
+    /// The tasks of the application, while it has any. They are borrowed while one of them runs.
+    application: RefCell<Option<LocalSet>>,
+    remains: Rc<Remains>,
     shuffle: Option<Rc<Shuffle>>,
     stopped: Cell<bool>,
-    is_killed: Cell<bool>,
+    /// Whether the driver is running its tasks at this moment.
+    is_driven: Cell<bool>,
+    ending: Cell<Option<Ending>>,
     /// The processor time of a message, and of those that have arrived since the tasks last ran.
     cost: Cell<Duration>,
     owed: Cell<Duration>,
@@ -45,32 +68,32 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// Runs `begin`, whose tasks then belong to the process. The caller must be inside the simulation's task set.
-    pub(super) fn run<T>(node: usize, shuffle: Option<Rc<Shuffle>>, begin: impl FnOnce() -> T) -> (Rc<Process>, T) {
-        let tasks = LocalSet::new();
-        let begun = {
-            let _entered = tasks.enter();
-            on_node(Some(node), begin)
-        };
-        let (tasks, stopped, driver) = (RefCell::new(Some(tasks)), Cell::new(false), RefCell::default());
-        let process = Rc::new(Process {
+    pub(super) fn new(node: usize, shuffle: Option<Rc<Shuffle>>, remains: Rc<Remains>) -> Rc<Process> {
+        Rc::new(Process {
             node,
-            tasks,
-            readers: RefCell::new(shuffle.as_ref().map(|_| LocalSet::new())),
+            tasks: RefCell::new(Some(Rc::default())),
+            readers: RefCell::new(shuffle.is_some().then(Rc::default)),
+            application: RefCell::default(),
+            remains,
             shuffle,
-            stopped,
-            is_killed: Cell::new(false),
+            stopped: Cell::new(false),
+            is_driven: Cell::new(false),
+            ending: Cell::new(None),
             cost: Cell::default(),
             owed: Cell::default(),
-            driver,
-        });
-        tokio::task::spawn_local(Driver { process: process.clone(), busy: None, turn: None });
-        (process, begun)
+            driver: RefCell::default(),
+        })
     }
 
-    /// Runs a task in the process. Returns `None` if the process has ended. The handle fails if the process ends first.
+    /// Runs the tasks of the process until it ends.
+    pub(super) fn drive(self: Rc<Self>) -> impl Future<Output = ()> {
+        Driver { process: self, busy: None, turn: None }
+    }
+
+    /// Runs a task of the node. Returns `None` if the process has ended. The handle fails if the process ends first.
     pub(super) fn spawn<T: 'static>(&self, task: impl Future<Output = T> + 'static) -> Option<JoinHandle<T>> {
-        (!self.is_killed.get()).then(|| self.enter(|| tokio::task::spawn_local(task)))
+        let tasks = self.tasks.borrow().clone().filter(|_| self.ending.get().is_none())?;
+        Some(tasks.spawn_local(task))
     }
 
     /// Runs the task that reads a link. Its messages can then come before the timers of the same instant, too.
@@ -86,11 +109,10 @@ impl Process {
         });
     }
 
-    /// Runs `act`, whose tasks then belong to the process, unless that has ended.
-    pub(super) fn enter<T>(&self, act: impl FnOnce() -> T) -> T {
-        // the tasks are in use while one of them runs, which is then the caller
-        let _entered = self.tasks.try_borrow().ok().and_then(|tasks| tasks.as_ref().map(LocalSet::enter));
-        act()
+    /// Runs `act` as code of the node. Its tasks then belong to the process, unless that has ended.
+    pub(super) fn enter<T>(self: &Rc<Self>, act: impl FnOnce() -> T) -> T {
+        let _entered = self.tasks.borrow().as_deref().map(LocalSet::enter);
+        guest::within(self.clone(), || on_node(Some(self.node), act))
     }
 
     /// Stops all tasks until they are resumed.
@@ -114,27 +136,77 @@ impl Process {
         self.owed.set(self.owed.get() + self.cost.get() * messages);
     }
 
+    pub(super) fn ending(&self) -> Option<Ending> {
+        self.ending.get()
+    }
+
     /// Ends all tasks at once. If the caller is one of them, they end when those that are ready have had their turn.
-    pub(super) fn kill(&self) {
-        self.is_killed.set(true);
-        for tasks in [&self.tasks, &self.readers] {
-            let tasks = tasks.try_borrow_mut().ok().and_then(|mut tasks| tasks.take());
-            on_node(Some(self.node), || drop(tasks));
+    pub(super) fn end(self: &Rc<Self>, ending: Ending) {
+        self.ending.set(self.ending.get().or(Some(ending)));
+        if !self.is_driven.get() {
+            let own = [self.tasks.take(), self.readers.take()];
+            self.enter(|| {
+                drop_in_isolation(own);
+                if let Some(application) = self.application.take() {
+                    self.discard(Box::new(application));
+                }
+            });
         }
         self.wake();
     }
 
-    /// Runs the tasks of a set that are ready.
-    fn poll(&self, tasks: &RefCell<Option<LocalSet>>, context: &mut Context<'_>) {
-        if let Some(tasks) = &mut *tasks.borrow_mut() {
-            // an empty set can get further tasks
-            let _ = on_node(Some(self.node), || Pin::new(tasks).poll(context));
+    /// Runs the tasks that are ready. The application comes last in any case, because the node may have started tasks of it.
+    fn poll(&self, reads_first: bool, context: &mut Context<'_>) {
+        if reads_first {
+            self.poll_own(&self.readers, context);
+            self.poll_own(&self.tasks, context);
+        } else {
+            self.poll_application(context);
+            self.poll_own(&self.tasks, context);
+            self.poll_own(&self.readers, context);
+        }
+        self.poll_application(context);
+    }
+
+    fn poll_own(&self, tasks: &Tasks, context: &mut Context<'_>) {
+        let Some(tasks) = tasks.borrow().clone().filter(|_| self.ending.get().is_none()) else { return };
+        let _ = pin!(tasks.run_until(pending::<()>())).poll(context);
+    }
+
+    fn poll_application(&self, context: &mut Context<'_>) {
+        if self.ending.get().is_none() {
+            self.application.borrow_mut().take_if(|tasks| tasks.poll_unpin(context).is_ready());
         }
     }
 
     fn wake(&self) {
         if let Some(driver) = self.driver.borrow_mut().take() {
             driver.wake();
+        }
+    }
+}
+
+impl SimulatedProcess for Process {
+    fn spawn_task(&self, task: LocalBoxFuture<'static, ()>) -> JoinHandle<()> {
+        match &*self.tasks.borrow() {
+            Some(tasks) => tasks.spawn_local(task),
+            None => spawn_local(task),
+        }
+    }
+
+    fn enter_application(&self) -> Option<LocalEnterGuard> {
+        let mut tasks = self.application.try_borrow_mut().ok()?;
+        if !self.is_driven.get() {
+            self.wake();
+        }
+        Some(tasks.get_or_insert_default().enter())
+    }
+
+    fn discard(&self, value: Box<dyn Any>) {
+        match self.ending.get() {
+            Some(Ending::Kill) => self.remains.keep(value),
+            Some(Ending::Exit) => drop_in_isolation(value),
+            None => drop(value),
         }
     }
 }
@@ -159,8 +231,8 @@ impl Future for Driver {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let Driver { process, busy, turn } = &mut *self;
-        if process.is_killed.get() {
-            process.kill();
+        if let Some(ending) = process.ending.get() {
+            process.end(ending);
             return Poll::Ready(());
         }
         let mut driver = process.driver.borrow_mut();
@@ -174,12 +246,14 @@ impl Future for Driver {
         if let Some(timer) = busy {
             ready!(timer.as_mut().poll(context));
         }
-        let mut sets = [&process.tasks, &process.readers];
+        let mut reads_first = false;
         if let Some(shuffle) = &process.shuffle {
             ready!(shuffle.poll_turn(turn, context));
-            sets.rotate_left(shuffle.coin().into());
+            reads_first = shuffle.coin();
         }
-        sets.into_iter().for_each(|tasks| process.poll(tasks, context));
+        process.is_driven.set(true);
+        process.enter(|| process.poll(reads_first, context));
+        process.is_driven.set(false);
         let owed = process.owed.take();
         *busy = (!owed.is_zero()).then(|| Box::pin(sleep(owed)));
         Poll::Pending

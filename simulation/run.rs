@@ -1,4 +1,7 @@
-//! Runs a scenario: its events happen, the network heals, and the [`CHECKS`] must then hold.
+//! Runs a scenario: its events happen, the network heals, and the [`CHECKS`](checks::CHECKS) must then hold.
+
+#[cfg(test)]
+mod tests;
 
 use std::{rc::Rc, time::Duration};
 
@@ -13,23 +16,23 @@ use serde::Serialize;
 use tokio::task::JoinHandle;
 
 use super::{
-    Net, Overlay, SimulationError, Tracing,
+    Net, Overlay, Simulation, SimulationError, Tracing,
     activities::Activity,
     application::Application,
-    checks::{
-        ACCEPTED, CHECKS, CLIENTS, CheckResults, EDITED, ORDER_CHECKS, PADDING, Property, READY, SEEDED, SEEDED_WITHIN,
-        SHARED, TRUE_GAPS, Violation,
-    },
+    chains,
+    checks::{self, CLIENTS, CheckResults, PADDING, Property, READY, SEEDED, SEEDED_WITHIN, TRUE_GAPS, Violation},
     clients::{Client, Operation},
     edits::{calls, chronicle::Occurrence},
+    exemptions::Exemption,
     gid,
     handlers::{self, BURST, Handler, Sending, Work},
     history::{History, Sent, Told},
     lies::lie,
     runtime,
     scenario::{Action, Audience, Edit, GroupChange, Link, SETTLED, Scenario, TICK},
-    sharing,
+    sharing, singletons,
     streams::{self, Streams},
+    strike::strike,
     timeline::Fault,
     trial::Trial,
     witness::{Verbosity, Witness},
@@ -75,6 +78,8 @@ pub struct Outcome {
     pub told: u64,
     /// The number of messages that were not started, because their node was not up.
     pub untold: u64,
+    /// The names of the exemptions that the checks have applied.
+    pub exemptions: Vec<String>,
     /// The copies of rumors that were sent from one zone to another, or `None` in a network without zones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crossings: Option<u64>,
@@ -134,6 +139,7 @@ impl Scenario {
             checked: results.checked,
             told: (history.told.len() + of_clients) as u64,
             untold: history.untold,
+            exemptions: Vec::from_iter(results.exemptions.iter().chain(&self.exemptions()).map(Exemption::name)),
             crossings: self.zones.map(|_| trial.counts.crossings),
             healed_after: healed_after.filter(|_| violations.is_empty()),
             trace: trial.recording.map_or(trial.lines, |recording| recording.to_json()),
@@ -154,22 +160,14 @@ impl Scenario {
     ) -> Result<Trial, SimulationError> {
         self.check()?;
         let mut acts = self.events.iter().filter_map(|event| match &event.what {
-            Action::Act { name, .. } => Some(name),
+            Action::Act { name, .. } | Action::Aim { name } => Some(name),
             _ => None,
         });
         if let Some(name) = acts.find(|name| !application.actions.contains_key(*name)) {
             return Err(SimulationError::Argument(format!("no application is simulated that has the action {name:?}")));
         }
         progress.history = self.history();
-        let mut simulation = self.simulation();
-        simulation.setup = application.setup.clone();
-        if self.has_client(Operation::is_stream) {
-            simulation.setup.on_start(streams::start);
-        }
-        if self.has_client(|what| what == Operation::Chain) {
-            simulation.setup.on_start(crate::chains::start);
-        }
-        simulation.trial(verbosity, |net, witness| {
+        self.simulation_with(application).trial(verbosity, |net, witness| {
             Box::pin(async move {
                 let mut looks = 0;
                 tokio::select! {
@@ -184,6 +182,32 @@ impl Scenario {
                 application.finish(&net, &witness, |activity| matches!(activity, Activity::Check(_))).await;
             })
         })
+    }
+
+    /// Returns the simulation, whose nodes have an application and the actors that the clients need.
+    fn simulation_with(&self, application: &Application) -> Simulation {
+        let mut simulation = self.simulation();
+        simulation.setup = application.setup.clone();
+        if self.has_client(Operation::is_stream) {
+            simulation.setup.on_start(streams::start);
+        }
+        if self.has_client(|what| what == Operation::Chain) {
+            simulation.setup.on_start(chains::start);
+        }
+        if self.has_client(|what| what == Operation::Lead) {
+            simulation.setup.on_start(singletons::start);
+        }
+        simulation
+    }
+
+    /// Returns why some checks do not apply.
+    fn exemptions(&self) -> Vec<Exemption> {
+        let reasons = [
+            self.has_lies().then_some(Exemption::MemberLies),
+            self.has_edits().then_some(Exemption::GroupsAreEdited),
+            self.retained.map(|_| Exemption::FewRumorsAreRetained),
+        ];
+        reasons.into_iter().flatten().collect()
     }
 
     fn history(&self) -> History {
@@ -201,14 +225,8 @@ impl Scenario {
 
     /// Returns the built-in checks that apply. The test of an application keeps only those that say when the cluster has recovered.
     fn checks(&self, application: &Application) -> Vec<&'static dyn Property> {
-        let all = CHECKS
-            .iter()
-            .chain(&ORDER_CHECKS)
-            .chain([&ACCEPTED, &SEEDED])
-            .chain(&SHARED)
-            .chain(&CLIENTS)
-            .chain([&EDITED]);
-        all.filter(|check| (check.applies)(self))
+        checks::all()
+            .filter(|check| (check.applies)(self))
             .filter(|check| {
                 !(check.is_final && application.is_tested || check.name == TRUE_GAPS && application.has_code())
             })
@@ -220,6 +238,11 @@ impl Scenario {
     async fn happen(&self, (net, witness): (&Net, &Rc<Witness>), progress: &mut Progress, application: &Application) {
         let mut always = self.checks(application);
         always.retain(|check| check.is_final() && CLIENTS.iter().all(|of| of.name != check.name()));
+        net.0
+            .network
+            .targets
+            .is_wanted
+            .set(self.events.iter().any(|event| matches!(event.what, Action::Strike { .. } | Action::Aim { .. })));
         if application.is_tested {
             net.until_all_started().await;
         }
@@ -414,6 +437,7 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
         Action::Work { node, send, handler } if is_member(history, *node) => work(net, history, *node, *send, *handler),
         Action::Tell { .. } | Action::Work { .. } => history.untold += 1,
         Action::Act { name, node } => application.begin(net, name, *node),
+        Action::Aim { name } => application.begin(net, name, net.0.network.targets.busiest().unwrap_or(0)),
         Action::Lie { node, seed } if net.is_up(*node) => {
             net.0.network.event(format_args!("lie {node}"));
             lie(net, *node, *seed);
@@ -443,6 +467,11 @@ fn perform(action: &Action, net: &Net, history: &mut History, application: &Appl
             net.pause(*node);
         }
         Action::Sleep { node } => net.sleep(*node),
+        Action::Arrive { node } => net.arrive(*node),
+        Action::Depart { node } => net.depart(*node),
+        &Action::Strike { target, damage, lasts } => {
+            return Some(runtime::spawn(strike(net.clone(), target, damage, Duration::from_millis(lasts))));
+        }
         Action::Resume { node } => net.resume(*node),
         Action::Slow { nodes, each } => nodes.iter().for_each(|node| net.slow(*node, Duration::from_millis(*each))),
         Action::Partition { sides } => {

@@ -36,6 +36,7 @@ pub use super::{
     edits::change::{Audience, GroupChange},
     handlers::{Handler, Sending},
     sharing::Share,
+    strike::{Damage, Target},
 };
 
 /// Milliseconds between comparisons in a scenario.
@@ -440,6 +441,30 @@ pub enum Action {
         /// The node.
         node: usize,
     },
+    /// A fault hits a node, and ends by itself. Later events do not wait for that. It needs seeds.
+    Strike {
+        /// The node.
+        target: Target,
+        /// The fault.
+        damage: Damage,
+        /// For how many milliseconds.
+        lasts: u64,
+    },
+    /// The same as [`Act`](Action::Act), on the node that has sent most of the last requests.
+    Aim {
+        /// The name of the action.
+        name: String,
+    },
+    /// A node starts for the first time, so it is down until this event. It needs other nodes as seeds.
+    Arrive {
+        /// The node.
+        node: usize,
+    },
+    /// A node vanishes, and neither later events nor healing restart it. It needs other nodes as seeds.
+    Depart {
+        /// The node.
+        node: usize,
+    },
 }
 
 /// A change of a group.
@@ -487,6 +512,9 @@ impl Action {
             | Action::Restart { node }
             | Action::Pause { node }
             | Action::Sleep { node }
+            | Action::Arrive { node }
+            | Action::Depart { node }
+            | Action::Strike { target: Target::Node(node), .. }
             | Action::Resume { node }
             | Action::Drain { node }
             | Action::Leave { node }
@@ -508,9 +536,13 @@ impl Action {
             Action::Cut { from, to } | Action::Break { from, to } | Action::Edit { node: from, member: to, .. } => {
                 vec![*from, *to]
             }
-            Action::Heal {} | Action::Check {} | Action::Loss { .. } | Action::Latency { .. } | Action::Rotate {} => {
-                Vec::new()
-            }
+            Action::Heal {}
+            | Action::Check {}
+            | Action::Loss { .. }
+            | Action::Latency { .. }
+            | Action::Rotate {}
+            | Action::Strike { .. }
+            | Action::Aim { .. } => Vec::new(),
             Action::Clock(skew) => vec![skew.node],
         }
     }
@@ -554,7 +586,9 @@ impl Action {
             Action::Jump { node, offset } => Skew::none(*node).offset(*offset).checked(nodes).map(drop),
             Action::Roll { nodes, .. } if nodes.is_empty() => impossible("a roll has at least one node".to_owned()),
             Action::Slow { each: 1_001.., .. } => impossible("a message takes a slow node at most 1000 ms".to_owned()),
-            Action::Lag { by, .. } if *by > LATEST => impossible(format!("a time is at most {LATEST} ms, not {by}")),
+            Action::Lag { by, .. } | Action::Strike { lasts: by, .. } if *by > LATEST => {
+                impossible(format!("a time is at most {LATEST} ms, not {by}"))
+            }
             Action::Client { every: 0, .. } => impossible("a client pauses for at least 1 ms".to_owned()),
             Action::Roll { down: one, rest: other, .. } | Action::Client { every: one, lasts: other, .. }
                 if *one.max(other) > LATEST =>
@@ -681,6 +715,14 @@ impl Scenario {
         self.events.iter().any(|event| matches!(event.what, Action::Client { what, .. } if is_meant(what)))
     }
 
+    /// Iterates over the nodes that arrive.
+    pub(super) fn latecomers(&self) -> impl Iterator<Item = usize> {
+        self.events.iter().filter_map(|event| match event.what {
+            Action::Arrive { node } => Some(node),
+            _ => None,
+        })
+    }
+
     /// Whether a node joins others.
     pub(super) fn has_joins(&self) -> bool {
         self.events.iter().any(|event| matches!(event.what, Action::Join { .. }))
@@ -693,7 +735,11 @@ impl Scenario {
         if self.seeds.is_empty() {
             group = group.with("tick", TICK as f64).with("requestTimeout", timeout.round());
         }
-        let mut overrides = Overrides { max_members: self.max_members, retained_rumors: None };
+        let mut overrides = Overrides {
+            max_members: self.max_members,
+            retained_rumors: None,
+            tree_width: self.has_client(|what| what == Operation::Poll).then(|| self.nodes.isqrt().max(2)),
+        };
         match self.retained {
             Some(retained) if self.seeds.is_empty() => group = group.with("retainedCount", f64::from(retained)),
             Some(retained) => overrides.retained_rumors = Some(retained as usize),
@@ -723,6 +769,7 @@ impl Scenario {
             has_handlers,
             has_edits: self.has_edits(),
             absent_seeds: self.absent_seeds,
+            latecomers: self.latecomers().collect(),
             is_early: self.early,
             overrides,
             ..simulation.shuffle(self.shuffle)
@@ -748,6 +795,13 @@ impl Scenario {
                     "the event at {at} ms: a move needs \"watch\", and \"zones\" with the zone {zone}"
                 ));
             }
+            if let Action::Arrive { node } | Action::Depart { node } = what
+                && (self.seeds.contains(node) || self.has_edits())
+            {
+                return impossible(format!(
+                    "the event at {at} ms: a node that arrives or departs is no seed, and no group is edited"
+                ));
+            }
             if matches!(what, Action::Join { .. }) && self.watch.is_none() {
                 return impossible(format!(
                     "the event at {at} ms: a join needs \"watch\", the protocol period of membership"
@@ -756,7 +810,8 @@ impl Scenario {
         }
         let needs_seeds = |what: &Action| {
             matches!(what, Action::Roll { .. } | Action::Leave { .. } | Action::Rejoin { .. } | Action::Client { .. })
-                || matches!(what, Action::Groups { .. } | Action::Start { .. })
+                || matches!(what, Action::Groups { .. } | Action::Start { .. } | Action::Strike { .. })
+                || matches!(what, Action::Arrive { .. } | Action::Depart { .. })
         };
         if let Some(event) = self.events.iter().find(|event| self.seeds.is_empty() && needs_seeds(&event.what)) {
             return impossible(format!("the event at {} ms needs \"seeds\", through which the nodes join", event.at));

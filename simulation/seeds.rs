@@ -1,6 +1,6 @@
 //! The random generators of a run, one for each purpose.
 
-use rand::{SeedableRng as _, rngs::ChaCha8Rng};
+use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng};
 
 /// A node's own generator has the node's number as its purpose, and that of its disk this much more.
 pub(super) const DISKS: u64 = 1 << 32;
@@ -22,4 +22,9 @@ pub(super) fn seed_of(seed: u64, purpose: u64, life: u32) -> [u8; 32] {
 
 pub(super) fn generator(seed: u64, purpose: u64, life: u32) -> ChaCha8Rng {
     ChaCha8Rng::from_seed(seed_of(seed, purpose, life))
+}
+
+/// Draws one of some values, of which there is at least one.
+pub(super) fn pick<T: Copy>(of: &[T], rng: &mut ChaCha8Rng) -> T {
+    of[rng.random_range(0..of.len())]
 }

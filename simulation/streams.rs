@@ -35,7 +35,7 @@ struct Piece {
 /// What has become of the streams of a run. Each has the number of its operation.
 #[derive(Default)]
 pub(super) struct Streams {
-    accepted: RefCell<BTreeMap<usize, u32>>,
+    pub accepted: RefCell<BTreeMap<usize, u32>>,
     /// Those whose loops have not ended.
     pub running: RefCell<BTreeSet<usize>>,
     performed: RefCell<BTreeMap<(usize, Process), Tally>>,
@@ -83,7 +83,7 @@ impl Handler<Piece> for Sink {
 
     fn handle(&mut self, Piece { stream, index, .. }: Piece, context: &mut Context<Sink>) {
         let Sink(streams, process) = &*self;
-        let now = Moment::now().map(|now| now.at).unwrap_or_default();
+        let now = Moment::elapsed();
         let mut performed = streams.performed.borrow_mut();
         let Tally { count, last, last_at } = performed.entry((stream, *process)).or_default();
         if *count > 0 && index <= *last {

@@ -23,7 +23,6 @@ use super::{
     error::SimulationError,
     net::booting::SHIPPED,
     network::{Conditions, Network, NodeTransport},
-    process::Process,
     recorder::Recorder,
     runtime::{self, Runtime},
     seeds::{NETWORK, generator, seed_of},
@@ -115,8 +114,7 @@ impl Testbed {
             runtime::spawn(network.clone().run());
             let testbed = Testbed { seed, network: network.clone(), state: Rc::default(), under_way: Rc::default() };
             let result = test(testbed).await;
-            // breaks the reference cycle between the nodes and the network
-            network.slots.borrow_mut().clear();
+            network.shut_down();
             result
         }))
     }
@@ -154,7 +152,7 @@ impl Testbed {
         environment.settings = membership.into();
         prepare(&mut environment);
         environment.settings.scripts.inline.get_or_insert(SHIPPED);
-        let (process, node) = Process::run(index, None, || node::start(environment));
+        let (process, node) = self.network.start_process(index, || node::start(environment));
         let slot = NodeSlot {
             node: node.clone(),
             process,

@@ -2,6 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use chinwag_actors::handle::NodeHandle;
+use chinwag_protocol::identity::Nid;
+
 /// A node, and its life.
 pub(super) type Process = (usize, u32);
 
@@ -11,6 +14,9 @@ const REPAIR: Duration = Duration::from_secs(20);
 
 /// How long a cluster takes at most to recover from a fault of the network: members that were removed are tried again at intervals.
 const RECOVERY: Duration = Duration::from_secs(15);
+
+/// Two moments that are closer than this have no order for nodes, which do not know how long a message was under way.
+pub(super) const MOMENT: Duration = Duration::from_millis(100);
 
 /// Something that is wrong with a cluster for a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,8 +72,37 @@ pub(super) struct Life {
     /// Whether it has ended by itself after a drain.
     pub has_drained: bool,
     pub was_killed: bool,
-    /// How many messages it has reported as gaps.
-    pub gaps: u64,
+}
+
+/// Rumors of one origin that a process has reported as missed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReportedGap {
+    pub process: Process,
+    pub origin: Nid,
+    pub at: Duration,
+    pub missed: u64,
+}
+
+/// What a process has counted as not performed, apart from gaps.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Losses {
+    pub rumors: u64,
+    pub messages: u64,
+    /// Whether its drain has said that it could not hand over its messages.
+    pub has_kept_some: bool,
+}
+
+impl Losses {
+    pub(super) fn of(node: &NodeHandle) -> Losses {
+        let mut failures = node.message_failures();
+        failures.retain(|failures| !["gap", "failed"].contains(&failures.reason.as_str()));
+        let count = |kind: &str| failures.iter().filter(|of| of.kind == kind).map(|of| of.count).sum();
+        Losses {
+            rumors: count("rumor"),
+            messages: count("message"),
+            has_kept_some: node.not_handed_over().contains_key("gossip"),
+        }
+    }
 }
 
 /// It stays empty in a simulation without seeds.
@@ -75,6 +110,11 @@ pub(super) struct Life {
 pub(super) struct Timeline {
     pub seeds: Vec<usize>,
     pub lives: BTreeMap<Process, Life>,
+    pub gaps: Vec<ReportedGap>,
+    /// Those of the processes that have ended.
+    pub losses: BTreeMap<Process, Losses>,
+    /// When the sides of the network have changed, and the side of each node since. Without a partition, there are none.
+    pub sides: Vec<(Duration, Vec<u32>)>,
     spans: Vec<Span>,
 }
 
@@ -108,6 +148,7 @@ impl Timeline {
 
     /// Ends partitions, cuts and lags.
     pub(super) fn heal(&mut self, now: Duration) {
+        self.sides.push((now, Vec::new()));
         let healed = self
             .spans
             .iter_mut()
@@ -130,7 +171,6 @@ impl Timeline {
                 ended: never,
                 has_drained: false,
                 was_killed: false,
-                gaps: 0,
             };
             self.lives.insert(process, life);
             if !self.has(Fault::Drain(process.0)) {
@@ -169,6 +209,14 @@ impl Timeline {
     /// The faults that last at some moment of a time, or from which the cluster still recovers then.
     pub(super) fn faults(&self, from: Duration, to: Duration) -> impl Iterator<Item = &Span> {
         self.spans.iter().filter(move |span| span.from <= to && from <= span.over())
+    }
+
+    /// Whether a partition has two nodes on different sides during a time, or they still recover from that.
+    pub(super) fn are_apart(&self, one: usize, other: usize, from: Duration, to: Duration) -> bool {
+        let ends = self.sides.iter().skip(1).map(|(at, _)| *at).chain([Duration::MAX]);
+        self.sides.iter().zip(ends).any(|((at, sides), end)| {
+            sides.get(one) != sides.get(other) && *at <= to && from <= end.saturating_add(RECOVERY)
+        })
     }
 
     /// Whether nothing is wrong during a time, except that nodes drain and restart.

@@ -4,6 +4,9 @@
 //! just before a fault. Each seed draws its own mix, because a bug that needs one action to be rare hides among many of them (Groce and
 //! others, "Swarm Testing", 2012).
 //!
+//! In a storm, actions also go to the node that a strike hits. Some storms have no others, because steady traffic soon overwrites what a
+//! fault has left half done.
+//!
 //! A check after healing sees only what the last actions have left. So these often come during a fault, and the day ends with several short
 //! *races*: a few actions while links are slow, and the checks again.
 
@@ -16,7 +19,8 @@ use rand::{
 use super::{
     application::Application,
     day::MORNING,
-    scenario::{Action, Scenario, ScenarioEvent},
+    scenario::{Action, Damage, Scenario, ScenarioEvent, Target},
+    seeds::pick,
 };
 
 /// The most actions of the steady traffic, which keeps a long day cheap.
@@ -50,22 +54,13 @@ pub(super) fn draw(scenario: &mut Scenario, application: &Application, has_lags:
         _ => last + rng.random_range(0..2_000),
     };
     let mut traffic = Traffic { mix, scenario, rng };
-
-    let begin = traffic.rng.random_range(0..MORNING).min(end);
-    let pause = traffic.pick(&[50, 150, 500]).max((end - begin) / MAX_STEADY);
-    traffic.add(begin, (end - begin) / pause + 1, pause);
-    let bursts = Vec::from_iter(faults.sample(&mut traffic.rng, MAX_BURSTS).copied().filter(|at| *at <= end));
-    for fault in bursts {
-        let ahead = traffic.rng.random();
-        traffic.burst(fault, ahead);
-        if traffic.rng.random() {
-            let during = traffic.rng.random_range(fault..=end);
-            traffic.burst(during, 1.0);
-        }
+    if traffic.aim_at_strikes() == 0 || traffic.rng.random() {
+        traffic.fill_day(&faults, end);
     }
-    traffic.burst(end, 0.0);
     if application.has_eventual_checks() && !names.is_empty() {
-        (0..RACES).for_each(|_| traffic.race(&names, has_lags));
+        for _ in 0..RACES {
+            traffic.race(&names, has_lags);
+        }
     }
 }
 
@@ -75,6 +70,7 @@ fn moments_of_faults(scenario: &Scenario) -> Vec<u64> {
         Action::Roll { nodes, down, rest } => {
             Vec::from_iter((0..=nodes.len() as u64).map(|turn| at + turn * (500 + down + rest)))
         }
+        Action::Strike { lasts, .. } => vec![*at, at + lasts],
         _ => vec![*at],
     };
     let mut moments = Vec::from_iter(scenario.events.iter().flat_map(of_event));
@@ -85,7 +81,40 @@ fn moments_of_faults(scenario: &Scenario) -> Vec<u64> {
 
 impl Traffic<'_> {
     fn pick(&mut self, of: &[u64]) -> u64 {
-        of[self.rng.random_range(0..of.len())]
+        pick(of, &mut self.rng)
+    }
+
+    /// Adds steady traffic until `end`, and bursts at some of the moments of faults.
+    fn fill_day(&mut self, faults: &[u64], end: u64) {
+        let begin = self.rng.random_range(0..MORNING).min(end);
+        let pause = self.pick(&[50, 150, 500, 1_000]).max((end - begin) / MAX_STEADY);
+        self.add(begin, (end - begin) / pause + 1, pause);
+        let bursts = Vec::from_iter(faults.sample(&mut self.rng, MAX_BURSTS).copied().filter(|at| *at <= end));
+        for fault in bursts {
+            let ahead = self.rng.random();
+            self.burst(fault, ahead);
+            if self.rng.random() {
+                let during = self.rng.random_range(fault..=end);
+                self.burst(during, 1.0);
+            }
+        }
+        self.burst(end, 0.0);
+    }
+
+    /// Gives the busiest node an action when the network cuts it off, or just before it ends. Returns how many that are.
+    fn aim_at_strikes(&mut self) -> usize {
+        let mut aimed = Vec::new();
+        for ScenarioEvent { at, what } in &self.scenario.events {
+            if let Action::Strike { target: Target::Busiest, damage, .. } = what
+                && let Some(&(name, _)) = self.mix.choose(&mut self.rng)
+                && self.rng.random_ratio(3, 4)
+            {
+                let ahead = if *damage == Damage::Isolate { 0 } else { self.rng.random_range(1..50) };
+                aimed.push(ScenarioEvent { at: at.saturating_sub(ahead), what: Action::Aim { name: name.clone() } });
+            }
+        }
+        self.scenario.events.extend_from_slice(&aimed);
+        aimed.len()
     }
 
     /// Adds a burst, of which a share comes ahead of a moment.

@@ -51,10 +51,12 @@ impl Simulation {
                         ended.unwrap_or_else(|_| report_unwinding());
                     }
                 }
-                Trial { counts: net.counts(), lines: net.trace(), recording: net.recording().await, ..Trial::default() }
+                let recording = net.recording().await;
+                witness.close();
+                Trial { counts: net.counts(), lines: net.trace(), recording, ..Trial::default() }
             };
             // the state that a panic left inconsistent is dropped with the simulation
-            catch_unwind(AssertUnwindSafe(|| self.tracing(verbosity.tracing).run(watched))).unwrap_or_else(|_| {
+            catch_unwind(AssertUnwindSafe(|| self.tracing(verbosity.tracing).run_main(watched))).unwrap_or_else(|_| {
                 report_unwinding();
                 Ok(Trial::default())
             })

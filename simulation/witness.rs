@@ -4,7 +4,7 @@
 //! process calls at each panic does. It is set once, and calls the one that was there before.
 
 use std::{
-    cell::RefCell,
+    cell::{OnceCell, RefCell},
     collections::BTreeSet,
     panic::{self, PanicHookInfo},
     rc::Rc,
@@ -58,6 +58,8 @@ pub(super) struct Witness {
     expected: Vec<String>,
     pub findings: RefCell<Findings>,
     found: Notify,
+    /// The findings at the end of the run.
+    verdict: OnceCell<Findings>,
 }
 
 /// Returns what has to happen in some run if a panic is expected.
@@ -83,15 +85,27 @@ impl Witness {
             let before = panic::take_hook();
             panic::set_hook(Box::new(move |info| {
                 let witness = Witness::current().inspect(|witness| witness.note_panic(info));
-                if witness.is_none_or(|witness| witness.verbosity.prints_panics) {
+                if witness.is_none_or(|witness| witness.verbosity.prints_panics && witness.verdict.get().is_none()) {
                     before(info);
                 }
             }));
         });
-        let witness = Rc::new(Witness { verbosity, expected, findings: RefCell::default(), found: Notify::new() });
+        let witness = Rc::new(Witness {
+            verbosity,
+            expected,
+            findings: RefCell::default(),
+            found: Notify::new(),
+            verdict: OnceCell::new(),
+        });
         CURRENT.set(Some(witness.clone()));
         let _watching = Watching;
-        (run(&witness), witness.findings.take())
+        let result = run(&witness);
+        (result, witness.close().clone())
+    }
+
+    /// Ends the run. What its actors log or do when they are dropped afterwards is no finding.
+    pub(super) fn close(&self) -> &Findings {
+        self.verdict.get_or_init(|| self.findings.take())
     }
 
     /// Returns the witness of the run on this thread.

@@ -93,6 +93,10 @@ pub(super) fn swarm(report: &swarm::Report) -> String {
         ("wall time".to_owned(), format!("{:.2} s", report.wall_seconds)),
     ];
     let mut text = two_columns(rows, width());
+    if !report.exemptions.is_empty() {
+        let rows = report.exemptions.iter().map(|(name, seeds)| (name.clone(), seeds.to_string())).collect();
+        text += &format!("\nseeds in which the checks have applied an exemption:\n{}", two_columns(rows, width()));
+    }
     if !report.failures.is_empty() {
         let seeds: Vec<String> = report.failures.iter().map(u64::to_string).collect();
         text += &format!("\nfailed: {}", seeds.join(", "));

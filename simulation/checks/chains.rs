@@ -8,6 +8,7 @@ use super::future::CheckFuture;
 use crate::{
     Net,
     chains::{Chains, Leg},
+    exemptions::Exemption,
     history::History,
     timeline::Process,
 };
@@ -22,7 +23,7 @@ struct Account {
     has_drained: bool,
 }
 
-pub(super) fn broken_chains<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
+pub(super) fn broken_chains<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let chains = Chains::of(net);
     let record = chains.record();
     let mut accounts = BTreeMap::new();
@@ -38,10 +39,10 @@ pub(super) fn broken_chains<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a>
         };
         accounts.insert(*process, account);
     }
-    Box::pin(ready(audit(&record.legs, &accounts).err()))
+    Box::pin(ready(audit(&record.legs, &accounts, history).err()))
 }
 
-fn audit(legs: &[Leg], accounts: &BTreeMap<Process, Account>) -> Result<(), String> {
+fn audit(legs: &[Leg], accounts: &BTreeMap<Process, Account>, history: &History) -> Result<(), String> {
     let involved = |from: Process, to: Option<usize>| {
         let is_involved = move |process: &Process| *process == from || to.is_none_or(|to| to == process.0);
         accounts.iter().filter(move |(process, _)| is_involved(process)).map(|(_, account)| account)
@@ -59,10 +60,14 @@ fn audit(legs: &[Leg], accounts: &BTreeMap<Process, Account>) -> Result<(), Stri
         {
             return Err(format!("a drain has refused the send of a handler, and has not reported it: {leg:?}"));
         }
-        if leg.refusal.is_none()
-            && leg.runs == 0
-            && involved(leg.from, leg.to).all(|account| account.lost_all_at < Some(leg.at))
-        {
+        if leg.refusal.is_some() || leg.runs > 0 {
+            continue;
+        }
+        let ended = || involved(leg.from, leg.to).filter(|account| account.lost_all_at >= Some(leg.at));
+        let is_exempt = history.exempts(Exemption::ReportedByDrain, ended().any(|account| account.has_drained))
+            || history.exempts(Exemption::SenderHasEnded, sender.lost_all_at >= Some(leg.at))
+            || history.exempts(Exemption::ReceiverWasKilled, ended().next().is_some());
+        if history.exempts(Exemption::Counted, !is_exempt) {
             *missing.entry((leg.from, leg.to)).or_default() += 1;
         }
     }
@@ -89,7 +94,8 @@ mod tests {
         let lost =
             Leg { from: (0, 0), to: Some(1), at: Duration::from_secs(5), is_onward: true, refusal: None, runs: 0 };
         let passes = |legs: &[&Leg], node, account| {
-            audit(&Vec::from_iter(legs.iter().copied().cloned()), &[((node, 0), account)].into()).is_ok()
+            audit(&Vec::from_iter(legs.iter().copied().cloned()), &[((node, 0), account)].into(), &History::default())
+                .is_ok()
         };
         let counting = Account { counted: 1, ..Account::default() };
         assert!(passes(&[&lost], 0, counting) && passes(&[&lost], 1, counting));

@@ -20,6 +20,7 @@ use crate::{
         intent::Listing,
         replay::{Founders, Replay},
     },
+    exemptions::Exemption,
     history::History,
 };
 
@@ -83,11 +84,23 @@ async fn check(net: &Net, history: &History) -> Result<(), String> {
     for (survey, canaries) in surveys.iter_mut().zip(canaries) {
         survey.check_views().await?;
         survey.check_rumors(&canaries)?;
+        survey.note_exemptions(history);
     }
     Ok(())
 }
 
 impl Survey<'_> {
+    fn note_exemptions(&self, history: &History) {
+        for &viewer in self.views.keys() {
+            history.exempts(Exemption::LocalEdits, self.replay.intent.has_local_edits(viewer));
+            for member in 0..self.net.len() {
+                if let Listing::Open(reasons) = self.replay.listing(viewer, member) {
+                    history.exemptions.borrow_mut().extend(reasons.into_iter().map(Exemption::Edit));
+                }
+            }
+        }
+    }
+
     fn lists(&self, viewer: usize, member: usize) -> bool {
         self.views.get(&viewer).is_some_and(|view| view.contains_key(&member))
     }

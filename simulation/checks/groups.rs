@@ -7,6 +7,7 @@ use chinwag_protocol::{identity::Nid, swim::Status};
 use super::future::CheckFuture;
 use crate::{
     Net,
+    exemptions::Exemption,
     history::{History, Put},
     lies::has_left_by_a_lie,
     scenario::Demand,
@@ -40,7 +41,9 @@ impl Statuses {
         let knows = |(other, statuses): (&usize, &BTreeMap<Nid, Status>)| {
             history.same_cluster(net, *other, node) && statuses.contains_key(dead) && !pending(statuses)
         };
-        !history.demands.contains(&Demand::Liveness) || history.overlay_may_be_cut(net) || !self.0.iter().any(knows)
+        !history.demands.contains(&Demand::Liveness)
+            || history.exempts(Exemption::OverlayMayBeCut, history.overlay_may_be_cut(net))
+            || !self.0.iter().any(knows)
     }
 }
 
@@ -70,7 +73,8 @@ impl<'a> Excuses<'a> {
         match asked {
             Ok(asked) => {
                 let (_, statuses) = self.asked.insert((node, asked));
-                let excused = statuses.excuses(net, history, node, &net.addr(dead).nid());
+                let is_unheard = statuses.excuses(net, history, node, &net.addr(dead).nid());
+                let excused = history.exempts(Exemption::NeverHeardOfDeadMember, is_unheard);
                 (!excused).then(|| format!("in {gid}, node {node} has node {dead}, which is dead"))
             }
             Err(why) => Some(why),
@@ -86,7 +90,7 @@ fn everyone(net: &Net) -> Vec<(usize, Nid)> {
 /// heard from may stay, because it may never have existed.
 pub(super) fn views<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        if history.clusters_may_have_joined(net) {
+        if history.exempts(Exemption::ClustersMayHaveMerged, history.clusters_may_have_joined(net)) {
             return None;
         }
         let (everyone, mut excuses) = (everyone(net), Excuses::new(net, history));
@@ -146,7 +150,7 @@ pub(super) fn puts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                 }
                 if held
                     && !net.is_up(*other)
-                    && history.watched
+                    && !history.exempts(Exemption::NoMembership, !history.watched)
                     && let Some(wrong) = excuses.denied(gid, on, *other).await
                 {
                     return Some(wrong);
@@ -172,7 +176,10 @@ pub(super) async fn unknown_groups_after_restart(net: &Net, history: &History) -
         let same_cluster = |other: usize| history.same_cluster(net, other, member);
         let listing: Vec<&Put> =
             puts.iter().copied().filter(|put| put.members.contains(&member) && same_cluster(put.on)).collect();
-        let missed = |put: &&&Put| put.missed.contains(&member) && put.life_of(member) != Some(net.life(member));
+        let missed = |put: &&&Put| {
+            put.life_of(member) != Some(net.life(member))
+                && !history.exempts(Exemption::RestartWasUnnoticed, !put.missed.contains(&member))
+        };
         for put in listing.iter().filter(missed) {
             if puts.iter().any(|own| own.on == member && own.group == put.group) {
                 continue;
@@ -206,7 +213,9 @@ pub(super) async fn unknown_groups_after_restart(net: &Net, history: &History) -
 /// node. After a merge, each cluster keeps its own group, and the nodes that joined it are in it.
 pub(super) fn joins<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        if history.clusters_may_have_joined(net) || history.overlay_may_be_cut(net) {
+        if history.exempts(Exemption::ClustersMayHaveMerged, history.clusters_may_have_joined(net))
+            || history.exempts(Exemption::OverlayMayBeCut, history.overlay_may_be_cut(net))
+        {
             return None;
         }
         let lists = async |node: usize, gid: &str, other: usize| -> bool {
@@ -216,7 +225,8 @@ pub(super) fn joins<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
         // a node whose seed is dead retries, and no node knows it
         let seed = |node: usize| {
             let (seed, life) = *history.joined(net, node)?.through.first()?;
-            (net.is_up(seed) && net.life(seed) == life).then_some(seed)
+            let has_ended = !net.is_up(seed) || net.life(seed) != life;
+            (!history.exempts(Exemption::SeedHasEnded, has_ended)).then_some(seed)
         };
         for node in (0..net.len()).filter(|&node| net.is_up(node)) {
             let Some(through) = seed(node) else { continue };
@@ -273,11 +283,12 @@ pub(super) fn apart_from_seeds<'a>(net: &'a Net, history: &'a History) -> CheckF
 /// No node may have a node of another cluster in a group.
 pub(super) fn mixed_clusters<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        if history.clusters_may_have_joined(net) {
+        if history.exempts(Exemption::ClustersMayHaveMerged, history.clusters_may_have_joined(net)) {
             return None;
         }
         let everyone = everyone(net);
-        let unsure = |node: &usize| history.may_be_in_either_cluster(net, *node);
+        let unsure =
+            |node: &usize| history.exempts(Exemption::SeedHasEnded, history.may_be_in_either_cluster(net, *node));
         for node in (0..net.len()).filter(|node| net.is_up(*node) && !unsure(node)) {
             let cluster = history.cluster(net, node);
             for gid in [net.group(), "all"] {

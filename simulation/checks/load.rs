@@ -3,7 +3,7 @@
 use chinwag_actors::load::Load;
 
 use super::future::CheckFuture;
-use crate::{Net, history::History, slot::NodeState};
+use crate::{Net, exemptions::Exemption, history::History, slot::NodeState};
 
 /// The nodes that report their load. A node that stops reports nothing any more.
 fn reporting(net: &Net) -> impl Iterator<Item = usize> {
@@ -18,16 +18,27 @@ pub(super) async fn load_of(net: &Net, node: usize) -> Result<Load, String> {
 pub(super) fn exceeded_limits<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         for node in reporting(net) {
-            let load = match load_of(net, node).await {
+            // a strike can hit the node while it is asked
+            let load = tokio::select! {
+                biased;
+                () = net.0.network.interrupted(node, net.life(node)) => continue,
+                load = load_of(net, node) => load,
+            };
+            let load = match load {
                 Ok(load) => load,
                 Err(why) => return Some(why),
             };
-            if let Some((name, fill)) = load.iter().find(|(_, fill)| fill.held > fill.most) {
-                return Some(format!("node {node} has {} {name}, more than the limit of {}", fill.held, fill.most));
+            if let Some(excess) = excess(&load) {
+                return Some(format!("node {node} has {excess}"));
             }
         }
         None
     })
+}
+
+pub(super) fn excess(load: &Load) -> Option<String> {
+    let (name, fill) = load.iter().find(|(_, fill)| fill.held > fill.most)?;
+    Some(format!("{} {name}, more than the limit of {}", fill.held, fill.most))
 }
 
 pub(super) fn unfinished_changes<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
@@ -51,6 +62,7 @@ pub(super) fn unfinished_work<'a>(net: &'a Net, history: &'a History) -> CheckFu
         let waits_for_values =
             !history.watched || reporting(net).any(|node| net.node(node).waits_for().contains_key("values"));
         let has_detours = (history.ledger.borrow().uses_topics || waits_for_values) && lists_silent_member(net).await;
+        history.exempts(Exemption::DetourToSilentMember, has_detours);
         let names = MUST_EMPTY.into_iter().filter(|name| !has_detours || !matches!(*name, "calls" | "relayedCalls"));
         let relays = unfinished_relays(net, history).await;
         remaining(net, reporting(net), &names.collect::<Vec<_>>()).await.or(relays)

@@ -5,15 +5,16 @@ use std::{
     time::Duration,
 };
 
-use chinwag_actors::metrics::Metrics;
 use chinwag_protocol::call::DEFAULT_DEADLINE;
 
-use super::future::CheckFuture;
+use super::{future::CheckFuture, reports::use_up};
 use crate::{
     Net,
+    exemptions::Exemption,
     handlers::{Handler, Sending},
     history::{History, Sent},
     streams::Streams,
+    timeline::Losses,
 };
 
 /// The character that pads messages to their length. No name in a call contains it.
@@ -22,7 +23,8 @@ pub(in super::super) const PADDING: char = '~';
 pub(super) fn duplicates<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         (0..net.len()).find_map(|node| {
-            let (mut seen, remembers) = (BTreeSet::new(), net.remembers(node)..=net.life(node));
+            let mut seen = BTreeSet::new();
+            let remembers = net.remembers(node)..=net.life(node);
             // all lives that the node still remembers count as one, and each earlier life counts for itself
             let life = |life: u32| if remembers.contains(&life) { *remembers.start() } else { life };
             let twice =
@@ -54,13 +56,17 @@ pub(super) fn unreported_messages<'a>(net: &'a Net, history: &'a History) -> Che
     Box::pin(async move {
         let runs = |node: usize, life: u32| net.is_up(node) && net.life(node) == life && !net.node(node).is_stopping();
         let mut open: BTreeMap<(usize, &str), u64> = BTreeMap::new();
-        for Sent { told, to: (to, life), how, handler } in
-            history.sent.iter().filter(|sent| runs(sent.told.node, sent.told.life))
-        {
-            let has_run = || net.heard(*to).iter().any(|heard| *heard.message == *told.message);
+        for Sent { told, to: (to, life), how, handler } in &history.sent {
+            let has_run = net.heard(*to).iter().any(|heard| *heard.message == *told.message);
+            if has_run
+                || *how == Sending::Call
+                || history.exempts(Exemption::SenderHasEnded, !runs(told.node, told.life))
+            {
+                continue;
+            }
             match how {
                 Sending::Gossip => *open.entry((told.node, "rumor")).or_default() += 1,
-                Sending::Post if runs(*to, *life) && !has_run() => {
+                Sending::Post if !history.exempts(Exemption::ReceiverWasKilled, !runs(*to, *life)) => {
                     if *to == told.node && *handler == Handler::Slow && told.life == 0 && !told.at.is_zero() {
                         return Some(format!(
                             "node {to} has accepted {:?} for its own actor, which has not run it",
@@ -73,8 +79,9 @@ pub(super) fn unreported_messages<'a>(net: &'a Net, history: &'a History) -> Che
             }
         }
         for ((node, kind), count) in open {
-            let reported = reported_losses(net, node, kind).await;
-            if reported < count {
+            let losses = Losses::of(&net.node(node));
+            let reported = if kind == "rumor" { losses.rumors } else { losses.messages };
+            if !history.exempts(Exemption::Counted, reported >= count) {
                 return Some(format!("{count} {kind}s of node {node} have not run, and it has reported {reported}"));
             }
         }
@@ -129,21 +136,15 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                 let (with, mut without): (Vec<usize>, Vec<usize>) =
                     same_cluster.iter().copied().partition(|&node| has[node].contains(told.message.as_str()));
                 without.retain(|&node| {
-                    // clocks that disagree on the age of a rumor can make it look older than a newcomer
-                    let is_due = |entered: Duration| entered.is_zero() || entered < told.at && !history.has_wrong_rates;
-                    let in_group = net.entered_at(node).is_some_and(is_due);
-                    in_group && !has_performed(node, &told.message)
+                    let entered = net.entered_at(node).unwrap_or(Duration::MAX);
+                    let is_newcomer = !entered.is_zero();
+                    !has_performed(node, &told.message)
+                        && !history.exempts(Exemption::HoldersHaveEnded, with.is_empty())
+                        && !history.exempts(Exemption::BeforeEntry, is_newcomer && entered >= told.at)
+                        && !history.exempts(Exemption::WrongClockRate, is_newcomer && history.has_wrong_rates)
+                        && !history.exempts(Exemption::SkippedInCrash, use_up(&mut skipped[node], &mut 1))
                 });
-                if !with.is_empty() {
-                    without.retain(|&node| match skipped.get_mut(node) {
-                        Some(left @ 1..) => {
-                            *left -= 1;
-                            false
-                        }
-                        _ => true,
-                    });
-                }
-                if history.clusters_may_have_joined(net) {
+                if history.exempts(Exemption::ClustersMayHaveMerged, history.clusters_may_have_joined(net)) {
                     without = seeing(net, without, &with).await;
                 }
                 if let (Some(with), Some(without)) = (with.first(), without.first()) {
@@ -183,20 +184,8 @@ pub(super) fn overtaken_messages<'a>(net: &'a Net, history: &'a History) -> Chec
 }
 
 /// How many messages a node has reported as gaps in its present life.
-pub(super) async fn reported_gaps(net: &Net, node: usize) -> u64 {
-    reported(net, node, |_, reason| reason == "gap").await
-}
-
-/// How many messages of a kind a node has reported in its present life, other than those whose handlers have failed.
-pub(super) async fn reported_losses(net: &Net, node: usize, kind: &str) -> u64 {
-    reported(net, node, |of, reason| of == kind && reason != "failed").await
-}
-
-async fn reported(net: &Net, node: usize, is_meant: impl Fn(&str, &str) -> bool) -> u64 {
-    let metrics =
-        net.node(node).status().get("metrics").await.and_then(|metrics| Ok(metrics.deserialize::<Metrics>()?));
-    let failures = metrics.map(|metrics| metrics.message_failures).unwrap_or_default();
-    failures.iter().filter(|of| is_meant(&of.kind, &of.reason)).map(|of| of.count).sum()
+fn reported_gaps(net: &Net, node: usize) -> u64 {
+    net.node(node).message_failures().iter().filter(|of| of.reason == "gap").map(|of| of.count).sum()
 }
 
 /// Finds a node that has reported more missed rumors than it has missed of those that were due to it. None is due that had started before
@@ -204,22 +193,25 @@ async fn reported(net: &Net, node: usize, is_meant: impl Fn(&str, &str) -> bool)
 pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         for node in (0..net.len()).filter(|node| net.is_up(*node)) {
-            let reported = reported_gaps(net, node).await;
+            let reported = reported_gaps(net, node);
             if reported == 0 {
                 continue;
             }
             let heard = net.heard(node).into_iter().filter(|heard| heard.life >= net.remembers(node));
             let heard: BTreeSet<_> = heard.map(|heard| heard.message).collect();
             // a newcomer that finds no seed running has nobody to tell it which rumors predate it
-            let (timeline, began) = (net.timeline(), net.remembers_since(node));
+            let timeline = net.timeline();
+            let began = net.remembers_since(node);
             let mut seeds = timeline.lives.iter().filter(|((seed, _), _)| timeline.seeds.contains(seed));
             let is_told = timeline.seeds.is_empty() || seeds.any(|(_, life)| (life.ready..life.ended).contains(&began));
             drop(timeline);
-            let is_due = |started: Duration| !is_told || started >= began;
+            let is_due =
+                |started: Duration| started >= began || history.exempts(Exemption::NewcomerWithoutSeed, !is_told);
             let is_missed = |message: &str| {
                 !heard.contains(message) && net.reach(message).curve.first().is_none_or(|(first, _)| is_due(*first))
             };
-            let (ledger, journal) = (history.ledger.borrow(), history.journal.borrow());
+            let ledger = history.ledger.borrow();
+            let journal = history.journal.borrow();
             let told = history.told.iter().filter(|told| is_missed(&told.message));
             // nobody performs these
             let sent = history

@@ -1,16 +1,24 @@
 //! The properties that must hold after a network has healed.
 
+mod calls;
 mod chains;
-mod clients;
 mod edits;
 mod future;
 mod groups;
+mod lifecycle;
 mod load;
 mod messages;
+mod reports;
+mod rumors;
 mod sharing;
+mod singletons;
 mod streams;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
+mod values;
+
+use std::collections::BTreeSet;
 
 use groups::{joins, mixed_clusters, puts, views};
 use load::{exceeded_limits, unfinished_changes, unfinished_work, unsent_requests};
@@ -18,6 +26,7 @@ use messages::{duplicates, false_gaps, missing_messages, overtaken_messages, unp
 
 use super::{
     Net,
+    exemptions::Exemption,
     history::History,
     scenario::{Action, Operation, Scenario},
 };
@@ -200,7 +209,37 @@ pub(super) const SHARED: [Check; 4] = [
 ];
 
 /// The checks of a cluster with seeds, and of what its clients have seen. They run only after healing.
-pub(super) const CLIENTS: [Check; 16] = [
+pub(super) const CLIENTS: [Check; 21] = [
+    Check {
+        name: "a call runs at most once, as its answer says",
+        applies: |scenario| scenario.has_client(Operation::is_call),
+        is_final: true,
+        find: calls::wrong_answers,
+    },
+    Check {
+        name: "a call through relays runs once on each member",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Poll),
+        is_final: true,
+        find: calls::wrong_replies,
+    },
+    Check {
+        name: "instances of a singleton overlap only during faults",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Lead),
+        is_final: true,
+        find: singletons::overlaps,
+    },
+    Check {
+        name: "one instance of a singleton remains, in the highest term",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Lead),
+        is_final: false,
+        find: singletons::wrong_survivors,
+    },
+    Check {
+        name: "a replicated write outlives its node",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Replicate),
+        is_final: false,
+        find: values::lost_replicas,
+    },
     Check {
         name: "each message of a chain has run once, or was counted",
         applies: |scenario| scenario.has_client(|what| what == Operation::Chain),
@@ -235,67 +274,67 @@ pub(super) const CLIENTS: [Check; 16] = [
         name: "no member performs a rumor from before its start",
         applies: |scenario| scenario.has_client(|what| what.is_rumor()),
         is_final: true,
-        find: clients::old_rumors,
+        find: rumors::old_rumors,
     },
     Check {
         name: "the rumors of a client keep their order",
         applies: |scenario| scenario.has_client(|what| what.is_rumor()),
         is_final: true,
-        find: clients::swapped_rumors,
+        find: rumors::swapped_rumors,
     },
     Check {
         name: "gossip waits for nobody while all members run",
         applies: |scenario| scenario.has_client(|what| what == Operation::Gossip),
         is_final: true,
-        find: clients::slow_sends,
+        find: rumors::slow_sends,
     },
     Check {
         name: "no call fails because a node drains",
-        applies: |scenario| scenario.has_client(|what| what == Operation::Call),
+        applies: |scenario| scenario.has_client(|what| matches!(what, Operation::Call | Operation::Any)),
         is_final: true,
-        find: clients::failed_calls,
+        find: calls::failed_calls,
     },
     Check {
         name: "a read does not answer absent for unknown",
         applies: |scenario| scenario.has_client(|what| what == Operation::Read),
         is_final: true,
-        find: clients::empty_reads,
+        find: values::empty_reads,
     },
     Check {
         name: "a subscriber learns of a loss within the stall time",
         applies: |scenario| scenario.has_client(|what| what == Operation::Publish),
         is_final: true,
-        find: clients::silent_subscriptions,
+        find: subscriptions::silent_subscriptions,
     },
     Check {
         name: "nodes start and drain in time",
         applies: |scenario| !scenario.seeds.is_empty() && scenario.keeps_group(),
         is_final: true,
-        find: clients::slow_starts_and_drains,
+        find: lifecycle::slow_starts_and_drains,
     },
     Check {
         name: READY,
         applies: |scenario| !scenario.seeds.is_empty(),
         is_final: false,
-        find: clients::unready_nodes,
+        find: lifecycle::unready_nodes,
     },
     Check {
         name: "every member performs each rumor that is due to it",
         applies: |scenario| scenario.has_client(|what| what.is_rumor()),
         is_final: false,
-        find: clients::missing_rumors,
+        find: rumors::missing_rumors,
     },
     Check {
         name: "no acknowledged write is lost",
         applies: |scenario| scenario.has_client(|what| what.is_write()),
         is_final: false,
-        find: clients::lost_writes,
+        find: values::lost_writes,
     },
     Check {
         name: "the later write wins",
         applies: |scenario| scenario.has_client(|what| what == Operation::Replace),
         is_final: false,
-        find: clients::earlier_winners,
+        find: values::earlier_winners,
     },
 ];
 
@@ -310,11 +349,18 @@ pub(super) const SEEDED: Check = Check {
 /// The time after healing from which [`SEEDED`] holds.
 pub(super) const SEEDED_WITHIN: std::time::Duration = std::time::Duration::from_secs(30);
 
+/// Iterates over all checks.
+pub(super) fn all() -> impl Iterator<Item = &'static Check> {
+    CHECKS.iter().chain(&ORDER_CHECKS).chain([&ACCEPTED, &SEEDED]).chain(&SHARED).chain(&CLIENTS).chain([&EDITED])
+}
+
 /// The results of checks.
 #[derive(Default)]
 pub(super) struct CheckResults {
     pub checked: u64,
     pub violations: Vec<Violation>,
+    /// Those with which a check has passed.
+    pub exemptions: BTreeSet<Exemption>,
     /// Whether a final check has failed.
     pub failed_finally: bool,
     /// The place of the check that has failed last in [`holds`](CheckResults::holds).
@@ -324,7 +370,12 @@ pub(super) struct CheckResults {
 impl CheckResults {
     async fn one(&mut self, check: &dyn Property, net: &Net, history: &History) -> Option<Violation> {
         self.checked += 1;
-        let what = check.find(net, history).await?;
+        let found = check.find(net, history).await;
+        let exemptions = history.exemptions.take();
+        let Some(what) = found else {
+            self.exemptions.extend(exemptions);
+            return None;
+        };
         self.failed_finally |= check.is_final();
         Some(Violation { check: check.name(), what, at: net.now() })
     }

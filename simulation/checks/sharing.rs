@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::future::CheckFuture;
 use crate::{
+    exemptions::Exemption,
     history::History,
     net::Net,
     sharing::{Ledger, Subscriber},
@@ -82,10 +83,14 @@ pub(super) fn missing_publications<'a>(net: &'a Net, history: &'a History) -> Ch
             let node = subscriber.process.0;
             follow(net, &ledger, subscriber).ok()?.into_iter().find_map(|(publisher, next)| {
                 let has_had = || subscriber.got.iter().flat_map(|(_, item)| item).any(|(of, _)| *of == publisher);
-                let is_owed = are_together(net, &views, publisher, node) || history.watched && has_had();
-                let missed = next.filter(|next| {
-                    is_owed && *next < ledger.publishers[&(subscriber.topic.clone(), publisher)].published
-                })?;
+                let missed =
+                    next.filter(|next| *next < ledger.publishers[&(subscriber.topic.clone(), publisher)].published)?;
+                if !are_together(net, &views, publisher, node)
+                    && (history.exempts(Exemption::NoMembership, !history.watched)
+                        || history.exempts(Exemption::PublisherWasCutOff, !has_had()))
+                {
+                    return None;
+                }
                 Some(format!(
                     "a subscriber of {} on node {node} has neither message {missed} of {publisher:?} nor a gap",
                     subscriber.topic
@@ -106,7 +111,8 @@ pub(super) fn wrong_presence<'a>(net: &'a Net, history: &'a History) -> CheckFut
             // without membership, nobody notices that a node has ended
             let is_decided = |owner: &Process| {
                 let has_ended = !net.lives(owner.0) || net.life(owner.0) != owner.1;
-                are_together(net, &views, *owner, node) || history.watched && has_ended
+                are_together(net, &views, *owner, node)
+                    || has_ended && !history.exempts(Exemption::NoMembership, !history.watched)
             };
             let mut found: Vec<Process> = present.iter().map(|present| present.state).filter(is_decided).collect();
             expected.sort_unstable();

@@ -2,18 +2,14 @@
 
 use std::{future::ready, time::Duration};
 
-use chinwag_protocol::rumor::GossipConfig;
-
-use super::{
-    future::CheckFuture,
-    messages::{reported_gaps, reported_losses},
-};
+use super::{future::CheckFuture, reports::use_up, rumors::account_for_rumors};
 use crate::{
     Net,
     clients::{Entry, Operation},
+    exemptions::Exemption,
     history::History,
     streams::{Streams, receiver_of},
-    timeline::{Fault, Life},
+    timeline::{Fault, Losses},
 };
 
 /// The time within which members have a flood that has to go around a cut: that of some timeouts, and so many latencies.
@@ -33,81 +29,87 @@ pub(super) fn pending_streams<'a>(net: &'a Net, history: &'a History) -> CheckFu
 
 /// While only links are cut, and a third node reaches both ends, every member has a flood soon.
 pub(super) fn lagging_members<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
-    let (journal, timeline, streams) = (history.journal.borrow(), net.timeline(), Streams::of(net));
-    let floods = journal.entries.iter().filter(|entry| entry.what == Operation::Flood);
-    Box::pin(ready(floods.filter(|_| streams.throttled.borrow().is_empty()).find_map(|entry| {
+    let journal = history.journal.borrow();
+    let timeline = net.timeline();
+    let streams = Streams::of(net);
+    let mut floods = journal.entries.iter().filter(|entry| entry.what == Operation::Flood);
+    Box::pin(ready(floods.find_map(|entry| {
         let due = entry.start + KEEPING_UP + FLOOD_LATENCIES * history.latency;
         let faults = Vec::from_iter(timeline.faults(entry.start, due).map(|span| span.fault));
         let is_cut_off =
             |node| faults.iter().any(|fault| matches!(fault, Fault::Cut(one, other) if [*one, *other].contains(&node)));
         let has_third = !(0..net.len()).all(is_cut_off) && faults.iter().all(|fault| matches!(fault, Fault::Cut(..)));
-        (0..net.len()).filter(|_| has_third).find_map(|node| {
+        net.present().find_map(|node| {
             let process = (node, net.life(node));
             let (lacking, last) = (streams.lacking(entry.number, process), streams.last_at(entry.number, process));
             let was_ready = timeline.lives.get(&process)?.ready < entry.start;
-            (was_ready && (lacking > 0 || last > due))
+            let is_late = (lacking > 0 || last > due)
+                && !history.exempts(Exemption::BeforeEntry, !was_ready)
+                && !history.exempts(Exemption::SlowMember, !streams.throttled.borrow().is_empty())
+                && !history.exempts(Exemption::FloodDuringFault, !has_third);
+            is_late
                 .then(|| format!("node {node} lacks {lacking} messages of {entry}, and had its last one at {last:?}"))
         })
     })))
 }
 
-/// A process that was ready before a stream began has all that its sender has accepted, if neither has left, and the sender still runs or
-/// has drained. Otherwise the receiver has reported a gap or that its actor is gone, or the sender of a one-way message its loss.
+/// Each accepted message of a stream has run, lies within a gap of its origin, or uses up one unit of a counter. The numbers of those
+/// that have run only rise, so their count says exactly how many are missing.
 pub(super) fn incomplete_streams<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
-        for node in 0..net.len() {
-            let spread = lacking(net, history, node, Operation::is_spread);
-            if let Some((entry, count)) = spread.first()
-                && reported_gaps(net, node).await == 0
-                && reported_losses(net, node, "rumor").await < total(&spread)
-            {
-                return Some(format!("node {node} lacks {count} messages of {entry}, and has not reported them"));
-            }
-            let to = receiver_of(net, node);
-            let told = lacking(net, history, to, |what| what == Operation::Tell);
-            if let Some((entry, _)) = told.first()
-                && reported_losses(net, node, "message").await + reported_losses(net, to, "message").await
-                    < total(&told)
-            {
-                return Some(format!(
-                    "node {to} lacks {} messages since {entry}, and not all were reported",
-                    total(&told)
-                ));
+        let mut losses = net.timeline().losses.clone();
+        losses.extend(net.present().map(|node| ((node, net.life(node)), Losses::of(&net.node(node)))));
+        let journal = history.journal.borrow();
+        // another check reports a single rumor that is missing
+        for (node, mut reports) in account_for_rumors(net, history).ok()? {
+            let process = (node, net.life(node));
+            let is_for_node = |entry: &&Entry| {
+                entry.what.is_spread() || entry.what == Operation::Tell && receiver_of(net, entry.process.0) == node
+            };
+            for entry in journal.entries.iter().filter(is_for_node) {
+                let mut missing = u64::from(Streams::of(net).lacking(entry.number, process));
+                if missing == 0 || is_exempt(net, history, entry, node) {
+                    continue;
+                }
+                if entry.what.is_spread() {
+                    missing = reports.take_from_gaps(entry, missing);
+                    history.exempts(
+                        Exemption::Counted,
+                        use_up(&mut losses.entry(process).or_default().rumors, &mut missing),
+                    );
+                } else {
+                    for counting in [process, entry.process] {
+                        let counter = &mut losses.entry(counting).or_default().messages;
+                        history.exempts(Exemption::Counted, use_up(counter, &mut missing));
+                    }
+                }
+                if missing > 0 {
+                    return Some(format!("node {node} lacks {missing} messages of {entry} that nobody has reported"));
+                }
             }
         }
         None
     })
 }
 
-fn total(lacking: &[(Entry, u32)]) -> u64 {
-    lacking.iter().map(|(_, count)| u64::from(*count)).sum()
-}
-
-/// Returns the streams of a kind of which a node lacks messages that are due to it, with their number.
-fn lacking(net: &Net, history: &History, node: usize, is_meant: fn(Operation) -> bool) -> Vec<(Entry, u32)> {
-    let (journal, timeline, streams) = (history.journal.borrow(), net.timeline(), Streams::of(net));
-    let process = (node, net.life(node));
-    let retains_few = net.0.settings.retained_rumors < GossipConfig::default().retained_count;
-    let is_due = |entry: &&Entry| {
-        let sender = entry.process.0;
-        let has_left = timeline
-            .faults(entry.start, net.now())
-            .any(|span| [Fault::Left(node), Fault::Left(sender)].contains(&span.fault));
-        let has_handed_over = |life: &Life| {
-            entry.what == Operation::Flood && life.has_drained && timeline.has_only_drains(entry.start, life.ended)
-        };
-        // a member cannot know of last rumors that all others have dropped
-        is_meant(entry.what)
-            && !(retains_few && entry.what == Operation::Spread)
-            && (entry.what.is_spread() || receiver_of(net, sender) == node)
-            && timeline.lives.get(&process).is_some_and(|life| life.ready < entry.start)
-            && timeline
-                .lives
-                .get(&entry.process)
-                .is_some_and(|life| life.ended == Duration::MAX || has_handed_over(life))
-            && !has_left
-    };
-    let counted =
-        journal.entries.iter().filter(is_due).map(|entry| (entry.clone(), streams.lacking(entry.number, process)));
-    counted.filter(|(_, count)| *count > 0).collect()
+/// Returns whether a stream is not owed to the present life of a node.
+fn is_exempt(net: &Net, history: &History, entry: &Entry, node: usize) -> bool {
+    let timeline = net.timeline();
+    let sender = &timeline.lives[&entry.process];
+    let has_ended = sender.ended < Duration::MAX;
+    let mut faults = timeline.faults(entry.start, net.now());
+    let has_left = faults.any(|span| [Fault::Left(node), Fault::Left(entry.process.0)].contains(&span.fault));
+    let has_kept_some = timeline.losses.get(&entry.process).is_some_and(|losses| losses.has_kept_some);
+    // the member to which a drain hands its rumors can end in turn
+    let another_has_ended = timeline
+        .lives
+        .iter()
+        .any(|(process, life)| *process != entry.process && (entry.start..Duration::MAX).contains(&life.ended));
+    let is_undisturbed_flood = entry.what == Operation::Flood && timeline.has_only_drains(entry.start, sender.ended);
+    history.exempts(Exemption::BeforeEntry, timeline.lives[&(node, net.life(node))].ready >= entry.start)
+        || history.exempts(Exemption::NodeHasLeft, has_left)
+        || history.exempts(Exemption::SenderHasEnded, has_ended && !sender.has_drained)
+        || history.exempts(Exemption::ReportedByDrain, has_kept_some && !is_undisturbed_flood)
+        || history
+            .exempts(Exemption::HoldersHaveEnded, entry.what == Operation::Spread && has_ended && another_has_ended)
 }

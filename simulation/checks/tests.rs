@@ -7,7 +7,7 @@ use chinwag_protocol::swim::Status;
 
 use super::{
     groups::{Statuses, joins, mixed_clusters, puts, unknown_groups_after_restart},
-    load::{MUST_EMPTY, RELAYS, load_of, unfinished_relays},
+    load::{MUST_EMPTY, RELAYS, excess, load_of, unfinished_relays},
     messages::unperformed_own_messages,
 };
 use crate::{
@@ -194,4 +194,13 @@ fn a_listed_dead_member_is_excused_unless_liveness_is_demanded() {
         ]
     });
     assert_eq!(excused.unwrap(), [false, true, false, true, true, true]);
+}
+
+#[test]
+fn an_exceeded_limit_is_found() {
+    let mut load = Simulation::new(1).run(async |net| load_of(&net, 0).await.unwrap()).unwrap();
+    assert_eq!(excess(&load), None);
+    let calls = load.get_mut("calls").unwrap();
+    calls.held = calls.most + 1;
+    assert!(excess(&load).unwrap().contains("calls, more than the limit"));
 }

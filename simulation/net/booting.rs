@@ -4,6 +4,7 @@ use std::{cell::Cell, rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_actors::{
     environment::{Environment, GroupServices},
+    guest,
     handle::NodeHandle,
     local::membership::Seed,
     node::{
@@ -24,12 +25,11 @@ use crate::{
     disk::Contents,
     handlers,
     latency::Latency,
-    process::Process,
     runtime,
     server::Server,
     skew::WallClock,
     slot::{NodeSlot, NodeState, Past},
-    timeline::Fault,
+    timeline::{Fault, ReportedGap},
 };
 
 /// From this number on, no network has nodes.
@@ -56,13 +56,19 @@ impl Net {
     /// Starts a node in a new life: with its first view, or with the nodes that it joins through, which by default are the seeds.
     pub(super) fn boot(&self, index: usize, life: u32, through: &[usize], groups: &[Gid]) -> NodeSlot {
         let is_seeded = through.is_empty() && index < self.0.seeded;
-        let begin = || self.start_node((index, life), is_seeded, through, groups);
+        let begin = || {
+            if self.is_missing(index) {
+                self.stand_in(index)
+            } else {
+                self.start_node((index, life), is_seeded, through, groups)
+            }
+        };
         let (process, Booted { node, server, clock, incarnation, entered, past }) =
-            Process::run(index, self.0.network.shuffle.clone(), begin);
+            self.0.network.start_process(index, begin);
         let entered = Rc::new(Cell::new(entered));
         if entered.get().is_none() && !is_seeded {
             let (net, node, noted) = (self.clone(), node.clone(), entered.clone());
-            runtime::spawn(async move {
+            self.0.network.spawn(async move {
                 // a node that ends before has not entered
                 if node.group(net.group()).gossip().entered().await.is_ok() {
                     noted.set(Some(net.now()));
@@ -71,6 +77,20 @@ impl Net {
         }
         let (state, has_stopped) = (NodeState::Up, false);
         NodeSlot { node, process, server, clock, state, has_stopped, life, incarnation, entered, past }
+    }
+
+    /// Returns a bare node, whose handle stands for a node that has yet to arrive. It ends before it runs.
+    fn stand_in(&self, index: usize) -> Booted {
+        let mut environment = Environment::isolated(address(index));
+        environment.threads = false;
+        Booted {
+            node: node::start(environment),
+            server: Rc::default(),
+            clock: Arc::new(WallClock::new(self.skew(index), self.0.network.started)),
+            incarnation: 0,
+            entered: None,
+            past: Past::default(),
+        }
     }
 
     /// Returns how the application describes a node.
@@ -101,7 +121,8 @@ impl Net {
 
     fn start_node(&self, (index, life): (usize, u32), is_seeded: bool, through: &[usize], groups: &[Gid]) -> Booted {
         self.0.building.set(Some((index, life)));
-        let Blueprint { mut settings, limits, services, distributed, parts, offers, .. } = self.blueprint(index);
+        let Blueprint { mut settings, limits, services, distributed, parts, offers, .. } =
+            guest::run(|| self.blueprint(index));
         self.0.building.set(None);
         settings.scripts.inline.get_or_insert(SHIPPED);
         let own_groups = settings.membership.first_groups().to_vec();
@@ -195,7 +216,7 @@ impl Net {
             let mut rng = generator(self.0.seed, handlers::HANDLERS + index as u64, life);
             let late = handlers::LATEST_OFFER * u32::from(rng.random::<u8>()) / 255;
             let record = handlers::Record { recorder: self.0.recorder.clone(), node: index, life };
-            runtime::spawn(handlers::start(node.clone(), record, late));
+            guest::run(|| runtime::spawn(handlers::start(node.clone(), record, late)));
         }
         Booted { node, server, clock, incarnation, entered, past }
     }
@@ -218,7 +239,8 @@ impl Net {
             }
             node.set_being_built(false);
             // tasks of their own, so that the panic of one ends no other
-            join_all(net.0.setup.on_start.iter().map(|start| runtime::spawn(start(net.clone(), index)))).await;
+            join_all(net.0.setup.on_start.iter().map(|start| guest::run(|| runtime::spawn(start(net.clone(), index)))))
+                .await;
         };
         runtime::spawn(self.0.activities.run(Activity::Start(index), starting.boxed_local()));
     }
@@ -233,16 +255,19 @@ impl Net {
             self.note(Fault::Clock(index), !self.skew(index).is_right());
             let net = self.clone();
             self.spawn_on(index, async move { net.until_ready(index, Duration::MAX).await });
-            self.spawn_on(index, self.clone().count_gaps(index));
+            self.spawn_on(index, self.clone().note_gaps(index));
         }
     }
 
-    /// Counts the gaps of a life, whose own count ends with it.
-    async fn count_gaps(self, index: usize) -> Option<()> {
-        let (process, mut events) = ((index, self.life(index)), self.node(index).events().await.ok()?);
+    /// Notes the gaps that a life reports in the group.
+    async fn note_gaps(self, index: usize) -> Option<()> {
+        let process = (index, self.life(index));
+        let mut events = self.node(index).events().await.ok()?;
         loop {
-            if let Event::Gap { missed, .. } = events.next().await? {
-                self.0.timeline.borrow_mut().lives.get_mut(&process)?.gaps += missed;
+            if let Event::Gap { gid, origin, missed } = events.next().await?
+                && gid == self.0.group.gid
+            {
+                self.0.timeline.borrow_mut().gaps.push(ReportedGap { process, origin, at: self.now(), missed });
             }
         }
     }

@@ -16,8 +16,8 @@ use crate::{
 };
 
 impl Net {
-    /// Ends a node at once, like a process that is killed. Its tasks and timers end, and calls to it are refused.
-    /// Messages that it has sent still arrive.
+    /// Ends a node at once, like a process that is killed. None of its code runs again, not even a destructor or
+    /// `Actor::stopped`. Calls to it are refused, and messages that it has sent still arrive.
     ///
     /// ```
     /// use chinwag_simulation::Simulation;
@@ -45,6 +45,7 @@ impl Net {
         self.0.network.event(format_args!("vanish {index}"));
         self.end(index, NodeState::Vanished);
         self.0.network.drop_connections(index);
+        self.0.network.drop_unsent(index);
     }
 
     /// Stops a node as its program does when it is told to: the node says farewell, saves its state if it has a disk, and then
@@ -68,6 +69,9 @@ impl Net {
     /// [entered](Net::entered_at). A node with [seeds](crate::Simulation::seeds) joins through them, and knows no members unless its
     /// disk has them.
     pub fn restart(&self, index: usize) {
+        if self.is_missing(index) {
+            return;
+        }
         if self.lives(index) {
             self.crash(index);
         }
@@ -106,6 +110,26 @@ impl Net {
         }
         self.0.network.event(format_args!("restart {index}"));
         self.boot_again(index, &through, groups);
+    }
+
+    /// Starts a node that was not there from the beginning.
+    pub(crate) fn arrive(&self, index: usize) {
+        if self.timeline().lives.contains_key(&(index, 0)) {
+            return;
+        }
+        self.0.missing.borrow_mut().remove(&index);
+        self.0.network.event(format_args!("arrive {index}"));
+        let booted = self.boot(index, 0, &[], &[]);
+        self.slot(index, |slot| *slot = booted);
+        self.0.network.mended.notify_waiters();
+        self.attend(index);
+    }
+
+    /// Ends a node with its host, and lets nothing restart it.
+    pub(crate) fn depart(&self, index: usize) {
+        self.0.network.event(format_args!("depart {index}"));
+        self.0.missing.borrow_mut().insert(index);
+        self.vanish(index);
     }
 
     fn boot_again(&self, index: usize, through: &[usize], groups: &[Gid]) {
@@ -167,6 +191,7 @@ impl Net {
             }
         });
         self.note(Fault::Pause(index), self.lives(index));
+        self.0.network.changed.notify_waiters();
     }
 
     /// Lets the machine of a node sleep until [`resume`](Net::resume). The node is paused, and its connections are lost. Unlike on a real
@@ -236,10 +261,32 @@ impl Net {
                 side_of[node] = side;
             }
         }
-        self.0.network.event(format_args!("partition {}", shown(&side_of)));
+        self.set_sides(side_of);
+    }
+
+    /// Puts a node on a side of its own, or back among the nodes that no partition names.
+    pub(crate) fn isolate(&self, index: usize, is_isolated: bool) {
+        let mut side_of = self.0.network.sides.borrow().clone();
+        side_of.resize(self.len(), 0);
+        side_of[index] = if is_isolated { (self.len() + 1 + index) as u32 } else { 0 };
+        self.set_sides(side_of);
+    }
+
+    fn set_sides(&self, side_of: Vec<u32>) {
+        let is_divided = side_of.iter().any(|side| *side != 0);
+        self.0.network.event(format_args!("partition {}", if is_divided { shown(&side_of) } else { "ends".into() }));
+        self.0.timeline.borrow_mut().sides.push((self.now(), side_of.clone()));
         *self.0.network.sides.borrow_mut() = side_of;
         self.0.network.mended.notify_waiters();
-        self.note(Fault::Partition, true);
+        self.note(Fault::Partition, is_divided);
+    }
+
+    /// Ends the cut of one direction.
+    pub(crate) fn mend(&self, from: usize, to: usize) {
+        self.0.network.event(format_args!("mend {from}>{to}"));
+        self.0.network.links.borrow_mut().entry((from, to)).or_default().cut = false;
+        self.0.network.mended.notify_waiters();
+        self.note(Fault::Cut(from.min(to), from.max(to)), self.0.network.link(to, from).cut);
     }
 
     /// Loses every message from one node to another. The opposite direction still works.

@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use super::Net;
-use crate::{keys::STEPS, runtime};
+use crate::keys::STEPS;
 
 /// The time from one node to the next.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -38,7 +38,7 @@ impl Net {
         let before = keys.wanted.replace(keys.wanted.get() + STEPS);
         if !keys.is_changing.replace(true) {
             let net = self.clone();
-            runtime::spawn(async move { net.take_steps(before).await });
+            self.0.network.spawn(async move { net.take_steps(before).await });
         }
     }
 

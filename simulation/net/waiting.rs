@@ -28,6 +28,12 @@ impl Net {
         }
     }
 
+    /// Returns whether the application has yet to start on one of the first nodes, and has time left for that.
+    pub(crate) fn is_in_first_start(&self) -> bool {
+        let since = self.0.activities.since(|activity| matches!(activity, Activity::Start(_)));
+        since == Some(Duration::ZERO) && self.now() < self.0.setup.start_time
+    }
+
     pub(crate) async fn until_all_started(&self) {
         for index in 0..self.len() {
             self.until_started(index).await;

@@ -13,7 +13,7 @@ use chinwag_actors::{handle::NodeHandle, node::blueprint::Describe, service::Any
 use futures_util::FutureExt as _;
 use rand::RngExt as _;
 
-use super::{Failure, Report};
+use super::{Failure, Report, selection};
 use crate::{
     Net, SimulationError, Tracing,
     application::{Application, When},
@@ -50,6 +50,8 @@ const MOST_REALISTIC: usize = 5;
 pub struct Swarm {
     application: Application,
     kinds: BTreeSet<Kind>,
+    /// The kinds whose faults no other kind may bring either.
+    excluded: BTreeSet<Kind>,
     nodes: usize,
     min_nodes: usize,
     is_realistic: bool,
@@ -113,9 +115,9 @@ impl Swarm {
             if let Some(name) = &swarm.application.repeated {
                 return Err(SimulationError::Argument(format!("two actions or conditions have the name {name:?}")));
             }
-            if let Some(kind) = swarm.kinds.iter().find(|kind| !kind.fits_day() || kind.has_streams()) {
+            if let Some(kind) = swarm.kinds.iter().find(|kind| !selection::suits_application(**kind)) {
                 return Err(SimulationError::Argument(format!(
-                    "the day of an application cannot have the kind {kind}"
+                    "the day of an application cannot have the kind {kind}, which tests chinwag itself"
                 )));
             }
             let scenario = saved.cloned().unwrap_or_else(|| swarm.scenario(seed));
@@ -135,6 +137,7 @@ impl Swarm {
                     *kind != Kind::Applications && !kind.has_streams() && !kind.is_limit() && kind.episode().is_none()
                 })
                 .collect(),
+            excluded: BTreeSet::new(),
             nodes: MOST_NODES,
             min_nodes: 1,
             is_realistic: false,
@@ -145,6 +148,7 @@ impl Swarm {
 
     /// Clusters of three to five nodes that behave as [real ones](crate::Simulation::realistic) do, and no application yet. Each seed
     /// draws an operator's day: rolling restarts, drains, outages, leaving, wrong clocks, partitions, loss, and links that are cut or slow.
+    /// Half of the days are [storms](Kind::Storms).
     pub fn realistic() -> Swarm {
         let kinds = Kind::ALL.iter().copied().filter(|kind| kind.episode().is_some()).collect();
         Swarm { kinds, nodes: MOST_REALISTIC, is_realistic: true, ..Swarm::new() }
@@ -165,18 +169,22 @@ impl Swarm {
     /// Draws a further kind of failure, such as [`Kind::Retention`].
     pub fn with(mut self, kind: Kind) -> Swarm {
         self.kinds.insert(kind);
+        self.excluded.remove(&kind);
         self
     }
 
-    /// Leaves out a kind of failure that the application need not survive.
+    /// Leaves out a kind of failure that the application need not survive. Its faults are then in no day, not even in a storm. Without
+    /// [`Kind::Restarts`], no node ends.
     pub fn without(mut self, kind: Kind) -> Swarm {
         self.kinds.remove(&kind);
+        self.excluded.insert(kind);
         self
     }
 
     /// Sets which kinds of failures are drawn.
     pub fn kinds(mut self, kinds: impl IntoIterator<Item = Kind>) -> Swarm {
         self.kinds = kinds.into_iter().collect();
+        self.excluded.clear();
         self
     }
 
@@ -248,7 +256,7 @@ impl Swarm {
 
     /// Adds an action of the application: an event that happens at random times on random nodes, which are up. In a scenario it is
     /// `{"at": 100, "do": "act", "name": NAME, "node": 0}`. Like a client, an action goes on when its node ends. The swarm
-    /// waits for it.
+    /// waits for it. The tasks and actors that it starts belong to the node.
     pub fn action<F: Future<Output = ()> + 'static>(
         mut self,
         name: impl Into<String>,
@@ -316,6 +324,13 @@ impl Swarm {
         if application.setup.build.is_some() && !scenario.seeds.is_empty() {
             scenario.disks.clear();
         }
+        if application.is_tested {
+            selection::add(&mut scenario, &self.kinds, generator(seed, SCENARIO, 5));
+        }
+        if !scenario.seeds.is_empty() {
+            selection::remove(&mut scenario, &self.excluded);
+            selection::keep_enough_nodes(&mut scenario, self.min_nodes);
+        }
         let last = scenario.events.last().filter(|_| !scenario.seeds.is_empty()).map_or(0, |event| event.at);
         if application.is_tested || !application.actions.is_empty() {
             // the application takes the place of the built-in clients
@@ -372,9 +387,13 @@ impl Swarm {
         replay: String,
     ) -> Result<Failure, SimulationError> {
         let least = self.min_nodes.min(scenario.nodes);
-        Failure::shrunk_by(scenario, violations, replay, |smaller| match smaller.nodes < least {
-            true => Err(SimulationError::Nodes(smaller.nodes)),
-            false => Ok(smaller.trial(&self.application, Verbosity::default())?.findings.violations),
+        Failure::shrunk_by(scenario, violations, replay, |smaller| {
+            let mut fair = smaller.clone();
+            selection::keep_enough_nodes(&mut fair, least);
+            if smaller.nodes < least || fair != *smaller {
+                return Err(SimulationError::Nodes(smaller.nodes));
+            }
+            Ok(smaller.trial(&self.application, Verbosity::default())?.findings.violations)
         })
     }
 }

@@ -5,9 +5,14 @@
 //! still fails.
 
 mod application;
+mod selection;
 mod shrink;
 
-use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+    time::Duration,
+};
 
 use chinwag_protocol::overlay::Overlay;
 use rand::rngs::ChaCha8Rng;
@@ -69,9 +74,18 @@ impl Scenario {
     }
 
     /// An operator's day, with those of the kinds that a day can have.
-    fn day(seed: u64, kinds: &BTreeSet<Kind>, sizes: RangeInclusive<usize>, rng: ChaCha8Rng) -> Scenario {
+    fn day(seed: u64, kinds: &BTreeSet<Kind>, mut sizes: RangeInclusive<usize>, rng: ChaCha8Rng) -> Scenario {
         // splits count twice, because they are of several sorts
-        let episodes = Vec::from_iter(kinds.iter().chain(kinds.get(&Kind::Splits)).filter_map(|kind| kind.episode()));
+        let calm = kinds.iter().chain(kinds.get(&Kind::Splits)).filter(|kind| **kind != Kind::Storms);
+        let mut episodes = Vec::from_iter(calm.filter_map(|kind| kind.episode()));
+        let mut weather = generator(seed, SCENARIO, 4);
+        if kinds.contains(&Kind::Storms) && (episodes.is_empty() || weather.random()) {
+            episodes = Vec::from_iter(Kind::Storms.episode());
+            // in the smallest cluster, each strike changes the majority
+            if weather.random() {
+                sizes = *sizes.start()..=*sizes.start();
+            }
+        }
         day::draw(seed, &episodes, sizes, rng).with_kinds(kinds.iter().copied().filter(|kind| kind.fits_day()))
     }
 
@@ -201,6 +215,8 @@ pub struct Report {
     pub checked: u64,
     /// The number of messages that were started.
     pub told: u64,
+    /// For each exemption of the checks, the number of seeds in which it has applied.
+    pub exemptions: BTreeMap<String, u64>,
     /// The number of seeds that failed.
     pub failed: usize,
     /// The seeds that failed.
@@ -237,6 +253,10 @@ impl Report {
     ) -> Result<Report, SimulationError> {
         let sum = |of: fn(&Outcome) -> u64| tried.iter().map(|(_, outcome)| of(outcome)).sum();
         let (seeds, checked, told) = (tried.len() as u64, sum(|outcome| outcome.checked), sum(|outcome| outcome.told));
+        let mut exemptions = BTreeMap::new();
+        for name in tried.iter().flat_map(|(_, outcome)| &outcome.exemptions) {
+            *exemptions.entry(name.clone()).or_default() += 1;
+        }
         let failed: Vec<_> = tried.into_iter().filter(|(_, outcome)| !outcome.violations.is_empty()).collect();
         let failures: Vec<u64> = failed.iter().map(|(scenario, _)| scenario.seed).collect();
         let shown = failed.into_iter().take(MOST_SHOWN).map(|(scenario, outcome)| shrink(scenario, outcome.violations));
@@ -245,6 +265,7 @@ impl Report {
             seed,
             checked,
             told,
+            exemptions,
             failed: failures.len(),
             failures,
             shown: shown.collect::<Result<_, _>>()?,

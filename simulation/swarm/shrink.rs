@@ -6,7 +6,7 @@ use chinwag_protocol::overlay::Overlay;
 
 use crate::{
     Latency, SimulationError,
-    scenario::{Action, GroupChange, Scenario},
+    scenario::{Action, GroupChange, Scenario, Target},
 };
 
 /// The largest number of runs to shrink one failure.
@@ -207,6 +207,8 @@ impl Scenario {
         if most < self.nodes {
             self.overlay = Overlay::Clique;
             keep(self, |node| node < most || node >= first_beside);
+            // the first node may have become the seed
+            self.events.retain(|event| !matches!(event.what, Action::Arrive { node: 0 } | Action::Depart { node: 0 }));
         }
     }
 }
@@ -268,6 +270,9 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
             | Action::Restart { node }
             | Action::Pause { node }
             | Action::Sleep { node }
+            | Action::Arrive { node }
+            | Action::Depart { node }
+            | Action::Strike { target: Target::Node(node), .. }
             | Action::Drain { node }
             | Action::Leave { node }
             | Action::Rejoin { node }
@@ -292,7 +297,13 @@ fn keep(scenario: &mut Scenario, wanted: impl Fn(usize) -> bool) {
                 }
             }
             Action::Clock(skew) => number(&mut skew.node),
-            Action::Heal {} | Action::Check {} | Action::Loss { .. } | Action::Latency { .. } | Action::Rotate {} => {}
+            Action::Heal {}
+            | Action::Check {}
+            | Action::Loss { .. }
+            | Action::Latency { .. }
+            | Action::Rotate {}
+            | Action::Strike { .. }
+            | Action::Aim { .. } => {}
         }
         true
     });

@@ -19,6 +19,7 @@ use super::{
     Net, Simulation, SimulationError, Tracing,
     activities::Activity,
     logging, parallel,
+    remains::{IDLE_TIME, IDLE_TIME_OF_TEST},
     scenario::Scenario,
     trial::{Trial, within},
     violation::Violation,
@@ -164,7 +165,8 @@ impl<T: AsyncFn(Net)> Case for Scripted<'_, T> {
                 within(limit, (&net, &witness), net.until_formed(Duration::MAX)).await;
                 net.until_all_started().await;
                 let testing = net.0.activities.run(Activity::Test, (self.test)(net.clone()).boxed_local());
-                within(limit, (&net, &witness), testing).await;
+                let idle_time = (limit / 2).clamp(IDLE_TIME, IDLE_TIME_OF_TEST);
+                within(limit, (&net, &witness), net.0.network.remains.unblocking(idle_time, testing)).await;
             })
         })
     }

@@ -15,6 +15,9 @@ use crate::{moment::Seconds, recording::page, scenario::Scenario, trial::Trial, 
 /// How many of the last lines of a run a report shows.
 const SHOWN: usize = 30;
 
+/// The most faults and actions that it lists.
+const MAX_EVENTS: usize = 200;
+
 const CAUSES: &str = "The usual causes:
     `tokio::select!` without `biased;`, and several receivers of a `tokio::sync::watch`; RUSTFLAGS=\"--cfg tokio_unstable\" seeds both
     the order of a `HashMap` or a `HashSet`
@@ -76,9 +79,17 @@ impl Reporter {
                     )
                 },
             );
+            let events = Vec::from_iter(story::events(recording).iter().map(ToString::to_string));
+            if events.is_empty() {
+                parts.push(format!("{run} has no fault and no action."));
+            } else {
+                let omitted = events.len().saturating_sub(MAX_EVENTS);
+                let which = if omitted == 0 { String::new() } else { format!(", after {omitted} earlier ones") };
+                parts.push(format!("{run} has these faults and actions{which}:\n{}", events[omitted..].join("\n")));
+            }
             let lines = Vec::from_iter(story::lines(recording).into_iter().filter(|line| line.is_notable));
             let shown = Vec::from_iter(lines[lines.len().saturating_sub(SHOWN)..].iter().map(ToString::to_string));
-            parts.push(format!("{run} ends like this:\n{}", shown.join("\n")));
+            parts.push(format!("The run ends like this:\n{}", shown.join("\n")));
             let title = format!("{}, seed {seed}", self.test.as_deref().unwrap_or("test"));
             let written = self.write(seed, "html", &page(&title, &recording.to_json()));
             parts.push(

@@ -64,13 +64,16 @@ fn of_message(message: &Message) -> impl Iterator<Item = Line> {
     .flatten()
 }
 
+fn of_event((at, text): &(u64, String)) -> Line {
+    Line { at: *at, node: None, text: text.clone(), is_notable: !text.starts_with("closed") }
+}
+
+/// Returns the faults and actions of a run.
+pub(super) fn events(recording: &Recording) -> Vec<Line> {
+    recording.events.iter().map(of_event).filter(|line| line.is_notable).collect()
+}
+
 pub(super) fn lines(recording: &Recording) -> Vec<Line> {
-    let event = |(at, text): &(u64, String)| Line {
-        at: *at,
-        node: None,
-        text: text.clone(),
-        is_notable: !text.starts_with("closed"),
-    };
     let logged = |(at, node, text): &(u64, Option<usize>, String)| Line {
         at: *at,
         node: *node,
@@ -83,7 +86,7 @@ pub(super) fn lines(recording: &Recording) -> Vec<Line> {
         text: format!("fails: {check}: {what}"),
         is_notable: true,
     };
-    let mut lines = Vec::from_iter(recording.events.iter().map(event));
+    let mut lines = Vec::from_iter(recording.events.iter().map(of_event));
     lines.extend(recording.messages.iter().flat_map(of_message));
     lines.extend(recording.log.iter().map(logged).chain(recording.violations.iter().map(found)));
     lines.sort_by_key(|line| line.at);

@@ -13,6 +13,7 @@ mod choosing;
 mod clocks;
 mod clusters;
 mod corpora;
+mod crashes;
 mod declarations;
 mod deleted_groups;
 mod disks;
@@ -51,6 +52,7 @@ mod singleton;
 mod sink;
 mod slow_links;
 mod spawning;
+mod storms;
 #[path = "../support/mod.rs"]
 mod support;
 mod testbed;

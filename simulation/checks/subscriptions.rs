@@ -1,0 +1,60 @@
+//! The check that a subscriber learns of a loss in time.
+
+use std::{future::ready, time::Duration};
+
+use super::future::CheckFuture;
+use crate::{
+    Net,
+    clients::{Seen, TOPIC},
+    exemptions::Exemption,
+    history::History,
+    timeline::Fault,
+};
+
+/// The time after the stall time within which a subscriber has its gap.
+const GAP: Duration = Duration::from_secs(3);
+
+/// Within the stall time, a subscriber has a message, a gap in its place, or the end of its subscription.
+pub(super) fn silent_subscriptions<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    let journal = history.journal.borrow();
+    let ledger = history.ledger.borrow();
+    let timeline = net.timeline();
+    let time = |instant| instant - net.0.network.started;
+    let mut subscribers = ledger.subscribers.iter().filter(|subscriber| subscriber.topic == TOPIC);
+    Box::pin(ready(subscribers.find_map(|subscriber| {
+        let node = subscriber.process.0;
+        let since = time(subscriber.since);
+        let life = timeline.lives.get(&subscriber.process)?;
+        let end = subscriber.ended.map_or(net.now(), time).min(life.stopping).min(life.ended);
+        journal.entries.iter().filter(|entry| entry.start > since).find_map(|entry| {
+            let Some(Ok(Seen::Published(count))) = entry.result else { return None };
+            let due = entry.end + net.0.settings.stall_time + GAP;
+            let nid = net.addr(entry.process.0).nid();
+            // the number of the last message of the publisher, and whether a gap has followed it
+            let mut last = None;
+            let mut has_gap = false;
+            for (_, item) in subscriber.got.iter().take_while(|(at, _)| time(*at) <= due) {
+                match item {
+                    Ok((publisher, number)) if *publisher == entry.process => (last, has_gap) = (Some(*number), false),
+                    Err(gap) if gap.publisher.is_none_or(|publisher| publisher == nid) => has_gap = true,
+                    _ => {}
+                }
+            }
+            if due > end || has_gap || last >= Some(count - 1) {
+                return None;
+            }
+            let publisher = timeline.lives.get(&entry.process)?;
+            let faults = || timeline.faults(entry.start, due).map(|span| span.fault);
+            let have_met = publisher.ready < since && timeline.faults(since, since).next().is_none();
+            // it gets its gap when the two reach each other again
+            let is_cut_off =
+                !have_met || publisher.ended <= due || timeline.are_apart(node, entry.process.0, entry.start, due);
+            let is_exempt = history
+                .exempts(Exemption::NodeWasPaused, faults().any(|fault| fault == Fault::Pause(node)))
+                || history.exempts(Exemption::PublisherWasCutOff, last.is_none() && is_cut_off);
+            (!is_exempt).then(|| {
+                format!("at {due:?}, a subscriber on node {node} had neither the messages of {entry} nor a gap")
+            })
+        })
+    })))
+}

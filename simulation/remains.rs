@@ -1,0 +1,79 @@
+//! [`Remains`]: what the applications of killed processes have left, and how a wait for that ends.
+//!
+//! tokio and actix tell a caller that a task or an actor is gone only when they drop it, which runs its destructors and `Actor::stopped`.
+//! A kill must run neither. So whoever awaits such an address or handle is not woken, and the simulator notices that it stays idle.
+
+use std::{
+    any::Any,
+    cell::{Cell, RefCell},
+    future::poll_fn,
+    panic::{AssertUnwindSafe, catch_unwind},
+    pin::{Pin, pin},
+    time::Duration,
+};
+
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use tokio::{
+    task::LocalSet,
+    time::{Instant, timeout_at},
+};
+
+/// How long an action or a check is idle before it is taken to wait for a killed process. A guess: twice the longest wait in a node.
+pub(super) const IDLE_TIME: Duration = Duration::from_secs(60);
+
+/// The same for a test, which often sleeps for minutes.
+pub(super) const IDLE_TIME_OF_TEST: Duration = Duration::from_secs(1_800);
+
+/// The tasks, actors and values of killed processes.
+#[derive(Default)]
+pub(super) struct Remains(RefCell<Vec<Box<dyn Any>>>);
+
+impl Remains {
+    pub(super) fn keep(&self, value: Box<dyn Any>) {
+        self.0.borrow_mut().push(value);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.borrow().is_empty()
+    }
+
+    pub(super) fn clear(&self) {
+        for value in self.0.take() {
+            drop_in_isolation(value);
+        }
+    }
+
+    /// Waits for work that has to end. If it stays idle, the remains are dropped, so that its wait for them fails.
+    pub(super) async fn unblocking<T>(&self, idle_time: Duration, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        loop {
+            match unless_idle(idle_time, work.as_mut()).await {
+                Some(result) => return result,
+                None => self.clear(),
+            }
+        }
+    }
+}
+
+/// Drops a value of a process that has ended. The tasks that its destructor spawns never run, and only the hook sees its panic.
+pub(super) fn drop_in_isolation<T>(value: T) {
+    let tasks = LocalSet::new();
+    let _entered = tasks.enter();
+    let _ = catch_unwind(AssertUnwindSafe(|| drop(value)));
+}
+
+/// Waits for work, until nothing has woken it for some time.
+pub(super) async fn unless_idle<T>(time: Duration, mut work: Pin<&mut (dyn Future<Output = T> + '_)>) -> Option<T> {
+    let deadline = Cell::new(Instant::now() + time);
+    // this polls the work only when it was woken
+    let mut woken = FuturesUnordered::from_iter([poll_fn(|task| {
+        deadline.set(Instant::now() + time);
+        work.as_mut().poll(task)
+    })]);
+    while Instant::now() < deadline.get() {
+        if let Ok(result) = timeout_at(deadline.get(), woken.next()).await {
+            return result;
+        }
+    }
+    None
+}

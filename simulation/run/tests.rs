@@ -1,0 +1,251 @@
+//! Each check can fail: it holds after a healthy run, and fails once the run or its record is spoiled.
+
+use std::collections::BTreeSet;
+
+use chinwag_protocol::call::CallError;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::{
+    chains::Chains,
+    clients::{Entry, Seen},
+    singletons::{Tenure, Tenures},
+    timeline::ReportedGap,
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Returns a scenario of three nodes, with an event every four seconds. It has seeds if it has clients.
+fn scenario(events: Value) -> Scenario {
+    let mut scenario = Scenario { watch: Some(1_000), realistic: true, ..Scenario::new(1, 3) };
+    for (at, event) in (0..).step_by(4_000).zip(events.as_array().unwrap()) {
+        let mut event = event.clone();
+        if event.is_string() {
+            scenario.seeds = vec![0];
+            event = json!({"do": "client", "node": 0, "what": event, "every": 200, "lasts": 200});
+        }
+        event["at"] = at.into();
+        scenario.events.push(serde_json::from_value(event).unwrap());
+    }
+    scenario
+}
+
+fn assert_can_fail(name: &str, scenario: Scenario, spoil: impl AsyncFnOnce(&Net, &mut History) + 'static) {
+    let check = checks::all().find(|check| check.name == name).unwrap();
+    assert!((check.applies)(&scenario));
+    let application = Application::default();
+    let trial = scenario.simulation_with(&application).trial(Verbosity::default(), |net, witness| {
+        Box::pin(async move {
+            let mut progress = Progress { history: scenario.history(), ..Progress::default() };
+            scenario.happen((&net, &witness), &mut progress, &application).await;
+            assert_eq!(progress.results.violations, []);
+            spoil(&net, &mut progress.history).await;
+            assert!(Property::find(check, &net, &progress.history).await.is_some(), "the check still holds");
+        })
+    });
+    assert_eq!(trial.unwrap().findings.violations, []);
+}
+
+/// Records that a node has performed a message.
+fn hear(net: &Net, node: usize, message: &str) {
+    net.0.recorder.hear(node, net.life(node), &[message.into()]);
+}
+
+/// Records that the last operation has succeeded once more, although it has not happened.
+fn invent(net: &Net, history: &History, change: impl FnOnce(&mut Entry)) {
+    let entries = &mut history.journal.borrow_mut().entries;
+    let mut entry =
+        Entry { number: entries.len(), start: net.now(), end: net.now(), ..entries.last().unwrap().clone() };
+    change(&mut entry);
+    entries.push(entry);
+}
+
+fn invent_message(history: &mut History) {
+    history.told.push(Told { message: "invented".into(), ..history.told[0].clone() });
+}
+
+fn report_gap(net: &Net, node: usize, origin: usize) {
+    let gap = ReportedGap { process: (node, 0), origin: net.addr(origin).nid(), at: net.now(), missed: 1 };
+    net.0.timeline.borrow_mut().gaps.push(gap);
+}
+
+fn add_instance(net: &Net) {
+    let tenures = net.state::<Tenures>();
+    let running = *tenures.lock().last().unwrap();
+    tenures.lock().push(Tenure { from: net.now(), ..running });
+}
+
+async fn forget(net: &Net, node: usize, group: &str, member: usize) {
+    net.node(node).call(Gid::local(), "groups", "rem", (group, net.addr(member).sid().as_str())).await.unwrap();
+}
+
+fn clients(operations: &[&str]) -> Scenario {
+    scenario(json!(operations))
+}
+
+fn rumors() -> Scenario {
+    scenario(json!([{"do": "tell", "node": 0}, {"do": "tell", "node": 0}]))
+}
+
+fn newcomer() -> Scenario {
+    Scenario { beside: vec![1], ..scenario(json!([{"do": "join", "node": 3, "through": [0]}])) }
+}
+
+fn shares(operations: &[&str]) -> Scenario {
+    scenario(operations.iter().map(|what| json!({"do": "share", "node": 0, "what": what, "name": "a"})).collect())
+}
+
+/// Defines a test for each check, and one that none is left out.
+macro_rules! spoiled {
+    ($($test:ident: $name:expr, $scenario:expr, $spoil:expr;)*) => {
+        $(
+            #[test]
+            fn $test() {
+                assert_can_fail($name, $scenario, $spoil);
+            }
+        )*
+
+        #[test]
+        fn each_check_has_a_test_in_which_it_fails() {
+            // no node exceeds a limit, so `checks/tests.rs` makes up its load
+            let tested = BTreeSet::from(["no limit is exceeded", $($name),*]);
+            assert_eq!(BTreeSet::from_iter(checks::all().map(|check| check.name)), tested);
+        }
+    };
+}
+
+spoiled! {
+    a_duplicate_is_found: "no node performs a message twice that it remembers", rumors(),
+        async |net, _| hear(net, 1, "message 0");
+    an_unperformed_own_message_is_found: "the sender of a message performs it", rumors(),
+        async |_, history| invent_message(history);
+    a_message_on_one_node_is_found: "connected nodes have heard the same messages", rumors(), async |net, history| {
+        invent_message(history);
+        hear(net, 0, "invented");
+    };
+    an_overtaken_message_is_found: "messages keep the order of their sender", rumors(),
+        async |_, history| history.told.reverse();
+    a_gap_without_rumors_is_found: TRUE_GAPS, Scenario { retained: Some(1), ..rumors() }, async |net, _| {
+        net.partition([[2]]);
+        net.advance(MINUTE / 2).await;
+        for number in 0..4 {
+            net.tell(0, &format!("unrecorded {number}"));
+        }
+        net.advance(MINUTE / 2).await;
+        net.heal();
+        net.advance(MINUTE).await;
+    };
+    a_dead_member_is_found: "each view lists the known nodes without the dead", rumors(), async |net, _| net.crash(1);
+    a_lost_member_of_a_put_is_found: "each group lists the members that were put without the dead",
+        scenario(json!([{"do": "put", "group": "crew", "on": [0], "members": [0, 1]}])),
+        async |net, _| forget(net, 0, "crew", 1).await;
+    an_unknown_newcomer_is_found: "joined nodes know all members and are known to them", newcomer(),
+        async |net, _| forget(net, 1, "all", 3).await;
+    a_newcomer_apart_from_its_seed_is_found: SEEDED.name, newcomer(), async |net, _| forget(net, 3, "all", 0).await;
+    a_stranger_is_found: "clusters stay separate unless they are merged", Scenario { beside: vec![1], ..rumors() },
+        async |net, _| drop(net.node(0).groups().put("crew", [net.addr(3)]).await);
+    an_unfinished_rotation_is_found: "all nodes have the same secret", scenario(json!([{"do": "rotate"}])),
+        async |net, _| net.rotate_secret();
+    a_call_under_way_is_found: "nothing is under way any more", rumors(), async |net, _| {
+        net.pause(1);
+        net.tell(0, "stuck");
+        net.advance(SECOND / 100).await;
+    };
+    an_unsent_rumor_is_found: "nothing is left to send", rumors(), async |net, _| {
+        net.partition([[0]]);
+        net.tell(0, "stuck");
+        net.advance(SECOND / 100).await;
+    };
+    an_uncounted_message_is_found: "an accepted message has run, or was reported",
+        scenario(json!([{"do": "work", "node": 0, "send": "post", "handler": "quick"}])),
+        async |_, history| history.sent[0].told.message = "invented".into();
+    an_unmeant_view_is_found: "each group is what its operator has said",
+        scenario(json!(["gossip", {"do": "groups", "node": 0, "on": "all", "group": "crew",
+            "change": {"put": {"members": [0, 1]}}}])),
+        async |net, _| forget(net, 0, "crew", 1).await;
+    a_skipped_publication_is_found: "a subscriber gets messages once and in order, or a gap",
+        shares(&["subscribe", "publish"]), async |_, history| _ = history.ledger.borrow_mut().subscribers[0].got.remove(2);
+    a_lost_last_publication_is_found: "a subscriber has the last message, or a gap",
+        shares(&["subscribe", "publish"]), async |_, history| history.ledger.borrow_mut().subscribers[0].got.truncate(4);
+    a_ghost_is_found: "presence has the entries of the living and no ghosts", shares(&["track"]),
+        async |net, _| net.crash(0);
+    a_replaced_value_is_found: "members have the same values, and none that was replaced", shares(&["set"]),
+        async |_, history| history.ledger.borrow_mut().replaced.push(((0, 0), 1));
+    a_call_on_two_members_is_found: "a call runs at most once, as its answer says", clients(&["any"]),
+        async |net, _| hear(net, 1, "operation 0");
+    a_reply_without_a_run_is_found: "a call through relays runs once on each member", clients(&["poll"]),
+        async |net, history| invent(net, history, |_| {});
+    an_overlap_is_found: "instances of a singleton overlap only during faults", clients(&["lead"]),
+        async |net, _| add_instance(net);
+    a_second_instance_is_found: "one instance of a singleton remains, in the highest term", clients(&["lead"]),
+        async |net, _| add_instance(net);
+    a_lost_replica_is_found: "a replicated write outlives its node", clients(&["replicate"]),
+        async |net, history| invent(net, history, |_| {});
+    a_broken_chain_is_found: "each message of a chain has run once, or was counted", clients(&["chain"]),
+        async |net, _| Chains::of(net).record().legs[1].runs = 0;
+    a_repeated_stream_is_found: "the messages of a stream run once and in order", clients(&["tell"]), async |net, _| {
+        streams::send(net, (0, Some(1)), 0, (1, 0)).await.unwrap();
+        net.advance(SECOND).await;
+    };
+    a_gap_of_one_excuses_no_two_messages: "each message of a stream has run, or was reported", clients(&["spread"]),
+        async |net, _| {
+            *Streams::of(net).accepted.borrow_mut().get_mut(&0).unwrap() += 2;
+            for node in 0..net.len() {
+                report_gap(net, node, 0);
+            }
+        };
+    a_pending_stream_is_found: "no call of a handle is left pending", clients(&["tell"]),
+        async |net, _| Streams::of(net).running.borrow_mut().extend([0]);
+    a_lagging_member_is_found: "members that reach each other through a third keep up", clients(&["flood"]),
+        async |net, _| *Streams::of(net).accepted.borrow_mut().get_mut(&0).unwrap() += 1;
+    an_old_rumor_is_found: "no member performs a rumor from before its start", clients(&["gossip"]), async |net, _| {
+        net.restart(1);
+        hear(net, 1, "operation 0");
+    };
+    swapped_rumors_are_found: "the rumors of a client keep their order", clients(&["gossip"]), async |net, history| {
+        let number = history.journal.borrow().entries.len();
+        invent(net, history, |_| {});
+        hear(net, 1, &format!("operation {number}"));
+        hear(net, 1, "operation 0");
+    };
+    a_slow_send_is_found: "gossip waits for nobody while all members run", clients(&["gossip"]),
+        async |net, history| invent(net, history, |entry| entry.end += 2 * SECOND);
+    a_failed_call_is_found: "no call fails because a node drains", clients(&["any"]), async |net, history| {
+        net.drain(1);
+        invent(net, history, |entry| entry.result = Some(Err(CallError::stopping("it drains"))));
+    };
+    an_empty_read_is_found: "a read does not answer absent for unknown", clients(&["set", "read"]),
+        async |net, history| invent(net, history, |entry| {
+            if let Some(Ok(Seen::Values(values))) = &mut entry.result {
+                values.keys.clear();
+            }
+        });
+    a_partition_elsewhere_excuses_no_silent_subscription: "a subscriber learns of a loss within the stall time",
+        clients(&["subscribe", "publish"]), async |net, history| {
+            history.ledger.borrow_mut().subscribers[0].got.clear();
+            net.partition([[2]]);
+            net.advance(MINUTE / 2).await;
+        };
+    an_endless_drain_is_found: "nodes start and drain in time", clients(&["gossip"]), async |net, _| {
+        net.0.timeline.borrow_mut().stop(net.now(), (1, 0), true);
+        net.advance(11 * SECOND).await;
+    };
+    an_unready_node_is_found: READY, clients(&["gossip"]), async |net, _| net.restart(1);
+    a_gap_of_another_origin_excuses_no_rumor: "every member performs each rumor that is due to it",
+        clients(&["gossip"]), async |net, history| {
+            invent(net, history, |_| {});
+            for node in 0..net.len() {
+                report_gap(net, node, 1);
+            }
+        };
+    a_lost_write_is_found: "no acknowledged write is lost", clients(&["set"]),
+        async |net, history| invent(net, history, |_| {});
+    an_earlier_winner_is_found: "the later write wins", clients(&["replace"]), async |net, history| {
+        let winner = history.journal.borrow().entries.last().unwrap().clone();
+        invent(net, history, |entry| {
+            entry.start = winner.start;
+            entry.result = Some(Ok(Seen::Replaced(Some(winner.number))));
+        });
+    };
+}
