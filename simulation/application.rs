@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The pause between two runs of the checks that must always hold.
-const LOOK: Duration = Duration::from_millis(250);
+pub(super) const LOOK: Duration = Duration::from_millis(250);
 
 /// How long an action may take after healing, and a check at any time, by default. A guess: several of the longest deadlines.
 const TIME_LIMIT: Duration = Duration::from_secs(300);
@@ -133,9 +133,13 @@ impl Application {
                 }
             }
         };
+        let network = net.0.network.clone();
         let is_orphaned = move || {
             let was_killed = tasks.process.ending() == Some(Ending::Kill);
             if was_killed {
+                network.event(format_args!(
+                    "drop what an action has started on node {node}, because it seems to wait for that"
+                ));
                 tasks.cancel();
             }
             was_killed
@@ -211,10 +215,6 @@ impl Property for Eventual {
     }
 
     fn find<'a>(&'a self, net: &'a Net, _: &'a History) -> CheckFuture<'a> {
-        Box::pin(within(
-            self.limit,
-            (net, &self.witness),
-            net.0.network.remains.unblocking(IDLE_TIME, self.check.run(net)),
-        ))
+        Box::pin(within(self.limit, (net, &self.witness), net.unblocking(IDLE_TIME, self.check.run(net))))
     }
 }

@@ -72,6 +72,8 @@ pub(super) enum Exemption {
     CallDuringFault,
     /// Two instances of a singleton have run during a fault other than drains.
     OverlapDuringFault,
+    /// Two instances have run while the first nodes were still finding each other.
+    OverlapWhileForming,
     /// The process with a higher term has ended, and may have told nobody of it.
     TermOfEndedNode,
 
@@ -86,6 +88,8 @@ pub(super) enum Exemption {
     WrongClock,
     /// Nothing tells a subscriber of a publisher that is cut off from it since before its first message.
     PublisherWasCutOff,
+    /// A subscriber learns that a publisher is out of reach only when the members remove it, which can take longer than the stall time.
+    GapCameWithVerdict,
 
     /// History leaves open whether a node is in an edited group.
     Edit(Allowance),

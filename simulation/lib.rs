@@ -645,7 +645,7 @@ impl Simulation {
     where
         F: Future<Output = T>,
     {
-        self.run_main(async |net| net.0.network.remains.unblocking(remains::IDLE_TIME_OF_TEST, test(net.clone())).await)
+        self.run_main(async |net| net.unblocking(remains::IDLE_TIME_OF_TEST, test(net.clone())).await)
     }
 
     /// Runs a test as the main future of the runtime.

@@ -507,7 +507,7 @@ impl Net {
             }
         };
         if timeout(most, formed).await.is_ok() {
-            self.0.timeline.borrow_mut().forget_past();
+            self.0.timeline.borrow_mut().note_formed(self.now());
         }
     }
 

@@ -8,7 +8,7 @@ use std::{
     cell::{Cell, RefCell},
     future::poll_fn,
     panic::{AssertUnwindSafe, catch_unwind},
-    pin::{Pin, pin},
+    pin::Pin,
     time::Duration,
 };
 
@@ -18,8 +18,9 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-/// How long an action or a check is idle before it is taken to wait for a killed process. A guess: twice the longest wait in a node.
-pub(super) const IDLE_TIME: Duration = Duration::from_secs(60);
+/// How long an action or a check is idle before it is taken to wait for a killed process. A guess: twice the longest
+/// wait in a node, and twice of it is within the default time limit.
+pub(super) const IDLE_TIME: Duration = Duration::from_secs(120);
 
 /// The same for a test, which often sleeps for minutes.
 pub(super) const IDLE_TIME_OF_TEST: Duration = Duration::from_secs(1_800);
@@ -40,17 +41,6 @@ impl Remains {
     pub(super) fn clear(&self) {
         for value in self.0.take() {
             drop_in_isolation(value);
-        }
-    }
-
-    /// Waits for work that has to end. If it stays idle, the remains are dropped, so that its wait for them fails.
-    pub(super) async fn unblocking<T>(&self, idle_time: Duration, work: impl Future<Output = T>) -> T {
-        let mut work = pin!(work);
-        loop {
-            match unless_idle(idle_time, work.as_mut()).await {
-                Some(result) => return result,
-                None => self.clear(),
-            }
         }
     }
 }

@@ -110,6 +110,8 @@ impl Losses {
 pub(super) struct Timeline {
     pub seeds: Vec<usize>,
     pub lives: BTreeMap<Process, Life>,
+    /// When the first nodes had become one cluster.
+    pub formed: Duration,
     pub gaps: Vec<ReportedGap>,
     /// Those of the processes that have ended.
     pub losses: BTreeMap<Process, Losses>,
@@ -156,8 +158,9 @@ impl Timeline {
         healed.for_each(|span| span.to = span.to.min(now));
     }
 
-    /// Forgets the faults that are over, which are those of the first start.
-    pub(super) fn forget_past(&mut self) {
+    /// Notes that the cluster has formed, and forgets the faults that are over, which are those of the first start.
+    pub(super) fn note_formed(&mut self, now: Duration) {
+        self.formed = now;
         self.spans.retain(|span| span.to == Duration::MAX);
     }
 

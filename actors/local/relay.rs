@@ -6,7 +6,7 @@ use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, FromArguments as _, Reply, Rights},
     identity::{Gid, NodeAddr},
     packed::Packed,
-    tree::{Answer, Gathered, Members, Reduce, Repeats, Request, Task, Work},
+    tree::{Answer, Gathered, MemberTime, Members, Reduce, Repeats, Request, Task, Work},
     value::Value,
 };
 use futures_util::{
@@ -73,7 +73,8 @@ impl Relay {
     fn perform(&self, caller: &Caller, id: String, task: Task) -> Result<Kept, CallError> {
         let own = caller.clone();
         let doors = caller.doors();
-        let is_new = self.repeats.borrow().check(&id, task.lasts, doors.now(), doors.time_of_day());
+        let member = MemberTime { life: doors.facts.life(), uptime: doors.now(), clock: doors.time_of_day() };
+        let is_new = self.repeats.borrow().check(&id, task.lasts, member);
         let kept = self.keep(caller, (id.clone(), 1), task.lasts, async move {
             let reply = match is_new {
                 Ok(()) => call_here(&own, &task, &task.remote.method, task.arguments.clone()).await,

@@ -6,7 +6,7 @@ use chinwag_protocol::{
     call::{Aggregate, Call, CallError, Remote, Reply},
     group::{Group, Member},
     identity::{Gid, Sid},
-    tree::{MOST_DIRECT, Reduce, Task},
+    tree::{MOST_DIRECT, Reduce, Task, call_id},
     value::Value,
 };
 use futures_util::{
@@ -18,7 +18,10 @@ use futures_util::{
 use super::{arguments::calls_at_once, tree::Branches};
 use crate::{
     cluster::providers::{OwnNames, check_for_many},
-    wiring::{caller::Caller, messages::NameAndChance},
+    wiring::{
+        caller::Caller,
+        messages::{LatestLife, NameAndChance},
+    },
 };
 
 /// The memory from which an answer is charged to its member, in bytes. A guess: usual answers take much less.
@@ -157,7 +160,8 @@ async fn bring(
     let unheard = (!unreachable.is_empty()).then(|| directly(group.only(|member| unreachable.contains(&member.nid))));
     let in_tree = group.in_key_order(..).filter(|(_, member)| !unreachable.contains(&member.nid));
     let (sids, members): (Vec<Sid>, Vec<_>) = in_tree.map(|(sid, member)| (sid.clone(), member.node.clone())).unzip();
-    let id = chinwag_protocol::tree::call_id(&doors.me.sid(), &name.to_string(), doors.time_of_day());
+    let latest_life = doors.ask_membership(LatestLife).await.unwrap_or_default();
+    let id = call_id(&doors.me.sid(), &name, doors.time_of_day(), latest_life);
     let group = group.clone();
     let parts = Branches { caller: caller.clone(), id, task, members, end }.gather(0, false).map(move |gathered| {
         let replies = gathered.replies.into_iter();

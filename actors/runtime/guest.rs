@@ -23,7 +23,7 @@ thread_local! {
 /// What runs a node in a simulation.
 pub trait SimulatedProcess {
     /// Spawns a task of the node itself.
-    fn spawn_task(&self, task: LocalBoxFuture<'static, ()>) -> JoinHandle<()>;
+    fn spawn_task(&self, task: Pin<Box<dyn Future<Output = ()>>>) -> JoinHandle<()>;
 
     /// Makes `actix::spawn` start tasks of the application, until the guard is dropped.
     fn enter_application(&self) -> Option<LocalEnterGuard>;

@@ -44,9 +44,9 @@ use crate::{
         messages::{
             AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, Cross, Deleted,
             DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
-            InterruptScripts, Keep, Meet, Members, NameAndChance, Observed, OwnGroups, Posted, Reconcile, RemoveGroup,
-            RemoveOffer, Returned, Save, ScriptsIdle, SendCall, SetFanout, StampAgain, StampEdit, StartService,
-            StatedHashes, Stop, Subscribe, Unreachable,
+            InterruptScripts, Keep, LatestLife, Meet, Members, NameAndChance, Observed, OwnGroups, Posted, Reconcile,
+            RemoveGroup, RemoveOffer, Returned, Save, ScriptsIdle, SendCall, SetFanout, StampAgain, StampEdit,
+            StartService, StatedHashes, Stop, Subscribe, Unreachable,
         },
         outboxes::Outboxes,
         stage::Stage,
@@ -82,7 +82,7 @@ door! {
 }
 door! {
     /// The membership: which nodes are alive.
-    MembershipDoor: Request, FromPeer, Inputs, Observed, Unreachable, Greet, GroupChanged, Subscribe, Farewell
+    MembershipDoor: Request, FromPeer, Inputs, Observed, Unreachable, LatestLife, Greet, GroupChanged, Subscribe, Farewell
 }
 door! {
     /// The actor that starts and ends what the node runs.

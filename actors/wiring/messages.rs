@@ -310,6 +310,11 @@ pub(crate) enum Observed {
 #[rtype(result = "BTreeSet<Nid>")]
 pub(crate) struct Unreachable;
 
+/// Asks for the latest life of any member, this node included.
+#[derive(Debug, Message)]
+#[rtype(result = "u64")]
+pub(crate) struct LatestLife;
+
 /// An operator has changed a group.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]

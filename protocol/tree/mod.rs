@@ -29,7 +29,7 @@ mod wire;
 use std::ops::Range;
 
 #[doc(hidden)]
-pub use self::repeats::{Repeats, call_id};
+pub use self::repeats::{MemberTime, Repeats, call_id};
 pub use self::{
     asking::{Asking, Form, Step, Verdict},
     reduce::Reduce,

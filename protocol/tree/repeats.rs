@@ -4,6 +4,7 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
+    fmt::Display,
     time::Duration,
 };
 
@@ -16,13 +17,32 @@ use crate::{
 /// The most calls that a member remembers. A guess: those of minutes, in a group that is large enough for a tree.
 const MAX_CALLS: usize = 16_384;
 
-/// For how long after a call's time a request of it can still reach a new process. A guess. The bound keeps a clock that is ahead from
-/// making a node refuse calls for long.
-const MAX_DELAY: Duration = Duration::from_secs(15);
+/// Returns the id of a call, given the time of day in microseconds, and the latest life that the caller knows or else 0. Relays of every
+/// release pass the id on unchanged.
+pub fn call_id(caller: &Sid, name: &impl Display, clock: u64, latest_life: u64) -> String {
+    format!("{caller}-{name}@{clock}@{latest_life}")
+}
 
-/// Returns the id of a call that begins at a time of day, in microseconds. Relays of every release pass it on unchanged.
-pub fn call_id(caller: &Sid, name: &str, clock: u64) -> String {
-    format!("{caller}-{name}@{clock}")
+/// What a member knows of its own start.
+#[derive(Clone, Copy, Debug)]
+pub struct MemberTime {
+    /// Its life.
+    pub life: u64,
+    /// The time since its start.
+    pub uptime: Duration,
+    /// Its time of day, in microseconds.
+    pub clock: u64,
+}
+
+impl MemberTime {
+    /// Returns whether the member has started after a call began. If its clock is ahead, that seems so only until the caller has heard
+    /// of its life, or without membership for the time of one call.
+    fn has_started_after(self, id: &str, lasts: Duration) -> bool {
+        let mut numbers = id.split(['@', '/']).skip(1).map_while(|number| number.parse::<u64>().ok());
+        let Some((began, latest_life)) = numbers.next().zip(numbers.next()) else { return false };
+        let is_unknown = if latest_life == 0 { self.uptime < lasts } else { self.life > latest_life };
+        is_unknown && self.uptime < Duration::from_micros(self.clock.saturating_sub(began))
+    }
 }
 
 /// The hashes of the last calls that this process has performed.
@@ -33,18 +53,13 @@ pub struct Repeats {
 }
 
 impl Repeats {
-    /// Checks that a call is new to this member. `lasts` is the time of the call, and `clock` the time of day in microseconds.
+    /// Checks that a call is new to this member. `lasts` is the time of the call.
     ///
     /// # Errors
     /// [`ErrorKind::Interrupted`] if this process has performed it, or a former one may have.
-    pub fn check(&self, id: &str, lasts: Duration, uptime: Duration, clock: u64) -> Result<(), CallError> {
-        let began = id.rsplit_once('@').and_then(|(_, rest)| rest.split('/').next()?.parse::<u64>().ok());
-        let age = Duration::from_micros(clock.saturating_sub(began.unwrap_or(clock)));
-        if uptime < age.min(lasts + MAX_DELAY) {
-            return Err(CallError::new(
-                ErrorKind::Interrupted,
-                "by the clocks, the member has restarted during the call",
-            ));
+    pub fn check(&self, id: &str, lasts: Duration, member: MemberTime) -> Result<(), CallError> {
+        if member.has_started_after(id, lasts) {
+            return Err(CallError::new(ErrorKind::Interrupted, "the member has restarted during the call"));
         }
         if self.known.contains(&hash(id)) {
             return Err(CallError::new(ErrorKind::Interrupted, "the member no longer has its answer to the call"));
@@ -71,17 +86,19 @@ fn hash(id: &str) -> u64 {
 }
 
 #[test]
-fn a_call_is_refused_if_it_was_performed_or_is_older_than_a_young_process() {
-    const ID: &str = "abcde-name@100000000/12345";
+fn a_call_is_refused_if_it_was_performed_or_is_older_than_the_process() {
+    const ID: &str = "abcde-name@100000000@7/12345";
     let mut repeats = Repeats::default();
-    let is_new = |repeats: &Repeats, id, uptime, clock: u64| {
-        repeats.check(id, Duration::from_secs(5), Duration::from_secs(uptime), clock * 1_000_000).is_ok()
+    let is_new = |repeats: &Repeats, id, life, uptime, clock: u64| {
+        let member = MemberTime { life, uptime: Duration::from_secs(uptime), clock: clock * 1_000_000 };
+        repeats.check(id, Duration::from_secs(5), member).is_ok()
     };
-    assert!(is_new(&repeats, ID, 3, 102) && !is_new(&repeats, ID, 1, 102));
-    assert!(is_new(&repeats, ID, 20, 3_700), "a clock that is ahead");
-    assert!(is_new(&repeats, "abcde-name/12345", 1, 102), "the call of an earlier release");
+    assert!(is_new(&repeats, ID, 8, 3, 102) && !is_new(&repeats, ID, 8, 1, 102));
+    assert!(!is_new(&repeats, ID, 8, 600, 702), "a relay was paused");
+    assert!(is_new(&repeats, ID, 7, 1, 3_700), "a known member's clock is ahead");
+    assert!(is_new(&repeats, "abcde-name/12345", 8, 1, 102), "the call of an earlier release");
     repeats.note(ID);
-    assert!(!is_new(&repeats, ID, 600, 700));
+    assert!(!is_new(&repeats, ID, 7, 600, 700));
     for number in 0..MAX_CALLS {
         repeats.note(&number.to_string());
     }

@@ -14,7 +14,7 @@ use crate::{
     handlers::{Handler, Sending},
     history::{History, Sent},
     streams::Streams,
-    timeline::Losses,
+    timeline::{Fault, Losses},
 };
 
 /// The character that pads messages to their length. No name in a call contains it.
@@ -203,7 +203,9 @@ pub(super) fn false_gaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             let timeline = net.timeline();
             let began = net.remembers_since(node);
             let mut seeds = timeline.lives.iter().filter(|((seed, _), _)| timeline.seeds.contains(seed));
-            let is_told = timeline.seeds.is_empty() || seeds.any(|(_, life)| (life.ready..life.ended).contains(&began));
+            let is_paused = |seed| timeline.faults(began, began).any(|span| span.fault == Fault::Pause(seed));
+            let is_told = timeline.seeds.is_empty()
+                || seeds.any(|((seed, _), life)| (life.ready..life.ended).contains(&began) && !is_paused(*seed));
             drop(timeline);
             let is_due =
                 |started: Duration| started >= began || history.exempts(Exemption::NewcomerWithoutSeed, !is_told);

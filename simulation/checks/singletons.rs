@@ -8,7 +8,7 @@ use crate::{
     exemptions::Exemption,
     history::History,
     singletons::{Tenure, Tenures},
-    timeline::Fault,
+    timeline::{Fault, SPREAD},
 };
 
 /// Returns the instances. One that was killed has ended with its process.
@@ -25,8 +25,9 @@ pub(super) fn overlaps<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a
     Box::pin(ready(tenures.iter().enumerate().find_map(|(index, later)| {
         let earlier = tenures[..index].iter().find(|earlier| earlier.to > later.from)?;
         let has_fault = !net.timeline().has_only_drains(later.from, later.from);
-        (!history.exempts(Exemption::OverlapDuringFault, has_fault))
-            .then(|| format!("{later:?} began beside {earlier:?}"))
+        let is_exempt = history.exempts(Exemption::OverlapDuringFault, has_fault)
+            || history.exempts(Exemption::OverlapWhileForming, later.from < net.timeline().formed + SPREAD);
+        (!is_exempt).then(|| format!("{later:?} began beside {earlier:?}"))
     })))
 }
 

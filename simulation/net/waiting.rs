@@ -1,11 +1,11 @@
 //! Waits for the code of an application, and says what a run that does not end is waiting for.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
 use tokio::time::timeout;
 
 use super::Net;
-use crate::{activities::Activity, moment::Seconds, slot::NodeState};
+use crate::{activities::Activity, moment::Seconds, remains::unless_idle, slot::NodeState};
 
 /// The parts of a node's load that are empty while nothing waits, and what they count.
 const WAITING: [(&str, &str); 4] = [
@@ -37,6 +37,21 @@ impl Net {
     pub(crate) async fn until_all_started(&self) {
         for index in 0..self.len() {
             self.until_started(index).await;
+        }
+    }
+
+    /// Waits for work that has to end. If it stays idle, the killed processes are dropped, so that its wait for them fails.
+    pub(crate) async fn unblocking<T>(&self, idle_time: Duration, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        let network = &self.0.network;
+        loop {
+            if let Some(result) = unless_idle(idle_time, work.as_mut()).await {
+                return result;
+            }
+            if !network.remains.is_empty() {
+                network.event("drop all killed processes, because a test or a check seems to wait for one");
+                network.remains.clear();
+            }
         }
     }
 

@@ -176,7 +176,7 @@ spoiled! {
         async |net, _| hear(net, 1, "operation 0");
     a_reply_without_a_run_is_found: "a call through relays runs once on each member", clients(&["poll"]),
         async |net, history| invent(net, history, |_| {});
-    an_overlap_is_found: "instances of a singleton overlap only during faults", clients(&["lead"]),
+    an_overlap_is_found: "instances of a singleton overlap only during faults", clients(&["lead", "lead"]),
         async |net, _| add_instance(net);
     a_second_instance_is_found: "one instance of a singleton remains, in the highest term", clients(&["lead"]),
         async |net, _| add_instance(net);

@@ -174,7 +174,7 @@ impl Swarm {
     }
 
     /// Leaves out a kind of failure that the application need not survive. Its faults are then in no day, not even in a storm. Without
-    /// [`Kind::Restarts`], no node ends.
+    /// [`Kind::Restarts`], no node restarts.
     pub fn without(mut self, kind: Kind) -> Swarm {
         self.kinds.remove(&kind);
         self.excluded.insert(kind);

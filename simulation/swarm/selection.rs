@@ -84,6 +84,7 @@ fn kinds_of(action: &Action) -> &'static [Kind] {
         Action::Cut { .. } | Action::Strike { damage: Damage::Cut { .. }, .. } => &[Kind::Cuts],
         Action::Sever { .. } => &[Kind::Cuts, Kind::Borders],
         Action::Lag { .. } | Action::Strike { damage: Damage::Lag { .. }, .. } => &[Kind::Lags],
+        Action::Arrive { .. } => &[Kind::Arrivals, Kind::Joins],
         Action::Loss { .. } => &[Kind::Losses],
         Action::Jump { .. } => &[Kind::Jumps, Kind::Clocks],
         _ => &[],

@@ -166,7 +166,7 @@ impl<T: AsyncFn(Net)> Case for Scripted<'_, T> {
                 net.until_all_started().await;
                 let testing = net.0.activities.run(Activity::Test, (self.test)(net.clone()).boxed_local());
                 let idle_time = (limit / 2).clamp(IDLE_TIME, IDLE_TIME_OF_TEST);
-                within(limit, (&net, &witness), net.0.network.remains.unblocking(idle_time, testing)).await;
+                within(limit, (&net, &witness), net.unblocking(idle_time, testing)).await;
             })
         })
     }

@@ -10,13 +10,15 @@ use super::{
     choice::{SCENARIO, SEEDS},
     story::{self, Difference, escaped},
 };
-use crate::{moment::Seconds, recording::page, scenario::Scenario, trial::Trial, violation::Violation};
+use crate::{
+    application::LOOK, moment::Seconds, recording::page, scenario::Scenario, trial::Trial, violation::Violation,
+};
 
-/// How many of the last lines of a run a report shows.
+/// How many of the last lines of a run a report shows at least.
 const SHOWN: usize = 30;
 
-/// The most faults and actions that it lists.
-const MAX_EVENTS: usize = 200;
+/// The most lines of each of its lists.
+const MAX_LINES: usize = 200;
 
 const CAUSES: &str = "The usual causes:
     `tokio::select!` without `biased;`, and several receivers of a `tokio::sync::watch`; RUSTFLAGS=\"--cfg tokio_unstable\" seeds both
@@ -83,12 +85,15 @@ impl Reporter {
             if events.is_empty() {
                 parts.push(format!("{run} has no fault and no action."));
             } else {
-                let omitted = events.len().saturating_sub(MAX_EVENTS);
+                let omitted = events.len().saturating_sub(MAX_LINES);
                 let which = if omitted == 0 { String::new() } else { format!(", after {omitted} earlier ones") };
                 parts.push(format!("{run} has these faults and actions{which}:\n{}", events[omitted..].join("\n")));
             }
             let lines = Vec::from_iter(story::lines(recording).into_iter().filter(|line| line.is_notable));
-            let shown = Vec::from_iter(lines[lines.len().saturating_sub(SHOWN)..].iter().map(ToString::to_string));
+            // an invariant can have broken at any time since its last run
+            let since = lines.last().map_or(0, |line| line.at).saturating_sub(LOOK.as_millis() as u64);
+            let count = lines.iter().filter(|line| line.at >= since).count().clamp(SHOWN, MAX_LINES);
+            let shown = Vec::from_iter(lines[lines.len().saturating_sub(count)..].iter().map(ToString::to_string));
             parts.push(format!("The run ends like this:\n{}", shown.join("\n")));
             let title = format!("{}, seed {seed}", self.test.as_deref().unwrap_or("test"));
             let written = self.write(seed, "html", &page(&title, &recording.to_json()));

@@ -18,7 +18,7 @@ const CONTEXT: usize = 4;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line {
     /// In milliseconds.
-    at: u64,
+    pub at: u64,
     node: Option<usize>,
     text: String,
     /// Whether it is about the application or a fault, and not about how chinwag works.

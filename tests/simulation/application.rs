@@ -347,7 +347,7 @@ fn a_drain_ends_a_node_with_its_tasks_and_the_next_life_joins_through_seeds() {
         net.resume(0);
         assert!(net.until_ready(2, ms(30_000)).await);
         net.crash(2);
-        assert_eq!(tasks(), 2);
+        assert_eq!(tasks(), 4, "a kill runs no destructor");
     });
     run.unwrap();
 }

@@ -105,6 +105,8 @@ fn one_instance_runs_on_the_first_member_and_moves_when_that_fails_or_resigns() 
         assert_eq!(plan.any().send(Plan).await.unwrap(), instances.running()[0].number);
 
         net.crash(order[0]);
+        // a kill runs no destructor
+        instances.0.lock().unwrap().0.clear();
         let runs_on = |node: usize| instances.running().iter().map(|term| term.by).eq([net.addr(node).key()]);
         until(&net, "the second member runs it", || runs_on(order[1])).await;
         net.node(order[1]).group(GROUP).resign("scheduler").await.unwrap();

@@ -31,7 +31,7 @@ use crate::{
     },
     wiring::{
         caller::Caller,
-        messages::{Enter, Farewell, GroupChanged, Inputs, Observed, Subscribe, Unreachable},
+        messages::{Enter, Farewell, GroupChanged, Inputs, LatestLife, Observed, Subscribe, Unreachable},
         state::NodeState,
     },
 };
@@ -479,6 +479,15 @@ impl Handler<Unreachable> for Membership {
         let membership = self.membership.borrow();
         let unreachable = membership.swim.peers().filter(|(_, status, _)| *status == Status::Unreachable);
         actix::MessageResult(unreachable.map(|(nid, _, _)| nid).collect())
+    }
+}
+
+impl Handler<LatestLife> for Membership {
+    type Result = u64;
+
+    fn handle(&mut self, _: LatestLife, _: &mut Context<Membership>) -> u64 {
+        let swim = &self.membership.borrow().swim;
+        swim.peers().map(|(_, _, incarnation)| incarnation.life).fold(swim.incarnation().life, u64::max)
     }
 }
 

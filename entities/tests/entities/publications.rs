@@ -60,13 +60,14 @@ fn a_publication_whose_commit_has_an_unknown_outcome_is_counted_and_never_double
     in_bank(as_it_is, async |bank| {
         let mut balances = subscribe(&bank, "balances").await;
         bank.store.set_doubt(0.4);
-        for _ in 0..60 {
+        // about one call in twenty loses its publication
+        for _ in 0..200 {
             bank.perform("ada", [Add(1), publish()]).await.unwrap();
         }
         let mut heard = heard(&mut balances).await;
         heard.sort_unstable();
         assert!(heard.is_sorted_by(|one, next| one < next), "{heard:?}");
-        assert!((1..=bank.count("lostPublications").await).contains(&(60 - heard.len() as u64)), "{heard:?}");
+        assert!((1..=bank.count("lostPublications").await).contains(&(200 - heard.len() as u64)), "{heard:?}");
     });
 }
 
