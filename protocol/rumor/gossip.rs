@@ -52,6 +52,8 @@ pub struct Gossip<P, M> {
     pub(super) entry: Option<Box<Entry<P>>>,
     /// What the former process of this node has performed, until no peer can send any of it.
     pub(super) former: Option<Box<Former<P>>>,
+    /// The last life of that process. All rumors that this node started up to then count as performed, however late they come back.
+    pub(super) former_life: Option<u64>,
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
@@ -109,6 +111,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             stage: Stage::Outside,
             entry: Some(Box::new(Entry::at(0))),
             former: None,
+            former_life: None,
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
             paths: None,

@@ -47,8 +47,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             gossip.seen.restore(change, epoch);
         }
         let until = micros(gossip.config.retained_age) + 2 * micros(gossip.config.transit);
-        let (life, seen) = (remembered.life, gossip.seen.clone());
-        gossip.former = Some(Box::new(Former { until, life, seen, regained: Seen::default(), has_asked: false }));
+        let seen = gossip.seen.clone();
+        gossip.former_life = Some(remembered.life);
+        gossip.former = Some(Box::new(Former { until, seen, regained: Seen::default(), has_asked: false }));
         if remembered.entered {
             // the node keeps its first entry
             gossip.stage = Stage::Inside { promised: Birth::MIN };
@@ -146,13 +147,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether the former process of this node started this rumor.
     pub(super) fn started_formerly(&self, id: &Id<P>) -> bool {
-        self.former.as_ref().is_some_and(|former| former.started((self.me, self.incarnation), id))
+        // the present life can be the earlier one, if a clock was far ahead
+        matches!(*id, Id::Numbered { origin, incarnation, .. }
+            if origin == self.me && Some(incarnation) <= self.former_life && incarnation != self.incarnation)
     }
 
     /// Returns whether the former process has performed this rumor, and this one has not obtained it yet.
     pub(super) fn lacks_again(&self, id: &Id<P>) -> bool {
         let lacks = |former: &Former<P>| {
-            former.performed((self.me, self.incarnation), id) && !former.regained.contains(id, &self.config)
+            (self.started_formerly(id) || former.seen.is_marked(id)) && !former.regained.contains(id, &self.config)
         };
         self.former.as_deref().is_some_and(lacks)
     }

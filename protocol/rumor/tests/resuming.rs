@@ -196,3 +196,13 @@ fn a_gap_is_final_after_a_restart_of_the_origin_and_of_the_member() {
     assert_eq!(receive(&mut driver, (&mut node, &mut Order::default()), 1, 2), []);
     assert!(node.has_seen(&numbered(7, 1, 2)));
 }
+
+#[test]
+fn an_own_rumor_of_the_former_process_is_not_performed_after_the_retention_time() {
+    let mut driver = Driver::of(2);
+    let mut node = restart(1, storing(1), true);
+    driver.now = Duration::from_secs(611);
+    driver.tell(&mut node, Input::Timer(Timer::Tick));
+    let (_, outputs) = driver.ask(&mut node, 0, Request::Push(rumor(numbered(1, 1, 1), 9)));
+    assert_eq!(performs(&outputs), 0);
+}
