@@ -72,6 +72,9 @@ const UNSERVED: Duration = Duration::from_secs(10);
 /// How often a node looks whether its server still accepts connections.
 const LOOK: Duration = Duration::from_secs(1);
 
+/// How long it waits for a refusal, which takes just over 2 s on Windows.
+const REFUSAL_TIME: Duration = Duration::from_secs(5);
+
 /// A node that is ready to start.
 struct Ready {
     plan: Plan,
@@ -323,7 +326,7 @@ async fn closed(mount: &Mount, me: &NodeAddr) {
         sleep(LOOK).await;
     };
     let is_refused = async || {
-        let connected = timeout(LOOK, TcpStream::connect(address)).await;
+        let connected = timeout(REFUSAL_TIME, TcpStream::connect(address)).await;
         connected.is_ok_and(|connected| connected.is_err_and(|why| why.kind() == io::ErrorKind::ConnectionRefused))
     };
     loop {

@@ -33,6 +33,9 @@ pub const LINGER: Duration = Duration::from_millis(250);
 /// The same for a node that has met nobody, although it has seeds besides itself. A guess: members probe a restarted node by then.
 pub const LINGER_ALONE: Duration = Duration::from_secs(3);
 
+/// How long a refusal can take. Windows repeats its attempt, and reports a closed port only after just over 2 s.
+const REFUSAL_TIME: Duration = Duration::from_millis(2_500);
+
 /// The shortest and the longest pause between two rounds. Guesses.
 const MIN_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -111,6 +114,12 @@ impl Settling {
     /// Returns how far the node has come.
     pub const fn stage(&self) -> Stage {
         self.stage
+    }
+
+    /// Returns the least time for which a round waits for an answer. Only a new node has to tell a refusal from silence.
+    #[doc(hidden)]
+    pub fn least_wait(&self) -> Duration {
+        if self.stage == Stage::New { REFUSAL_TIME } else { Duration::ZERO }
     }
 
     /// Returns what the node answers at `now`.

@@ -1,5 +1,7 @@
 //! The way from a seed to the nodes that it stands for.
 
+use std::time::Duration;
+
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
     identity::{Gid, Nid, NodeAddr},
@@ -32,8 +34,15 @@ pub(super) async fn sample(
 
 /// Asks a node whether it is settled.
 pub(super) async fn question(state: &NodeState, node: &NodeAddr) -> Result<Report, CallError> {
-    let (peer, asked) = (node.key(), state.now());
-    let (opening, timeout) = (state.opening_time(peer), state.paths.patience(Some(peer)).long_timeout());
+    question_within(state, node, Duration::ZERO).await
+}
+
+/// Does the same, and waits at least for some time.
+pub(super) async fn question_within(state: &NodeState, node: &NodeAddr, least: Duration) -> Result<Report, CallError> {
+    let peer = node.key();
+    let asked = state.now();
+    let opening = state.opening_time(peer);
+    let timeout = state.paths.patience(Some(peer)).long_timeout().max(least);
     let answer = state.call(node, Call::new(Gid::local(), "gossip", wire::SETTLED, Vec::new()), timeout).await?;
     // these are the first requests of a node
     state.paths.note_round_trip(state.now(), peer, asked, opening);

@@ -18,7 +18,7 @@ use tokio::{sync::oneshot, time::timeout_at};
 use super::{
     actor::{ActorHandle, Membership},
     join_through::{Through, join_through_address, join_through_member},
-    reaching::{at_address_or_name, question},
+    reaching::{at_address_or_name, question, question_within},
     state::{SharedMembership, Task, until},
 };
 use crate::{
@@ -193,12 +193,14 @@ impl Rounds {
 
     fn ask_after(&self, errands: &mut Errands, pause: Duration, asked: (Seed, Lead), node: NodeAddr) {
         let state = self.state.clone();
+        let least = self.membership.borrow().joining.settling().least_wait();
         errands.add(async move {
             if !pause.is_zero() {
                 state.clock.sleep(pause).await;
             }
             let (node, report) =
-                at_address_or_name(&state, (&asked.0, &node), async |node| question(&state, node).await).await;
+                at_address_or_name(&state, (&asked.0, &node), async |node| question_within(&state, node, least).await)
+                    .await;
             Found::Report(asked, node, report)
         });
     }
