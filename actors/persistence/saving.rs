@@ -11,19 +11,20 @@
 use std::{
     cell::{Cell, RefCell},
     future::pending,
+    io,
     sync::Arc,
     time::Duration,
 };
 
 use chinwag_protocol::{
     call::DEFAULT_DEADLINE,
-    durable::{LeftRumor, Recorder, Service},
+    durable::{Change, LeftRumor, Recorder, Service},
     identity::Gid,
     wire::EncodeError,
 };
 use tokio::{
     sync::{Mutex, Notify},
-    time::Instant,
+    time::{Instant, timeout_at},
 };
 
 use crate::{
@@ -41,6 +42,9 @@ const CALM: Duration = Duration::from_millis(50);
 
 /// The least time between two batches that messages wait for. A guess: a hundred messages at a time share a batch.
 const PACE: Duration = Duration::from_millis(5);
+
+/// After how long a write counts as hanging: by then, the calls that wait for it have failed.
+const HANGING: Duration = DEFAULT_DEADLINE;
 
 /// How long the node waits before it tries again to write. A guess.
 const RETRY: Duration = Duration::from_secs(1);
@@ -80,6 +84,8 @@ pub(crate) struct Saving {
     /// Whether the state stays as it is.
     frozen: Cell<bool>,
     is_failing: Cell<bool>,
+    /// Whether the write under way has taken too long. Messages still wait for it, because it may succeed.
+    is_hanging: Cell<bool>,
 }
 
 impl Saving {
@@ -100,6 +106,7 @@ impl Saving {
             hurry: Notify::new(),
             frozen: Cell::new(false),
             is_failing: Cell::new(false),
+            is_hanging: Cell::new(false),
         }
     }
 
@@ -211,6 +218,20 @@ impl Saving {
         recorder.performing(self.performing.get());
     }
 
+    /// Writes a batch, and says so if the disk hangs.
+    async fn store(&self, batch: Arc<[Change]>) -> io::Result<()> {
+        let mut writing = self.storage.write(batch);
+        if let Ok(outcome) = timeout_at(self.clock.after(HANGING), &mut writing).await {
+            return outcome;
+        }
+        log::error!(target: "chinwag::data", "the disk has not taken the state of this node for {HANGING:?}; rumors and writes wait for it");
+        self.is_hanging.set(true);
+        let outcome = writing.await;
+        self.is_hanging.set(false);
+        log::info!(target: "chinwag::data", "the disk answers again");
+        outcome
+    }
+
     /// Writes what has changed. Returns whether anything was written.
     async fn write(&self) -> bool {
         // a node that stops writes its last batch while another may be under way
@@ -219,7 +240,7 @@ impl Saving {
         self.gather();
         let batch: Arc<[_]> = self.recorder.borrow_mut().take().into();
         let is_empty = batch.is_empty();
-        let outcome = if is_empty { Ok(()) } else { self.storage.write(batch.clone()).await };
+        let outcome = if is_empty { Ok(()) } else { self.store(batch.clone()).await };
         match &outcome {
             Ok(()) if is_empty => {}
             Ok(()) => {
@@ -295,8 +316,10 @@ impl Saving {
 
     /// Returns the figures of `status.get("load")`.
     pub(crate) fn load(&self) -> [(&'static str, Fill); 3] {
-        let (failing, skipped) =
-            (usize::from(self.is_failing.get()), usize::try_from(self.skipped).unwrap_or(usize::MAX));
+        let (failing, skipped) = (
+            usize::from(self.is_failing.get() || self.is_hanging.get()),
+            usize::try_from(self.skipped).unwrap_or(usize::MAX),
+        );
         let waiting = self.recorder.borrow().waiting();
         [
             ("data.failing", Fill::new(failing, 1)),

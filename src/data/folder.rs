@@ -2,7 +2,7 @@
 
 use std::{
     fs::{File, OpenOptions},
-    io::{self, Seek as _, SeekFrom, Write as _},
+    io::{self, Read as _, Seek as _, SeekFrom, Write as _},
     path::{Path, PathBuf},
 };
 
@@ -11,7 +11,7 @@ use chinwag_protocol::{
     identity::NodeAddr,
 };
 
-use crate::replace::replace_file;
+use crate::replace::{create_folder, replace_file};
 
 /// How long the file may become, as a multiple of its length without what was replaced.
 const GROWTH: u64 = 3;
@@ -75,8 +75,10 @@ pub enum DataError {
 /// The files of a node's state.
 pub(super) struct Folder {
     path: PathBuf,
-    /// `None` until the first change, and after a failure.
+    /// `None` until the first change. It still has the state if somebody removes its name.
     file: Option<File>,
+    /// Whether the last write has failed. Nobody knows what the file holds then, so it is replaced.
+    has_failed: bool,
     /// The length of the file up to the end of the last whole batch.
     length: u64,
     /// The length of the file when it held nothing that was replaced.
@@ -86,7 +88,7 @@ pub(super) struct Folder {
 impl Folder {
     /// Opens the folder, and reads the state if there is one. The caller holds the lock of the folder.
     pub(super) fn open(path: &Path) -> Result<(Folder, Entries), DataError> {
-        let folder = Folder { path: path.to_owned(), file: None, length: 0, compact: 0 };
+        let folder = Folder { path: path.to_owned(), file: None, has_failed: false, length: 0, compact: 0 };
         let entries = match folder.read() {
             Ok(contents) => contents?.entries,
             Err(why) if why.kind() == io::ErrorKind::NotFound => Entries::new(),
@@ -100,14 +102,17 @@ impl Folder {
     }
 
     fn read(&self) -> io::Result<Result<Contents, DataError>> {
-        let bytes = std::fs::read(self.state())?;
-        Ok(durable::read(&bytes).map_err(|why| DataError::Unreadable { file: self.state(), why }))
+        Ok(self.parse(&std::fs::read(self.state())?))
+    }
+
+    fn parse(&self, bytes: &[u8]) -> Result<Contents, DataError> {
+        durable::read(bytes).map_err(|why| DataError::Unreadable { file: self.state(), why })
     }
 
     /// Replaces the file by one with these entries.
     pub(super) fn replace(&mut self, entries: &Entries) -> io::Result<()> {
         let (new, bytes) = (self.path.join("state.new"), durable::create(entries));
-        let options = OpenOptions::new().write(true).create(true).truncate(true).clone();
+        let options = OpenOptions::new().read(true).write(true).create(true).truncate(true).clone();
         let file = replace_file(&self.state(), &new, &options, &bytes)?;
         (self.file, self.length, self.compact) = (Some(file), bytes.len() as u64, bytes.len() as u64);
         Ok(())
@@ -116,7 +121,7 @@ impl Folder {
     /// Makes changes as a whole or not at all.
     pub(super) fn write(&mut self, changes: &[Change]) -> io::Result<()> {
         let written = match &mut self.file {
-            Some(file) if self.length < FREE.max(GROWTH * self.compact) => {
+            Some(file) if !self.has_failed && self.length < FREE.max(GROWTH * self.compact) => {
                 let batch = durable::append(self.length, changes);
                 // after a failure, a part of a batch may follow the last whole one
                 let wrote = file.seek(SeekFrom::Start(self.length)).and_then(|_| file.write_all(&batch));
@@ -124,17 +129,31 @@ impl Folder {
             }
             _ => self.rewrite(changes),
         };
-        if written.is_err() {
-            // nobody knows what a file holds that could not be synchronized, so it is replaced next time
-            self.file = None;
-        }
+        let written = written.and_then(|()| self.restore_if_removed());
+        self.has_failed = written.is_err();
         written
+    }
+
+    /// Writes the file again if it was removed, as by a cleaner of old files.
+    pub(super) fn restore_if_removed(&mut self) -> io::Result<()> {
+        if self.state().try_exists()? { Ok(()) } else { self.rewrite(&[]) }
     }
 
     /// Replaces the file by one that holds the changes and nothing that was replaced.
     fn rewrite(&mut self, changes: &[Change]) -> io::Result<()> {
-        let damaged = |why: DataError| io::Error::new(io::ErrorKind::InvalidData, why.to_string());
-        let mut entries = self.read()?.map_err(damaged)?.entries;
+        let contents = match self.read() {
+            Err(why) if why.kind() == io::ErrorKind::NotFound => {
+                let mut file = self.file.as_ref().ok_or(why)?;
+                log::warn!(target: "chinwag::data", "{} was removed, and is written again", self.state().display());
+                create_folder(&self.path)?;
+                let mut bytes = Vec::new();
+                file.rewind()?;
+                file.read_to_end(&mut bytes)?;
+                self.parse(&bytes)
+            }
+            contents => contents?,
+        };
+        let mut entries = contents.map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why.to_string()))?.entries;
         durable::apply(changes, &mut entries);
         self.replace(&entries)
     }

@@ -180,7 +180,12 @@ fn write(mut folder: Folder, jobs: &mpsc::Receiver<Job>) -> Option<oneshot::Send
         match job {
             // an error means that nobody waits
             Job::Write(changes, say) => drop(say.send(folder.write(&changes))),
-            Job::Close(say) => return Some(say),
+            Job::Close(say) => {
+                if let Err(why) = folder.restore_if_removed() {
+                    log::error!(target: "chinwag::data", cause:% = why; "the state of this node was removed, and is lost: {why}");
+                }
+                return Some(say);
+            }
         }
     }
     None

@@ -210,3 +210,22 @@ fn no_call_is_lost_while_all_nodes_are_restarted_one_after_another() {
         client.stop().await;
     });
 }
+
+#[tokio::test]
+async fn a_state_file_that_is_removed_under_its_node_is_written_again() {
+    let folder = Folder::new("removed-state");
+    let port = free().port();
+    let start = || Node::builder().port(port).group("town").data_dir(&folder.0).start();
+    let node = start().await.unwrap();
+    let state = folder.0.join("state");
+    for key in 0..6 {
+        fs::remove_file(&state).unwrap();
+        node.group("town").map::<String, String>("notes").set(key.to_string(), "x".repeat(100_000)).await.unwrap();
+        assert!(state.exists());
+    }
+    fs::remove_file(&state).unwrap();
+    node.stop().await;
+    let node = start().await.unwrap();
+    assert_eq!(node.group("town").map::<String, String>("notes").entries().unwrap().len(), 6);
+    node.stop().await;
+}

@@ -1,5 +1,9 @@
 //! Nodes that restart, most of them with their stored state. Each scenario showed a fault.
 
+use std::time::Duration;
+
+use chinwag_simulation::{Disk, Latency, Simulation};
+
 use crate::partitions::holds;
 
 #[test]
@@ -162,4 +166,16 @@ fn two_nodes_that_restart_apart_before_their_cluster_has_an_id_merge_again() {
     )
     .unwrap();
     assert_eq!(scenario.run(false).unwrap().violations, []);
+}
+
+#[test]
+fn a_disk_that_hangs_shows_in_the_load() {
+    let run = Simulation::new(1).disk(Disk::new(0, Latency::Constant(20_000))).run(async |net| {
+        net.tell(1, "news");
+        for (seconds, failing) in [(2, 0), (8, 1), (90, 0)] {
+            net.advance(Duration::from_secs(seconds)).await;
+            assert_eq!(net.node(0).status().load().await.unwrap()["data.failing"].held, failing, "{seconds}");
+        }
+    });
+    run.unwrap();
 }
