@@ -11,7 +11,7 @@
 //! not stay in step. A call never overlaps the previous one, and a node that was delayed does not catch up on missed calls. A
 //! timer ends when its function is a callback that no longer exists, as the callback's node then says.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, FromArguments, Remote, Reply},
@@ -19,6 +19,7 @@ use chinwag_protocol::{
     rumor::Urgency,
     value::{Function, Object, Text, Value},
 };
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::held::Held;
 use crate::{
@@ -43,6 +44,9 @@ const MAX_INTERVAL: f64 = 2_147_483_647.0;
 
 /// How long a timer waits for a callback, which is a call like any other. The callback's node may be gone. A guess.
 const CALLBACK_TIME: Duration = Duration::from_secs(60);
+
+/// After how long the log names a run that holds up its timer. A guess: twice the default deadline of a call.
+const LONG_RUN: Duration = Duration::from_secs(10);
 
 /// The largest share by which an interval varies in either direction. A guess.
 const JITTER: f64 = 0.1;
@@ -165,14 +169,32 @@ async fn run_timer(caller: Caller, interval: f64, mut phases: rand::rngs::ChaCha
     let is_callback = stub::remote(&function).is_some();
     let caller = if is_callback { caller.with_deadline(CALLBACK_TIME) } else { caller };
     let mut was_failing = false;
+    let clock = caller.doors().clock;
+    let mut due = Instant::now();
     loop {
         let factor = 1.0 + JITTER * (2.0 * phases.random::<f64>() - 1.0);
-        caller.doors().clock.sleep(Duration::from_secs_f64(interval * factor / 1_000.0)).await;
+        let pause = Duration::from_secs_f64(interval * factor / 1_000.0);
+        due += clock.to_real(pause);
+        if due < Instant::now() {
+            due = clock.after(pause);
+        }
+        sleep_until(due).await;
         if caller.doors().is_stopping() {
             return;
         }
         let running = if is_callback { caller.clone() } else { caller.on_behalf_of(caller.origin().endless()) };
-        let failure = running.apply(function.clone(), Vec::new()).await.err();
+        let mut run = pin!(running.apply(function.clone(), Vec::new()));
+        let patience = pause.max(LONG_RUN);
+        let failure = match timeout_at(clock.after(patience), &mut run).await {
+            Ok(reply) => reply.err(),
+            Err(_) => {
+                log::warn!(
+                    target: "chinwag::gossip",
+                    "a run of the timer of {interval} ms has not ended after {} s; the timer skips its runs until that one ends", patience.as_secs()
+                );
+                run.await.err()
+            }
+        };
         if let Some(error) = &failure {
             if is_callback && error.is_refused_as(&ErrorKind::UnknownService) {
                 log::info!(

@@ -249,7 +249,8 @@ fn runs_of_a_timed_function_never_overlap_and_missed_runs_are_skipped() {
         let runs = runs.lock().unwrap().clone();
         for pair in runs.windows(2) {
             let ended = pair[0].1.expect("it had ended before the next began");
-            let pause = pair[1].0 - ended;
+            // a short run takes nothing from the pace
+            let pause = pair[1].0 - if ended - pair[0].0 < interval { pair[0].0 } else { ended };
             assert!(pause >= interval * 9 / 10 && pause <= interval * 11 / 10 + Duration::from_millis(2), "{pause:?}");
         }
         let pauses: BTreeSet<_> = runs.windows(2).map(|pair| pair[1].0 - pair[0].0).collect();
