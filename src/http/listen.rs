@@ -30,6 +30,10 @@ use super::{
 use crate::tls::Handshakes;
 use crate::tls::Tls;
 
+/// The most threads for blocking work, which start on demand. Each name that a silent server is asked for holds one, and on Windows each
+/// child holds two. The default of actix-server is 512 divided by the cores.
+const MAX_BLOCKING_THREADS: usize = 4_096;
+
 /// How many connections wait in the system until they are accepted. The client of a further one tries again only after a second. This is
 /// the most that Linux allows by default (`net.core.somaxconn`); the standard library asks for 128.
 const BACKLOG: i32 = 4_096;
@@ -119,7 +123,12 @@ where
     let files = crate::files::most_open().unwrap_or(usize::MAX);
     let most = state.connections.1.min(files - files / 4);
     let accepted = most.saturating_add(ARRIVING).min(files - files / 8);
-    let builder = Server::build().workers(1).max_concurrent_connections(accepted).shutdown_timeout(1).disable_signals();
+    let builder = Server::build()
+        .workers(1)
+        .worker_max_blocking_threads(MAX_BLOCKING_THREADS)
+        .max_concurrent_connections(accepted)
+        .shutdown_timeout(1)
+        .disable_signals();
     let worker = move || {
         let links = Links::new(most, state.connections.0.clone(), state.slow.clone());
         let (report, ends, open) = (report.clone(), ends.clone(), opens());
