@@ -1,6 +1,9 @@
 //! The addresses of this machine, and what the system says about how long each will serve.
 
-use std::{io, net::IpAddr};
+use std::{
+    io,
+    net::{IpAddr, Ipv4Addr},
+};
 
 /// An address of this machine.
 #[derive(Clone, Debug)]
@@ -13,6 +16,8 @@ pub(crate) struct Address {
 /// What speaks against an address for a node. The gravest flaw comes first, so the better of two addresses compares as less.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Flaws {
+    /// It is on the loopback interface, or has the scope of the host.
+    pub(crate) is_internal: bool,
     /// Another machine has the same address.
     pub(crate) is_duplicate: bool,
     /// The interface is switched off, or has no carrier.
@@ -35,16 +40,19 @@ pub(crate) fn all() -> io::Result<Vec<Address>> {
     let reported = linux::flaws().unwrap_or_default();
     #[cfg(not(target_os = "linux"))]
     let reported = Vec::<(u32, IpAddr, Flaws)>::new();
+    let all = if_addrs::get_if_addrs()?;
+    let loopback = all.iter().find(|found| found.ip() == Ipv4Addr::LOCALHOST).and_then(|found| found.index);
     let address = |found: if_addrs::Interface| {
         let ip = found.ip();
         let reported =
             reported.iter().find(|(index, other, _)| *other == ip && found.index.is_none_or(|own| own == *index));
         let mut flaws = reported.map(|(.., flaws)| *flaws).unwrap_or_default();
+        flaws.is_internal |= loopback.is_some() && found.index == loopback;
         flaws.is_down = !found.is_oper_up();
         flaws.is_link_local |= found.is_link_local();
         Address { interface: found.name, ip, flaws }
     };
-    Ok(if_addrs::get_if_addrs()?.into_iter().map(address).collect())
+    Ok(all.into_iter().map(address).collect())
 }
 
 /// `getifaddrs` leaves out the flags of addresses, so this asks the kernel as rtnetlink(7) describes.
@@ -118,6 +126,7 @@ mod linux {
         let flaws = Flaws {
             is_duplicate: has(libc::IFA_F_DADFAILED),
             is_down: false,
+            is_internal: scope == libc::RT_SCOPE_HOST,
             is_link_local: scope == libc::RT_SCOPE_LINK,
             is_deprecated: has(libc::IFA_F_DEPRECATED),
             // for IPv4 the same bit marks a secondary address, which the system lists after the primary one

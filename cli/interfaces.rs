@@ -100,6 +100,18 @@ mod tests {
     use crate::addresses::Flaws;
 
     #[test]
+    fn an_address_for_this_machine_alone_comes_last() {
+        let all = [("10.255.255.254", true), ("10.1.0.5", false)].map(|(ip, is_internal)| Address {
+            interface: "eth0".to_owned(),
+            ip: ip.parse().unwrap(),
+            flaws: Flaws { is_internal, is_deprecated: !is_internal, ..Flaws::default() },
+        });
+        for choice in [Choice::Subnet("10.0.0.0/8".parse().unwrap()), Choice::Interface("eth0".to_owned())] {
+            assert_eq!(choice.among(&all), Ok(all[1].ip));
+        }
+    }
+
+    #[test]
     fn a_subnet_or_an_interface_chooses_an_address_and_a_host_stays_a_host() {
         let all =
             [("lo", "127.0.0.1"), ("eth0", "fe80::1"), ("eth0", "fd00::1"), ("eth0", "10.1.2.3"), ("wg0", "fd01::1")];

@@ -193,7 +193,10 @@ impl fmt::Display for Unreadable {
 /// The lasting addresses of this machine, or none if the system does not report them.
 fn interfaces() -> Vec<IpAddr> {
     let all = addresses::all().unwrap_or_default();
-    all.iter().filter(|address| address.flaws == Flaws::default()).map(|address| address.ip).collect()
+    all.iter()
+        .filter(|address| address.ip.is_loopback() || address.flaws == Flaws::default())
+        .map(|address| address.ip)
+        .collect()
 }
 
 /// The addresses of a machine at which others reach a node that is bound to all of them: those that other machines can
