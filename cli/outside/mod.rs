@@ -71,8 +71,26 @@ fn local_url(text: &str) -> Result<Uri, String> {
     }
 }
 
+/// Splits a command as a shell does. Where paths have backslashes, these escape nothing.
+fn split_words(text: &str, keeps_backslashes: bool) -> Option<Vec<String>> {
+    if !keeps_backslashes {
+        return shlex::split(text);
+    }
+    // no argument of a program can contain NUL
+    let words = shlex::split(&text.replace('\\', "\0"))?;
+    Some(words.iter().map(|word| word.replace('\0', "\\")).collect())
+}
+
+#[test]
+fn a_command_keeps_the_backslashes_of_its_paths_on_windows() {
+    let words = split_words(r#"C:\bin\py.exe "\\host\my files\" 'a\b'"#, true).unwrap();
+    assert_eq!(words, [r"C:\bin\py.exe", r"\\host\my files\", r"a\b"]);
+    assert_eq!(split_words(r"my\ file", false).unwrap(), ["my file"]);
+}
+
 fn command(text: &str) -> Result<Handler, String> {
-    let mut words = shlex::split(text).ok_or_else(|| format!("the command {text:?} has an open quote"))?;
+    let mut words =
+        split_words(text, cfg!(windows)).ok_or_else(|| format!("the command {text:?} has an open quote"))?;
     if let Some(operator) = text
         .split_whitespace()
         .find(|word| ["|", "||", "&&", ";", ">", ">>", "<"].contains(word) && words.iter().any(|own| own == word))
