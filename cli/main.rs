@@ -212,7 +212,12 @@ fn read_again() -> Result<Settings, String> {
     // standard input was read at the start
     node.config = node.config.filter(|text| text != "-");
     // what the parser takes can still be invalid
-    node::configuration(node).map_err(|why| mistakes::of_start(&why, &settings.all))?;
+    let secrets = node::configuration(node).map_err(|why| mistakes::of_start(&why, &settings.all))?.secrets;
+    for file in
+        [secrets.file, secrets.tools, secrets.readers].into_iter().flatten().filter(|file| file.as_os_str() != "-")
+    {
+        file.metadata().map_err(|why| format!("the file of secrets {} cannot be read: {why}", file.display()))?;
+    }
     Ok(settings)
 }
 

@@ -74,6 +74,9 @@ async fn a_service_reads_its_settings_again_and_says_what_needs_a_restart() {
         hang_up();
         says(&format!("{place} {settings}, line 3")).await;
     }
+    fs::write(&settings, "secret-file = 'missing.key'\n").unwrap();
+    hang_up();
+    says("missing.key cannot be read").await;
     assert_eq!(log.text().matches("the settings were read again").count(), 1, "only one file was right");
     assert_eq!(with(&key, "members --tag zone=b").out.lines().count(), 2, "the node runs on");
     node.signal("-TERM");
