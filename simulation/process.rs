@@ -18,7 +18,7 @@ use std::{
     fmt,
     future::{Future, pending, poll_fn},
     pin::{Pin, pin},
-    rc::Rc,
+    rc::{Rc, Weak},
     task::{Context, Poll, Waker, ready},
     time::Duration,
 };
@@ -48,6 +48,7 @@ type Tasks = RefCell<Option<Rc<LocalSet>>>;
 
 /// One life of a node.
 pub(super) struct Process {
+    this: Weak<Process>,
     node: usize,
     /// The tasks of the node itself.
     tasks: Tasks,
@@ -69,7 +70,8 @@ pub(super) struct Process {
 
 impl Process {
     pub(super) fn new(node: usize, shuffle: Option<Rc<Shuffle>>, remains: Rc<Remains>) -> Rc<Process> {
-        Rc::new(Process {
+        Rc::new_cyclic(|this| Process {
+            this: this.clone(),
             node,
             tasks: RefCell::new(Some(Rc::default())),
             readers: RefCell::new(shuffle.is_some().then(Rc::default)),
@@ -155,17 +157,15 @@ impl Process {
         self.wake();
     }
 
-    /// Runs the tasks that are ready. The application comes last in any case, because the node may have started tasks of it.
+    /// Runs the tasks that are ready.
     fn poll(&self, reads_first: bool, context: &mut Context<'_>) {
         if reads_first {
             self.poll_own(&self.readers, context);
             self.poll_own(&self.tasks, context);
         } else {
-            self.poll_application(context);
             self.poll_own(&self.tasks, context);
             self.poll_own(&self.readers, context);
         }
-        self.poll_application(context);
     }
 
     fn poll_own(&self, tasks: &Tasks, context: &mut Context<'_>) {
@@ -173,10 +173,18 @@ impl Process {
         let _ = pin!(tasks.run_until(pending::<()>())).poll(context);
     }
 
-    fn poll_application(&self, context: &mut Context<'_>) {
-        if self.ending.get().is_none() {
-            self.application.borrow_mut().take_if(|tasks| tasks.poll_unpin(context).is_ready());
-        }
+    /// Returns a set for the tasks of the application. A task of the node runs it until it is empty, so that the two take turns as they
+    /// do on a real thread.
+    fn start_application(&self) -> LocalSet {
+        let process = self.this.clone();
+        self.spawn(poll_fn(move |context| {
+            let Some(process) = process.upgrade().filter(|process| process.ending.get().is_none()) else {
+                return Poll::Ready(());
+            };
+            let emptied = process.application.borrow_mut().take_if(|tasks| tasks.poll_unpin(context).is_ready());
+            if emptied.is_some() { Poll::Ready(()) } else { Poll::Pending }
+        }));
+        LocalSet::new()
     }
 
     fn wake(&self) {
@@ -199,7 +207,7 @@ impl SimulatedProcess for Process {
         if !self.is_driven.get() {
             self.wake();
         }
-        Some(tasks.get_or_insert_default().enter())
+        Some(tasks.get_or_insert_with(|| self.start_application()).enter())
     }
 
     fn discard(&self, value: Box<dyn Any>) {
