@@ -16,9 +16,6 @@ const TIMELY: Duration = Duration::from_millis(50);
 /// suspended machine does. A guess.
 const BURST: Duration = Duration::from_secs(1);
 
-/// The longest delay that is believed if the sender's clock may have stood still: the longest pause between two retransmissions of TCP.
-const LONGEST: Duration = Duration::from_secs(120);
-
 /// The clocks of the peers that have sent requests. Each life has its own, because a socket delivers after its process has ended.
 #[derive(Clone, Debug)]
 pub struct Transits<P>(BTreeMap<(P, u64), Reading>);
@@ -70,7 +67,8 @@ impl<P: Copy + Ord> Transits<P> {
         let (since, least) = last.delayed.map_or((now, delay), |(since, least)| (since, least.min(delay)));
         last.delayed = Some((since, least));
         if now.saturating_sub(since) <= BURST {
-            return delay.min(LONGEST);
+            // If the clock has stood still, the rumor may look expired. It is then not marked as seen, and a comparison brings it.
+            return delay;
         }
         // The clock has stood still for at most the least delay. A long push may have taken the rest.
         *last = Reading { clock, arrived: now.saturating_sub(delay - least), delayed: Some((now, delay - least)) };
@@ -115,8 +113,8 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_was_stuck_for_ten_minutes_does_not_look_new() {
-        assert_eq!(delays([(0, 0), (600_000, 1_000), (600_100, 600_100)]), [0, 1_200, 0]);
+    fn a_request_that_was_stuck_for_ten_minutes_is_that_old() {
+        assert_eq!(delays([(0, 0), (600_000, 1_000), (600_100, 600_100)]), [0, 5_983, 0]);
     }
 
     #[test]
