@@ -17,6 +17,9 @@ use super::{GossipConfig, Place};
 /// The pause before a member is asked again that is behind. A guess.
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// A longer time without an answer or a failed question shows that this node itself has stood still. A guess.
+const STANDSTILL: Duration = Duration::from_secs(10);
+
 /// The most questions under way. A guess.
 const QUESTIONS: usize = 256;
 
@@ -70,6 +73,23 @@ struct Asked {
     progressed: Duration,
     /// When to ask again, or `None` while a question is under way.
     due: Option<Duration>,
+    /// When the last question ended, or the round began. `None` once a standstill has been forgiven.
+    ended: Option<Duration>,
+}
+
+impl Asked {
+    /// Notes the end of a question. A member can make no progress while the origin stands still, so its time begins again after that.
+    /// This happens once without progress, so that questions that always take long cannot hold the origin for good.
+    fn note(&mut self, now: Duration, progress: Option<u64>, stall_time: Duration) {
+        if progress.is_some() && progress != self.progress {
+            (self.progress, self.progressed, self.ended) = (progress, now, Some(now));
+        } else if self.ended.is_some_and(|ended| now.saturating_sub(ended) > stall_time.max(STANDSTILL)) {
+            (self.progressed, self.ended) = (now, None);
+        } else {
+            self.ended = self.ended.and(Some(now));
+        }
+        self.due = Some(now + PAUSE);
+    }
 }
 
 impl<P> Default for Window<P> {
@@ -134,7 +154,7 @@ impl<P: Copy + Ord> Window<P> {
             (self.since, self.round) = (None, None);
         }
         if self.round.is_none() && self.has_used(4, config) {
-            let asked = Asked { progress: None, progressed: now, due: Some(now) };
+            let asked = Asked { progress: None, progressed: now, due: Some(now), ended: Some(now) };
             let open: BTreeMap<P, Asked> = members().map(|member| (member, asked)).collect();
             self.left_behind.retain(|member, _| open.contains_key(member));
             self.round = Some(Round { mark: self.next, total: self.total, began: now, open });
@@ -195,10 +215,7 @@ impl<P: Copy + Ord> Window<P> {
         }
         let Some(round) = self.round.as_mut().filter(|round| round.mark == mark) else { return false };
         let Some(asked) = round.open.get_mut(&member) else { return false };
-        if number.is_some() && number != asked.progress {
-            (asked.progress, asked.progressed) = (number, now);
-        }
-        asked.due = Some(now + PAUSE);
+        asked.note(now, number, stall_time);
         let is_stalled = progress != Progress::Reached && now.saturating_sub(asked.progressed) >= stall_time;
         if is_stalled {
             self.left_behind.insert(member, asked.progress);
@@ -253,6 +270,14 @@ mod tests {
         }
         ask(&mut window, STALL * 10, Progress::Reached);
         assert_eq!(send(&mut window, STALL * 10), 10);
+    }
+
+    #[test]
+    fn a_pause_of_the_origin_does_not_count_against_a_member_but_slow_questions_do() {
+        let mut window = Window::default();
+        send(&mut window, Duration::ZERO);
+        let is_left_behind = [0, 15, 30].map(|time| ask(&mut window, STALL * time, Progress::Behind(1)));
+        assert_eq!(is_left_behind, [false, false, true]);
     }
 
     #[test]
