@@ -160,7 +160,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.resume = None;
                 self.schedule.same();
             }
-            Answer::Seen(history) if self.former.is_some() => self.witness_answered(turn, from, &history),
+            Answer::Seen(history) if self.performed_formerly().is_some() => self.witness_answered(turn, from, &history),
             _ => {}
         }
     }

@@ -50,10 +50,7 @@ pub struct Gossip<P, M> {
     pub(super) stage: Stage<P>,
     /// What tells the rumors from before this node entered, until no peer can send any of them.
     pub(super) entry: Option<Box<Entry<P>>>,
-    /// What the former process of this node has performed, until no peer can send any of it.
     pub(super) former: Option<Box<Former<P>>>,
-    /// The last life of that process. All rumors that this node started up to then count as performed, however late they come back.
-    pub(super) former_life: Option<u64>,
     pub(super) schedule: ComparisonSchedule,
     /// The time from which calm rumors of others may be spread again.
     pub(super) calm_due: Birth,
@@ -111,7 +108,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             stage: Stage::Outside,
             entry: Some(Box::new(Entry::at(0))),
             former: None,
-            former_life: None,
             schedule: ComparisonSchedule::default(),
             calm_due: Birth::MIN,
             paths: None,
@@ -521,8 +517,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.store.expire(self.earliest_births(now));
         let now = micros(now);
         self.seen.expire(now, &self.config);
-        if self.former.as_ref().is_some_and(|former| former.is_over(now)) {
-            self.former = None;
+        if let Some(former) = &mut self.former {
+            former.performed.take_if(|performed| performed.is_over(now));
         }
     }
 

@@ -158,7 +158,7 @@ impl<P: PeerId, M: Content> Past<P> for Gossip<P, M> {
 
     fn spared(&self, id: &Id<P>) -> Option<u64> {
         let Id::Numbered { origin, incarnation, sequence } = *id else { return None };
-        match self.former.as_ref().filter(|former| former.seen.is_marked(id)) {
+        match self.performed_formerly().filter(|former| former.seen.is_marked(id)) {
             Some(former) => Some(former.seen.unmarked_below((origin, incarnation), sequence)),
             None => self.earlier().filter(|earlier| earlier.covers(id, None)).map(|_| 0),
         }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use super::choice::following;
 use super::config::GossipConfig;
-use super::former::Former;
+use super::former::{Former, Performed};
 use super::gossip::Gossip;
 use super::message::{Answer, Content, History, Id, Request, Rumor};
 use super::seen::{Birth, Mark, Seen};
@@ -48,8 +48,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let until = micros(gossip.config.retained_age) + 2 * micros(gossip.config.transit);
         let seen = gossip.seen.clone();
-        gossip.former_life = Some(remembered.life);
-        gossip.former = Some(Box::new(Former { until, seen, regained: Seen::default(), has_asked: false }));
+        let performed = Some(Performed { until, seen, regained: Seen::default(), has_asked: false });
+        gossip.former = Some(Box::new(Former { life: remembered.life, performed }));
         if remembered.entered {
             // the node keeps its first entry
             gossip.stage = Stage::Inside { promised: Birth::MIN };
@@ -115,7 +115,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub fn hold_again(&mut self, now: Duration, rumor: Rumor<P, M>) {
         let (id, born) = (rumor.id.clone(), micros(now) - micros(rumor.age));
         let is_useful = rumor.age <= self.config.age_limit(rumor.urgency) && self.started_formerly(&id);
-        if let Some(former) = self.former.as_deref_mut().filter(|_| is_useful) {
+        if let Some(former) = self.former.as_deref_mut().and_then(Former::performed_mut).filter(|_| is_useful) {
             former.regained.mark(&id, born, micros(now), &self.config);
             self.hold(&id, Held::new(Rumor { hop: 0, ..rumor }, born, Source::Own));
         }
@@ -125,7 +125,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// young rumors. Members could then drop the last rumors of an origin that has ended, and no later rumor would show that gap.
     pub(super) fn ask_witnesses(&mut self, turn: &mut Turn<'_, P, M>) {
         let has_entered = self.has_entered();
-        let Some(former) = self.former.as_mut().filter(|former| has_entered && !former.has_asked) else { return };
+        let Some(former) = self
+            .former
+            .as_deref_mut()
+            .and_then(Former::performed_mut)
+            .filter(|former| has_entered && !former.has_asked)
+        else {
+            return;
+        };
         former.has_asked = true;
         for to in following(turn.view, self.me, WITNESSES, None).into_iter().filter(|to| !turn.view.is_reference(*to)) {
             self.number += 1;
@@ -145,19 +152,25 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
+    /// Returns what the former process has performed, until no peer can send any of it.
+    pub(super) fn performed_formerly(&self) -> Option<&Performed<P>> {
+        self.former.as_ref()?.performed.as_ref()
+    }
+
     /// Returns whether the former process of this node started this rumor.
     pub(super) fn started_formerly(&self, id: &Id<P>) -> bool {
+        let Some(former) = &self.former else { return false };
         // the present life can be the earlier one, if a clock was far ahead
         matches!(*id, Id::Numbered { origin, incarnation, .. }
-            if origin == self.me && Some(incarnation) <= self.former_life && incarnation != self.incarnation)
+            if origin == self.me && incarnation <= former.life && incarnation != self.incarnation)
     }
 
     /// Returns whether the former process has performed this rumor, and this one has not obtained it yet.
     pub(super) fn lacks_again(&self, id: &Id<P>) -> bool {
-        let lacks = |former: &Former<P>| {
+        let lacks = |former: &Performed<P>| {
             (self.started_formerly(id) || former.seen.is_marked(id)) && !former.regained.contains(id, &self.config)
         };
-        self.former.as_deref().is_some_and(lacks)
+        self.performed_formerly().is_some_and(lacks)
     }
 
     /// Holds a rumor for others that the former process has performed.
@@ -167,7 +180,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let now = micros(turn.now);
         let born = now - micros(age);
         let is_useful = age <= self.config.age_limit(urgency) && self.config.hop_limit.is_none_or(|limit| hop < limit);
-        let Some(before) = self.former.as_deref_mut().filter(|_| is_useful) else { return Answer::Had };
+        let Some(before) = self.former.as_deref_mut().and_then(Former::performed_mut).filter(|_| is_useful) else {
+            return Answer::Had;
+        };
         if before.regained.mark(&id, born, now, &self.config) == Mark::New {
             self.hold(&id, Held::new(rumor, born, Source::Regained));
         }

@@ -126,10 +126,10 @@ fn what_the_former_process_performed_is_forgotten_after_the_retention_time() {
     let (mut driver, mut former) = (Driver::of(2), storing(1));
     driver.ask(&mut former, 0, Request::Push(rumor(numbered(7, 1, 1), 9)));
     let mut node = restart(1, former, true);
-    assert!(node.former.is_some());
+    assert!(node.performed_formerly().is_some());
     driver.now = Duration::from_secs(611);
     driver.tell(&mut node, Input::Timer(Timer::Tick));
-    assert!(node.former.is_none());
+    assert!(node.performed_formerly().is_none());
     assert!(node.has_seen(&numbered(7, 1, 1)));
 }
 
