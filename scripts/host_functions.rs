@@ -29,7 +29,7 @@ use super::{
 type HostFunction = for<'js> fn(&Rc<EngineState>, &Ctx<'js>, &[Js<'js>]) -> Result<Js<'js>>;
 
 /// All functions of the host, by name.
-const HOST_FUNCTIONS: [(&str, HostFunction); 19] = [
+const HOST_FUNCTIONS: [(&str, HostFunction); 20] = [
     ("nextNumber", |state, ctx, _| number(state.next_number() as f64, ctx)),
     ("call", call),
     ("groups", |state, ctx, arguments| {
@@ -100,6 +100,12 @@ const HOST_FUNCTIONS: [(&str, HostFunction); 19] = [
         Ok(Js::new_undefined(ctx.clone()))
     }),
     ("print", print),
+    ("memoryUsage", |state, ctx, _| {
+        let usage = JsObject::new(ctx.clone())?;
+        usage.set("heapTotal", state.meter.memory.peak() as f64)?;
+        usage.set("heapUsed", state.meter.memory.used() as f64)?;
+        Ok(usage.into_value())
+    }),
     ("sha256", |_, ctx, arguments| text_into_js(ctx, &Nid::of_json(&argument_text(ctx, arguments, 0)?).to_string())),
     // without a simulation, code sees the time of day that QuickJS reports
     ("now", |state, ctx, _| match state.config.settings.inline {

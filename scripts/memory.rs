@@ -22,6 +22,7 @@ const HEADER: usize = 16;
 #[derive(Debug)]
 pub(super) struct Memory {
     used: Cell<usize>,
+    peak: Cell<usize>,
     limit: usize,
     /// Whether an allocation failed since [`Memory::take_refused`] was last called.
     refused: Cell<bool>,
@@ -30,12 +31,17 @@ pub(super) struct Memory {
 impl Memory {
     /// Counts memory up to a limit in bytes.
     pub(super) fn new(limit: usize) -> Rc<Memory> {
-        Rc::new(Memory { used: Cell::new(0), limit, refused: Cell::new(false) })
+        Rc::new(Memory { used: Cell::new(0), peak: Cell::new(0), limit, refused: Cell::new(false) })
     }
 
     /// Returns the bytes in use.
     pub(super) fn used(&self) -> usize {
         self.used.get()
+    }
+
+    /// Returns the most bytes that have been in use.
+    pub(super) fn peak(&self) -> usize {
+        self.peak.get()
     }
 
     /// Returns whether an allocation failed since [`Memory::take_refused`] was last called.
@@ -73,6 +79,7 @@ impl CountingAllocator {
             return block;
         }
         self.0.used.set(self.0.used.get() + size);
+        self.0.peak.set(self.0.peak().max(self.0.used()));
         // SAFETY: the block has room for the header and is aligned to it
         unsafe {
             block.cast::<usize>().write(size);

@@ -83,6 +83,22 @@
   const defineHidden = (object, name, value) =>
     defineProperty(object, name, { value, writable: true, enumerable: false, configurable: true });
 
+  // ---- closing the server ----
+
+  // The course's programs close a leftover server before they start their node, and go on calling other nodes after their last close. So
+  // when the owner's code closes the server, the node stops only after the calls and timeouts that follow from there, and not at all if
+  // they lead to `node.start`. This has their numbers while the server is closed.
+  let afterClose;
+  // whether the code that runs follows from the close; the jobs of promises run before the next callback does
+  let followsClose = false;
+  const holdStop = (number) => { if (followsClose) afterClose.add(number); };
+  const releaseStop = (number) => {
+    if (!afterClose?.delete(number)) return false;
+    const stopIfDone = () => { if (afterClose?.size === 0) host.call('local', 'status', 'stop', [], 0); };
+    if (afterClose.size === 0) timers[host.startTimer(0, false)] = [stopIfDone, [], false];
+    return true;
+  };
+
   // ---- calls ----
 
   // where the owner's code made the calls whose replies were these errors: a reply has no place of its own
@@ -110,6 +126,7 @@
     const gid = config?.gid;
     const callback = host.nextNumber();
     host.call('local', 'groups', 'put', args, callback);
+    holdStop(callback);
     if (typeof gid !== 'string' || gid === 'local') return void (callbacks[callback] = given);
     const entry = putting[gid] ??= { puts: 0, calls: [] };
     entry.puts++;
@@ -141,6 +158,7 @@
         delete callbacks[callback];
         throw error;
       }
+      if (callback) holdStop(callback);
     };
     apply(weakSet, stubs, [call, [gid, service, name]]);
     return call;
@@ -317,16 +335,25 @@
   const server = {
     address: () => ({ address: config.ip, port: config.port, family: config.ip.includes(':') ? 'IPv6' : 'IPv4' }),
     close: (callback) => {
-      method('local', 'status', 'stop')((error) => { if (typeof callback === 'function') callback(error || undefined); });
+      const closed = (error) => { if (typeof callback === 'function') callback(error || undefined); };
+      if (!isOwned) return method('local', 'status', 'stop')(closed);
+      afterClose ??= new Set();
+      followsClose = true;
+      start(false)(closed, 0);
     },
+  };
+  // the node runs already
+  const startNode = (callback) => {
+    afterClose = undefined;
+    followsClose = false;
+    if (typeof callback === 'function') callback(null, server);
   };
   const distribution = lookup(
     'distribution',
     (gid) => gid === undefined ? host.groups() : isGroup(gid),
     group,
     {
-      // the node runs already
-      node: { config, server, start: (callback) => { if (typeof callback === 'function') callback(null, server); } },
+      node: { config, server, start: startNode },
       util: {
         id,
         serialize: (value) => host.serialize(value),
@@ -343,12 +370,14 @@
     if (typeof func !== 'function') throw new errors.TypeError('a timer takes a function');
     const number = host.startTimer(+delay, repeats);
     timers[number] = [func, args, repeats];
+    if (!repeats) holdStop(number);
     return number;
   };
   const stop = (number) => {
     if (typeof number !== 'number' || !(number in timers)) return;
     delete timers[number];
     host.stopTimer(number);
+    releaseStop(number);
   };
 
   // ---- require ----
@@ -371,12 +400,26 @@
     defineHidden(global, 'nodeConfig', adopted);
     if (typeof onStart === 'function') start(false)(() => onStart(server), 0);
   };
+  // Some of the course's programs use the module as `distribution`, and others call it to get that. This has what each such module
+  // stands for.
+  const modules = new WeakMap();
+  const callable = (provided, boot) => {
+    const traps = {};
+    for (const trap of ['get', 'set', 'has', 'ownKeys', 'getOwnPropertyDescriptor', 'defineProperty', 'deleteProperty']) {
+      traps[trap] = (_, ...args) => Reflect[trap](provided, ...args);
+    }
+    const module = new Proxy(boot, traps);
+    apply(weakSet, modules, [module, provided]);
+    return module;
+  };
   const requires = (provided, own) => {
+    const boot = (given) => { adopt(given, own); return provided; };
+    let module;
     const required = (name) => {
-      if (name === '@brown-ds/distribution') return (given) => { adopt(given, own); return provided; };
+      if (name === '@brown-ds/distribution') return (given) => boot(given);
       if (typeof name === 'string' && /^(.*\/)?distribution(\.js)?$/.test(name)) {
         adopt(global.nodeConfig, own);
-        return provided;
+        return isOwned ? module ??= callable(provided, boot) : provided;
       }
       const error = new errors.Error(`Cannot find module '${name}'; there is only distribution.js`);
       error.code = 'MODULE_NOT_FOUND';
@@ -428,6 +471,8 @@
       case 'number': return Object.is(value, -0) ? '-0' : String(value);
       case 'bigint': return `${value}n`;
       case 'function': {
+        const provided = apply(weakGet, modules, [value]);
+        if (provided) return show(provided, depth, open, deepest);
         const kind = /^class\b/.test(apply(textOf, value, [])) ? 'class' : 'Function';
         return kind === 'class' ? `[class ${value.name || '(anonymous)'}]`
           : value.name ? `[Function: ${value.name}]` : '[Function (anonymous)]';
@@ -609,6 +654,7 @@
   return {
     // calls a shipped function and awaits its answer; `usesCallback` tells whether it answers through its callback
     invoke: (func, self, args, usesCallback) => {
+      followsClose = false;
       const result = apply(func, self, args);
       if (result !== null && (typeof result === 'object' || typeof result === 'function')) {
         const next = result.then;
@@ -624,16 +670,18 @@
     settle: (number, error, value) => {
       const callback = callbacks[number];
       delete callbacks[number];
+      followsClose = releaseStop(number);
       if (callback) callback(error, value);
     },
-    forgetCallback: (number) => { delete callbacks[number]; },
+    forgetCallback: (number) => { delete callbacks[number]; afterClose?.delete(number); },
     fire: (number) => {
       const timer = timers[number];
       if (!timer) return;
       if (!timer[2]) delete timers[number];
+      followsClose = releaseStop(number);
       apply(timer[0], global, timer[1]);
     },
-    forgetTimer: (number) => { delete timers[number]; },
+    forgetTimer: (number) => { delete timers[number]; afterClose?.delete(number); },
     // a locked realm replaces this
     lockedValue: () => [],
     registered: (name) => registered[name],
@@ -700,7 +748,10 @@
     inspect: inspectThrown,
     show: (result, answer, fail) => { apply(then, resolve(result), [(done) => answer(undefined, inspect(done.value)), fail]); },
     // a script of the node's owner begins
-    beginScript: () => { isOwned = true; },
+    beginScript: () => {
+      if (!isOwned) defineHidden(global, 'process', { argv: [], memoryUsage: () => host.memoryUsage() });
+      isOwned = true;
+    },
     // a line of the prompt begins; until `lineBegan`, its script can declare names
     beginLine: (declares) => {
       if (isLastKept && !getOwnPropertyDescriptor(global, '_')) keepLast();

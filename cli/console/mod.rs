@@ -70,6 +70,8 @@ pub(super) struct RunArgs {
     /// Script to run; - reads it from standard input
     #[arg(value_parser = values::path())]
     file: PathBuf,
+    /// Arguments for the script, in process.argv; write -- before any that begin with a dash
+    arguments: Vec<String>,
     /// Use the services of a running node
     #[arg(long, value_name = "HOST:PORT", value_parser = values::address)]
     connect: Option<NodeAddr>,
@@ -77,10 +79,11 @@ pub(super) struct RunArgs {
     node: NodeArgs,
 }
 
-/// Starts a node whose scripts print to `console`, and binds the bare names. `stays` is as for [`names::bound`].
+/// Starts a node whose scripts print to `console`, and runs the script that binds the `names`.
 async fn start(
     args: NodeArgs,
-    (connect, stays): (Option<&NodeAddr>, bool),
+    connect: Option<&NodeAddr>,
+    names: Script,
     settings: &[Setting],
     outputs: &Outputs,
     console: impl Fn(ConsoleLevel, &str) + Send + Sync + 'static,
@@ -110,7 +113,7 @@ async fn start(
         Some(other) => node.comm().send(("sid",), &Remote::new("status", "get").on(other.clone())).await,
     };
     let bound = match reached {
-        Ok(_) => patient(&node).evaluate(names::bound(connect, stays)).await,
+        Ok(_) => patient(&node).evaluate(names).await,
         Err(why) => Err(why),
     };
     match bound {
@@ -167,7 +170,9 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
         let output = if matches!(level, ConsoleLevel::Error | ConsoleLevel::Warn) { &err } else { &out };
         output.wait_and_push(format!("{line}\n"), READER_TIMEOUT);
     };
-    let node = match start(args.node, (args.connect.as_ref(), true), settings, outputs, console).await {
+    args.arguments.insert(0, args.file.display().to_string());
+    let names = names::bound(args.connect.as_ref(), true, &args.arguments);
+    let node = match start(args.node, args.connect.as_ref(), names, settings, outputs, console).await {
         Ok(node) => node,
         Err(why) => return fail(&why).into(),
     };
@@ -213,8 +218,9 @@ pub(super) async fn repl(args: ReplArgs, settings: &[Setting], outputs: &Outputs
     if args.node.config.as_deref() == Some("-") {
         return fail(&"a prompt reads standard input; pass --config as text").into();
     }
-    let prompt = Prompt::new(outputs, names::bound(args.connect.as_ref(), false));
-    let node = match start(args.node, (args.connect.as_ref(), false), settings, outputs, prompt.console()).await {
+    let names = names::bound(args.connect.as_ref(), false, &[]);
+    let prompt = Prompt::new(outputs, names.clone());
+    let node = match start(args.node, args.connect.as_ref(), names, settings, outputs, prompt.console()).await {
         Ok(node) => node,
         Err(why) => return fail(&why).into(),
     };

@@ -3,10 +3,13 @@
 use chinwag::{NodeAddr, Script};
 
 /// Returns the script that binds the names: those of this program's node, or those of another one. With `stays`, a
-/// subscription on the other node counts as pending.
-pub(super) fn bound(connect: Option<&NodeAddr>, stays: bool) -> Script {
+/// subscription on the other node counts as pending. `arguments` follow the program in `process.argv`.
+pub(super) fn bound(connect: Option<&NodeAddr>, stays: bool, arguments: &[String]) -> Script {
+    let program = std::env::args_os().next().unwrap_or_default().to_string_lossy().into_owned();
+    let argv = serde_json::json!([&[program], arguments].concat());
+    let names = connect.map_or_else(|| BARE.to_owned(), |other| through(other, stays));
     // errors leave out places in a file of this name, which are not in the user's code
-    Script::named("chinwag:prelude", connect.map_or_else(|| BARE.to_owned(), |other| through(other, stays)))
+    Script::named("chinwag:prelude", format!("process.argv = {argv}; {names}"))
 }
 
 /// Ends what the code has started on another node. Its result is the number of functions that the code has lent for such things.

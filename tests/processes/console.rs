@@ -231,6 +231,54 @@ fn a_script_uses_a_group_on_the_line_after_its_put() {
 }
 
 #[test]
+fn the_module_can_be_called_or_used_as_it_is() {
+    let script = "const module = require('../distribution.js');
+                  console.log(module() === distribution, module.util === distribution.util, 'node' in module);
+                  module({}).local.status.get('ip', () => module.local.status.get('ip', console.log))";
+    let other = Process::start(&["--port", "0"]);
+    for arguments in [["--port", "0"], ["--connect", &other.node.to_string()]] {
+        let (output, _) = run_file_with(script, &arguments);
+        assert_eq!(text(&output.stdout), "true true true\nnull 127.0.0.1\n", "{output:?}");
+    }
+}
+
+#[test]
+fn closing_the_server_stops_the_node_after_what_follows_unless_that_starts_it() {
+    let script = "const call = () => new Promise((done) => local.status.get('ip', (error, ip) => done(error ?? ip)));
+                  const pause = () => new Promise((done) => setTimeout(done, 20));
+                  // earlier work, which never ends
+                  const again = () => setTimeout(again, 5);
+                  again();
+                  for (const round of [1, 2]) {
+                      distribution.node.server?.close();
+                      await call();
+                      await pause();
+                      await new Promise(distribution.node.start);
+                      await new Promise((done) => setInterval(done, 20));
+                      console.log(round, await call());
+                  }
+                  distribution.node.server.close(() => console.log('closed'));
+                  clearTimeout(setTimeout(() => {}, 1e9));
+                  await pause();
+                  console.log(await call())";
+    let output = run_script(script);
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(text(&output.stdout), "1 127.0.0.1\n2 127.0.0.1\nclosed\n127.0.0.1\n");
+}
+
+#[test]
+fn a_script_has_its_arguments_and_its_memory_and_shipped_code_has_neither() {
+    let script = "console.log(process.argv.slice(1).join('|'));
+                  const before = process.memoryUsage();
+                  const block = new Uint8Array(4e6);
+                  const {heapTotal, heapUsed} = process.memoryUsage();
+                  console.log(heapUsed > before.heapUsed + 3e6, heapTotal >= heapUsed);
+                  distribution.all.routes.put({look: () => typeof process}, 'shipped', () => local.shipped.look(console.log))";
+    let (output, file) = run_file_with(script, &["7", "--port", "0", "--", "--ip", "a \"b\""]);
+    assert_eq!(text(&output.stdout), format!("{file}|7|--ip|a \"b\"\ntrue true\nnull undefined\n"), "{output:?}");
+}
+
+#[test]
 fn a_script_runs_until_nothing_is_pending() {
     for (script, code, stdout, stderr) in [
         ("console.log('a', 1, {b: [2]})", 0, "a 1 { b: [ 2 ] }\n", ""),
