@@ -1,6 +1,6 @@
 //! The memory of this process: what its allocator holds and uses.
 
-#![allow(unsafe_code, reason = "only libc has the figures of its allocator")]
+#![allow(unsafe_code, reason = "only the system has the figures of its allocator")]
 
 use chinwag_actors::launcher::Heap;
 
@@ -23,8 +23,42 @@ pub(crate) fn heap() -> Option<Heap> {
     Some(Heap::new(counts.bytes_total as u64, counts.bytes_used as u64))
 }
 
+/// The figures of the process heap, which is Rust's default allocator. Windows keeps no sums, so this visits every block.
+#[cfg(windows)]
+pub(crate) fn heap() -> Option<Heap> {
+    use windows_sys::Win32::System::{
+        Memory::{GetProcessHeap, HeapLock, HeapUnlock, HeapWalk, PROCESS_HEAP_ENTRY},
+        SystemServices::{PROCESS_HEAP_ENTRY_BUSY, PROCESS_HEAP_UNCOMMITTED_RANGE},
+    };
+
+    let mut total = 0;
+    let mut used = 0;
+    // an entry without an address begins a walk
+    let mut entry = PROCESS_HEAP_ENTRY::default();
+    // SAFETY: The process heap lives as long as the process. The lock keeps other threads from changing it during the walk, and the loop
+    // allocates nothing.
+    unsafe {
+        let heap = GetProcessHeap();
+        if heap.is_null() || HeapLock(heap) == 0 {
+            return None;
+        }
+        while HeapWalk(heap, &mut entry) != 0 {
+            let flags = u32::from(entry.wFlags);
+            let size = u64::from(entry.cbData) + u64::from(entry.cbOverhead);
+            if flags & PROCESS_HEAP_UNCOMMITTED_RANGE == 0 {
+                total += size;
+            }
+            if flags & PROCESS_HEAP_ENTRY_BUSY != 0 {
+                used += size;
+            }
+        }
+        HeapUnlock(heap);
+    }
+    Some(Heap::new(total, used))
+}
+
 /// `None`, because this platform's allocator does not say.
-#[cfg(not(any(all(target_os = "linux", target_env = "gnu"), target_os = "macos")))]
+#[cfg(not(any(all(target_os = "linux", target_env = "gnu"), target_os = "macos", windows)))]
 pub(crate) fn heap() -> Option<Heap> {
     None
 }
@@ -51,7 +85,10 @@ mod tests {
     use super::*;
 
     #[test]
-    #[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "needs the allocator of glibc")]
+    #[cfg_attr(
+        not(any(all(target_os = "linux", target_env = "gnu"), windows)),
+        ignore = "needs the allocator of glibc or Windows"
+    )]
     fn an_allocation_changes_the_figures() {
         let before = heap().unwrap();
         assert!(before.used > 0 && before.used <= before.total);

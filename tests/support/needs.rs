@@ -46,7 +46,7 @@ pub fn has_loopback_range() -> bool {
 /// Does what [`has`] does, for `heapTotal` and `heapUsed`.
 #[track_caller]
 pub fn has_heap_figures() -> bool {
-    let is_known = cfg!(any(all(target_os = "linux", target_env = "gnu"), target_os = "macos"));
+    let is_known = cfg!(any(all(target_os = "linux", target_env = "gnu"), target_os = "macos", windows));
     has("an allocator that reports its figures", is_known)
 }
 
