@@ -30,6 +30,9 @@ pub(crate) struct NodeArgs {
     /// The options that the environment or the file has set, over which a configuration on standard input takes precedence
     #[arg(long, hide = true)]
     pub(crate) beneath_config: Vec<String>,
+    /// The links that stay open while unused, by which `up` shares the machine's ports
+    #[arg(long, hide = true)]
+    pub(crate) kept_links: Option<usize>,
     /// TOML file with any of these options, such as port = 8080
     #[arg(long, value_name = "FILE", value_parser = values::path())]
     pub(crate) config_file: Option<PathBuf>,

@@ -237,6 +237,7 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
     config.insecure |= args.insecure;
     (config.remote_spawn, config.remote_stop) = (args.remote_spawn, args.remote_stop);
     config.chaos = args.chaos;
+    config.kept_links = args.kept_links;
     config.remote_code = args.scripts == Shippers::Cluster;
     config.settings.children = args.children.unwrap_or(config.settings.children);
     if let Some(memory) = args.memory.or_else(|| usage::memory_limit()?.try_into().ok()) {

@@ -47,7 +47,7 @@ const IN_CONFIG: [(&str, &str); 9] = [
 ];
 
 /// The options that are neither in the environment nor in a file.
-const TYPED: [&str; 5] = ["help", "version", "config-file", "beneath-config", "end-with-stdin"];
+const TYPED: [&str; 6] = ["help", "version", "config-file", "beneath-config", "kept-links", "end-with-stdin"];
 
 /// An option, its value in effect, and where that comes from.
 #[derive(Clone, Debug, PartialEq)]

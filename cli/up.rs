@@ -9,6 +9,7 @@
 //!
 //! The nodes end with this program, however it ends. It reports a node that ends before.
 
+mod ports;
 mod zones;
 
 use std::{
@@ -79,6 +80,9 @@ pub(super) struct UpArgs {
     /// Port of the first node; the others get the ports after it [default: free ports]
     #[arg(long, value_name = "PORT")]
     port: Option<NonZeroU16>,
+    /// Ports that this machine has for outgoing connections [default: 16384 on macOS and Windows]
+    #[arg(long, value_name = "COUNT")]
+    outgoing_ports: Option<u16>,
     /// Name of the group
     #[arg(long, value_name = "GID", default_value = "town", value_parser = values::group)]
     group: Gid,
@@ -107,6 +111,10 @@ pub(super) struct UpArgs {
 /// Starts the group, counts the rumor, and runs until the program is told to end.
 pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     chinwag::tools::raise_file_limit();
+    let kept_links = match ports::kept_links(args.nodes, args.outgoing_ports) {
+        Ok(links) => links,
+        Err(why) => return fail(&why).into(),
+    };
     let mut ending = Ending::listen();
     let (heard, counted) = watch::channel(0_u64);
     // the count belongs to an actor, and the channel only shows it
@@ -132,6 +140,7 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     config.chaos = true;
     config.settings.membership = membership::Settings::off();
     let builder = node::builder(config, outputs).port(0).service(counter);
+    let builder = builder.child_argument(format!("--kept-links={kept_links}"));
     let pace =
         probe_interval(args.nodes, cores()).map(|interval| format!("--probe-interval={}ms", interval.as_millis()));
     let builder = pace.into_iter().fold(builder, chinwag::Builder::child_argument);

@@ -105,6 +105,9 @@ pub struct Config {
     /// Whether callers may cut, delay and lose what the node sends to others, pause the node and end its process, to see what the
     /// cluster does then. It is for experiments, and never for nodes that somebody needs.
     pub chaos: bool,
+    /// How many links of a thread stay open while unused, or `None` for the default.
+    #[doc(hidden)]
+    pub kept_links: Option<usize>,
     /// The function to call once the node listens, as source text.
     pub on_start: Option<Value>,
     /// The folder in which the node keeps what it must not forget: its life, members, groups and tags, and the gossip that it has

@@ -143,6 +143,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
         me: me.clone(),
         limits: config.limits.clone(),
         tls: tls.clone(),
+        kept_links: config.kept_links,
         settings: config.settings.clone(),
         services,
         distributed,

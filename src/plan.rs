@@ -35,6 +35,8 @@ pub(crate) struct Plan {
     pub limits: Limits,
     /// How the node connects to others. `None` for plain connections.
     pub tls: Option<Tls>,
+    /// How many links of a thread stay open while unused, or `None` for the default.
+    pub kept_links: Option<usize>,
     pub settings: Settings,
     pub services: Vec<AnyService>,
     pub distributed: Vec<AnyService>,
@@ -76,7 +78,7 @@ impl Plan {
         let transport = move || -> Rc<dyn Transport> {
             let transport =
                 HttpTransport::new(limits.clone()).sharing(peers.clone()).with_keys(keys.clone()).secured(tls.clone());
-            let transport = transport.resolving(resolver.clone()).of_node();
+            let transport = transport.resolving(resolver.clone()).of_node(self.kept_links);
             match faults.clone() {
                 Some(faults) => Rc::new(FaultyTransport::new(transport, faults)),
                 None => Rc::new(transport),

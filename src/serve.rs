@@ -221,6 +221,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
         me,
         limits: config.limits.clone(),
         tls: tls.clone(),
+        kept_links: config.kept_links,
         settings: config.settings.clone(),
         services,
         distributed,

@@ -69,6 +69,8 @@ pub struct HttpTransport {
     links: Rc<OnceCell<Links<Requests>>>,
     /// When chinwag nodes without a link have last answered.
     met: Rc<RefCell<LruCache<(Text, u16), Instant>>>,
+    /// How many unused links stay open.
+    kept_links: usize,
     /// How long an unused link stays open.
     kept_life: Duration,
     /// Whether the first call opens a link.
@@ -88,7 +90,14 @@ impl HttpTransport {
     /// ```
     pub fn new(limits: Limits) -> HttpTransport {
         let (requests, met) = (Requests::new(limits), Rc::new(RefCell::new(LruCache::unbounded())));
-        HttpTransport { requests, links: Rc::default(), met, kept_life: Duration::MAX, is_eager: false }
+        HttpTransport {
+            requests,
+            links: Rc::default(),
+            met,
+            kept_links: KEPT_LINKS,
+            kept_life: Duration::MAX,
+            is_eager: false,
+        }
     }
 
     /// Changes how requests are made. The links of a clone stay with the clone.
@@ -118,9 +127,9 @@ impl HttpTransport {
         self.with(|requests| requests.signer = keys.map(|keys| Rc::new(Signer::new(keys))))
     }
 
-    /// Opens a link with the first call on each peer, as nodes do.
-    pub(crate) fn of_node(self) -> HttpTransport {
-        HttpTransport { is_eager: true, ..self }
+    /// Opens a link with the first call on each peer, as nodes do. `kept_links` replaces the default number of unused links.
+    pub(crate) fn of_node(self, kept_links: Option<usize>) -> HttpTransport {
+        HttpTransport { is_eager: true, kept_links: kept_links.unwrap_or(KEPT_LINKS), ..self }
     }
 
     /// Shares the addresses of names with the other transports of a node.
@@ -237,7 +246,7 @@ impl HttpTransport {
         self.links.get_or_init(|| {
             // the connections that the node accepts may take three quarters of the files
             let files = crate::files::most_open().unwrap_or(usize::MAX);
-            let kept = (KEPT_LINKS.min(files / 8), self.kept_life);
+            let kept = (self.kept_links.min(files / 8), self.kept_life);
             Links::new(self.requests.clone(), self.requests.bounds.limits.bytes, rand::random(), kept)
                 .limited_to(files / 6)
         })
