@@ -12,9 +12,19 @@ const LATE = 3000;
 const lots = new Map();
 let isNodeAnswering = true;
 
-const sales = new EventSource("market/topics/subscribe?topic=sales&whenSlow=gap");
-sales.addEventListener("message", ({ data }) => lots.forEach((lot) => tell(lot, { sale: JSON.parse(data).message })));
-for (const change of ["open", "error"]) sales.addEventListener(change, () => lots.forEach((lot) => tell(lot)));
+// With the id of its last event, a new stream of sales goes on where the last one has ended.
+let lastEventId = "";
+let sales = followSales();
+
+function followSales() {
+  const query = new URLSearchParams({ topic: "sales", whenSlow: "gap" });
+  if (lastEventId) query.set("lastEventId", lastEventId);
+  const stream = new EventSource(`market/topics/subscribe?${query}`);
+  stream.addEventListener("message", ({ data }) => lots.forEach((lot) => tell(lot, { sale: JSON.parse(data).message })));
+  for (const kind of ["subscribed", "message", "gap"]) stream.addEventListener(kind, (event) => (lastEventId = event.lastEventId));
+  for (const change of ["open", "error"]) stream.addEventListener(change, () => lots.forEach((lot) => tell(lot)));
+  return stream;
+}
 
 /** @param {Lot} lot @param {object} [news] */
 function tell(lot, news) {
@@ -29,7 +39,7 @@ function update(lot, auction) {
   tell(lot, { auction });
 }
 
-// Ends the watches that no tab needs, and gives their places to other lots.
+// Ends the watches that no tab needs, gives their places to other lots, and replaces those that have ended.
 function assignWatches() {
   for (const [key, lot] of lots) {
     if (lot.tabs.size) continue;
@@ -37,7 +47,7 @@ function assignWatches() {
     lots.delete(key);
   }
   for (const [key, lot] of [...lots].slice(0, MAX_WATCHES)) {
-    if (lot.watch) continue;
+    if (lot.watch && lot.watch.readyState !== EventSource.CLOSED) continue;
     lot.watch = new EventSource(`market/auction/summary/watch?${new URLSearchParams({ key })}`);
     lot.watch.addEventListener("answer", ({ data }) => update(lot, JSON.parse(data).answer));
     for (const trouble of ["failed", "error"]) lot.watch.addEventListener(trouble, () => update(lot));
@@ -54,6 +64,9 @@ async function call(path, argument) {
 async function poll() {
   // the stream of a node that hangs is only silent
   isNodeAnswering = Boolean(await call("local/status/get", "sid"));
+  // An EventSource ends for good at any status but 200, such as the 502 of a proxy whose node restarts.
+  if (sales.readyState === EventSource.CLOSED) sales = followSales();
+  assignWatches();
   const asked = [...lots].map(async ([key, lot]) => {
     const auction = lot.watch || !isNodeAnswering ? undefined : await call("market/auction/summary", { key, message: null });
     // a watch that has begun meanwhile may have a later answer

@@ -10,13 +10,9 @@ function show(text, kind = "") {
   line.scrollIntoView({ block: "nearest" });
 }
 
-/** @param {string} who @param {string} room */
-function enter(who, room) {
-  const path = `rooms/${encodeURIComponent(room)}`;
-  [find("#who").value, find("#room").value, find("main").hidden] = [who, room, false];
-  find("#text").focus();
-
-  const events = new EventSource(`${path}?${new URLSearchParams({ who })}`);
+/** Shows what happens in a room, and connects again whenever the connection ends. @param {URL} url */
+function listen(url) {
+  const events = new WebSocket(url);
   let isConnected = false;
   events.addEventListener("message", ({ data }) => {
     const { said, present, gap } = JSON.parse(data);
@@ -25,11 +21,19 @@ function enter(who, room) {
     if (present) find("#present").textContent = present.join(", ");
     if (gap) show(gap, "note");
   });
-  // the browser connects again by itself
-  events.addEventListener("error", () => {
+  events.addEventListener("close", () => {
     if (isConnected) show("the connection has broken, so messages may be missing", "note");
-    isConnected = false;
+    setTimeout(listen, 1000, url);
   });
+}
+
+/** @param {string} who @param {string} room */
+function enter(who, room) {
+  const path = `rooms/${encodeURIComponent(room)}`;
+  [find("#who").value, find("#room").value, find("main").hidden] = [who, room, false];
+  find("#text").focus();
+
+  listen(new URL(`${path}?${new URLSearchParams({ who })}`, location.href.replace(/^http/, "ws")));
 
   find("#say").addEventListener("submit", async (event) => {
     event.preventDefault();

@@ -10,15 +10,17 @@
 
 use std::{convert::Infallible, error::Error};
 
+use actix_http::ws;
 use actix_web::{
     App, HttpRequest, HttpResponse, HttpServer,
-    error::ErrorServiceUnavailable,
-    web::{self, Bytes, Data, Json, Path, Query},
+    body::BodyStream,
+    error::{ErrorBadRequest, ErrorForbidden, ErrorServiceUnavailable},
+    web::{self, Bytes, BytesMut, Data, Json, Path, Payload, Query},
 };
 use chinwag::{Group, Node, Topic, WhenSlow};
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 #[derive(Serialize, Deserialize)]
 struct Said {
@@ -40,13 +42,20 @@ async fn say(chat: Data<Group>, name: Path<String>, said: Json<Said>) -> actix_w
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// Sends what is said in a room and who is in it, as server-sent events. The visitor is present for as long as it reads them.
+/// Sends what is said in a room and who is in it. The visitor is present for as long as it reads this.
+///
+/// The page asks for a WebSocket, because a browser opens only six other connections to a host for all its tabs. Other clients, such as
+/// `curl`, get server-sent events.
 async fn visit(
     chat: Data<Group>,
     name: Path<String>,
     visitor: Query<Visitor>,
     request: HttpRequest,
+    body: Payload,
 ) -> actix_web::Result<HttpResponse> {
+    if is_from_another_site(&request) {
+        return Err(ErrorForbidden("only the chat's own page may enter a room"));
+    }
     // A phone in a tunnel must not hold up the room: it gets a gap, and leaves if its network stays away.
     let room = room(&chat, &name).when_slow(WhenSlow::Gap).subscriber(&visitor.who);
     chinwag::watch_client(&request);
@@ -61,9 +70,28 @@ async fn visit(
         let _until_the_stream_ends = &here;
         json!({ "present": room.present::<()>().into_iter().map(|entry| entry.key).collect::<Vec<_>>() })
     });
-    let events =
-        stream::select(said, present).map(|event| Ok::<_, Infallible>(Bytes::from(format!("data: {event}\n\n"))));
+    let events = stream::select(said, present);
+    if request.head().upgrade() {
+        // the page writes to its socket only to close it
+        let frames = events.map(frame).take_until(body.into_future());
+        let response = ws::handshake(request.head()).map_err(ErrorBadRequest)?.body(BodyStream::new(frames));
+        return Ok(HttpResponse::from(response).map_into_boxed_body());
+    }
+    let events = events.map(|event| Ok::<_, Infallible>(Bytes::from(format!("data: {event}\n\n"))));
     Ok(HttpResponse::Ok().content_type("text/event-stream").streaming(events))
+}
+
+/// A browser lets the pages of every site open a WebSocket, so the server has to check.
+fn is_from_another_site(request: &HttpRequest) -> bool {
+    let own = format!("://{}", request.connection_info().host());
+    request.headers().get("origin").is_some_and(|origin| !origin.as_bytes().ends_with(own.as_bytes()))
+}
+
+/// Returns an event as a message of a WebSocket.
+fn frame(event: Value) -> Result<Bytes, Infallible> {
+    let mut frame = BytesMut::new();
+    ws::Parser::write_message(&mut frame, event.to_string(), ws::OpCode::Text, true, false);
+    Ok(frame.freeze())
 }
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -3,6 +3,8 @@
 // With PICTURES set to a folder, it leaves a picture of the page there.
 
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const http = require("node:http");
 const { chromium } = require("playwright-core");
 
 const [executablePath, first, second, pid, secondPid] = process.argv.slice(2);
@@ -97,4 +99,35 @@ async function tabs(browser) {
   await allShow(() => /^Live$/);
 }
 
-chromium.launch({ executablePath }).then((browser) => auction(browser).then(() => tabs(browser)).finally(() => browser.close()));
+// A proxy breaks both streams of a page, and answers their next requests with 502.
+async function badGateway(browser) {
+  const failing = new Set();
+  const proxy = http.createServer((request, response) => {
+    const url = new URL(request.url, first);
+    if (failing.delete(url.pathname)) return void response.writeHead(502).end();
+    const onward = http.request(url, { method: request.method, headers: request.headers }, (answer) => {
+      answer.pipe(response.writeHead(answer.statusCode, answer.headers));
+    });
+    onward.on("error", () => response.destroy());
+    response.on("close", () => onward.destroy());
+    request.pipe(onward);
+  });
+  await once(proxy.listen(0, "127.0.0.1").unref(), "listening");
+  const page = await enter(browser, `http://127.0.0.1:${proxy.address().port}/?lot=vase`, "di");
+  failing.add("/market/topics/subscribe").add("/market/auction/summary/watch");
+  proxy.closeAllConnections();
+  await page.getByText("may be out of date").waitFor();
+  await page.getByText("Live", { exact: true }).waitFor();
+  assert.equal(failing.size, 0);
+  await bid(page, 7);
+  await page.getByText("vase to di for 7").waitFor();
+  await page.getByText("Sold to di for 7").waitFor();
+}
+
+async function run(browser) {
+  await auction(browser);
+  await badGateway(browser);
+  await tabs(browser);
+}
+
+chromium.launch({ executablePath }).then((browser) => run(browser).finally(() => browser.close()));

@@ -49,10 +49,27 @@ async function chat(browser) {
   await sees(ada, "ada, bot");
 }
 
+// A browser opens at most six connections of HTTP to a host, for all its tabs.
+async function tabs(browser) {
+  const context = await browser.newContext({ viewport: { width: 200, height: 100 } });
+  context.setDefaultTimeout(60_000);
+  const pages = [];
+  for (let index = 0; index < 7; index++) {
+    pages.push(await context.newPage());
+    await pages[index].goto(`${first}?room=tabs&who=${index}`);
+  }
+  await sees(pages[6], "0, 1, 2, 3, 4, 5, 6");
+  await say(pages[6], "hello");
+  await Promise.all(pages.map((page) => hears(page, "6: hello")));
+  const foreign = await fetch(`${first}rooms/tabs?who=eve`, { headers: { origin: "http://elsewhere.test" } });
+  assert.equal(foreign.status, 403);
+}
+
 async function run() {
   const browser = await chromium.launch({ executablePath: browserPath });
   try {
     await chat(browser);
+    await tabs(browser);
   } finally {
     await browser.close();
   }
